@@ -4,58 +4,46 @@
 //! what the last process found damaged is mended, log and state are read and checked, a member without a log asks its peers whether it may begin, the
 //! core is built from log and state, and only then is anybody served.
 
+mod listeners;
 mod opened;
 mod repair;
 #[cfg(not(madsim))]
 mod restore;
 mod roster;
+mod running;
 mod start_over;
 #[cfg(not(madsim))]
 mod stopped;
 
-use std::collections::BTreeMap;
 use std::future::Future;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_api::peer::peer_server::PeerServer;
-use tokio::sync::{Notify, mpsc, watch};
-use tonic::service::Routes;
+use tokio::sync::mpsc;
 
-use crate::api;
-use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus;
 use crate::identity::Identity;
 use crate::node::ballast::Ballast;
 use crate::node::ballasted::Ballasted;
 use crate::node::event::Event;
-use crate::node::event_loop::{EventLoop, election_ticks};
-use crate::node::handle::Shared;
-use crate::node::metrics::Metrics;
-use crate::node::{
-    Fatal, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub, watchers,
-    writer,
-};
-use crate::peer::{Allowance, PeerService, Peers, Register, Speaker, Traffic, WaySettings};
-use crate::platform::{BoxFuture, Listener, Platform, timeout};
+use crate::node::event_loop::election_ticks;
+use crate::node::{Fatal, Tasks, bootstrap};
+use crate::peer::{Allowance, PeerService};
+use crate::platform::{Platform, timeout};
 use crate::probe::{Fact, fact};
-use crate::transport::{Settings, serve};
-use crate::watch::Hub;
-use opened::{Opened, Storage};
+use listeners::{Listeners, serve_peers};
+use opened::Opened;
 #[cfg(not(madsim))]
 pub use restore::restore;
 use roster::Known;
+use running::{Equipment, Running};
 use start_over::start_over;
 #[cfg(not(madsim))]
 pub use stopped::{Stopped, open_stopped};
 
 /// A member that is asked to stop ends within this, whatever its disk does.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);
-
-/// Questions about leases that wait for an answer.
-const LEASES_ASKED_MAX: usize = 4096;
 
 /// Runs a member. Returns `Ok` after `stop` completes and everything is durable.
 ///
@@ -229,21 +217,6 @@ async fn begin(
     Ok((member, inbox))
 }
 
-fn serve_peers(
-    listeners: Vec<Box<dyn Listener>>,
-    service: PeerService<mpsc::Sender<Event>>,
-    platform: &Platform,
-    tasks: &Tasks,
-) {
-    let service = PeerServer::new(service).max_decoding_message_size(usize::MAX);
-    for listener in listeners {
-        let routes = Routes::new(service.clone()).into_axum_router().fallback(api::unserved);
-        let routes = Routes::from(routes).prepare();
-        let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
-        tasks.spawn("listener for peers", ok(served));
-    }
-}
-
 fn core_config(
     config: &Config,
     platform: &Platform,
@@ -259,171 +232,8 @@ fn core_config(
     }
 }
 
-/// What every part of a member is given.
-struct Equipment {
-    config: Config,
-    platform: Platform,
-    ballast: Arc<Ballast>,
-    identity: Identity,
-    register: Arc<Register>,
-    allowance: Allowance,
-    traffic: Traffic,
-    tasks: Tasks,
-    inbox: mpsc::Sender<Event>,
-    members: Vec<MemberRecord>,
-    others: BTreeMap<u64, SocketAddr>,
-}
-
-/// A member whose tasks run.
-struct Running {
-    tasks: Tasks,
-    event_loop: EventLoop,
-    handle: Handle,
-}
-
-impl Running {
-    fn start(equipment: Equipment, storage: Storage) -> Running {
-        let Equipment {
-            config,
-            platform,
-            ballast,
-            identity,
-            register,
-            allowance,
-            traffic,
-            tasks,
-            inbox,
-            members,
-            others,
-        } = equipment;
-        let Storage { wal, store, core, beginning } = storage;
-        let ways = tasks.clone();
-        let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
-        let own = Speaker { identity, beginning };
-        // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
-        let settings = WaySettings {
-            outbox_messages: config.limits.outbox_messages,
-            outbox_bytes: config.limits.outbox_bytes,
-            silence_max: config.election_timeout,
-            traffic: traffic.clone(),
-        };
-        let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
-        let metrics = Arc::new(Metrics::default());
-        let (writer, writer_jobs) = mpsc::unbounded_channel();
-        let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let writes = writer::run(
-            wal,
-            platform.clone(),
-            ballast.clone(),
-            metrics.clone(),
-            writer_jobs,
-            inbox.clone(),
-        );
-        tasks.spawn("log writer", writes);
-        let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
-        let shared = Arc::new(Shared {
-            identity,
-            beginning,
-            register,
-            members,
-            hub: Arc::new(Mutex::new(Hub::with_limits(store.revision(), config.limits.watch))),
-            hub_work: Notify::new(),
-            answers: Allowance::new(config.limits.answers_bytes),
-            store: RwLock::new(Arc::new(store)),
-            status: RwLock::new(NodeStatus::default()),
-            serves: watch::Sender::new(false),
-            inbox,
-            lessor,
-            metrics: metrics.clone(),
-            traffic,
-            peers: peers.clone(),
-            config,
-            platform,
-            ballast,
-        });
-        let leases = lessor::run(Handle::new(shared.clone()), asked);
-        tasks.spawn("lessor", leases);
-        let applies = applier::run(shared.clone(), applier_jobs, tasks.clone());
-        tasks.spawn("applier", applies);
-        let event_loop = EventLoop::new(core, shared.clone(), peers, allowance, writer, applier);
-        Running { tasks, event_loop, handle: Handle::new(shared) }
-    }
-
-    fn serve_clients(&self, listeners: Vec<Box<dyn Listener>>, metrics: Vec<Box<dyn Listener>>) {
-        let clock = &self.handle.platform().clock;
-        let limits = &self.handle.config().limits;
-        let settings = Settings {
-            // Each address has its share.
-            max_connections: limits.client_connections / (listeners.len() + metrics.len()).max(1),
-            max_concurrent_streams: limits.client_streams,
-            ..Settings::client_api()
-        };
-        let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
-        for listener in listeners {
-            let routes = crate::api::routes(&self.handle, &calls);
-            let served = serve(listener, routes, clock.clone(), settings.clone());
-            self.tasks.spawn("listener for clients", ok(served));
-        }
-        for listener in metrics {
-            let pages = crate::api::pages(&self.handle, &calls);
-            let served = serve(listener, pages, clock.clone(), settings.clone());
-            self.tasks.spawn("listener for metrics", ok(served));
-        }
-        self.tasks.spawn("compactor", compactor::run(self.handle.clone()));
-        self.tasks.spawn("scrubber", scrub::run(self.handle.shared().clone()));
-        self.tasks.spawn("pump of the watchers", watchers::run(self.handle.clone()));
-        self.tasks.spawn("publication", ok(self.handle.clone().publish()));
-    }
-
-    fn tell_when_it_serves(&self, Listening { tell, patience }: Listening) {
-        let mut serves = self.handle.serves();
-        let clock = self.handle.platform().clock.clone();
-        self.tasks.spawn("word of readiness", async move {
-            match timeout(&*clock, patience, serves.wait_for(|serves| *serves)).await {
-                Ok(Ok(_)) => tell(),
-                Ok(Err(_)) => {}
-                Err(_) => tracing::warn!(
-                    "no quorum answers yet: ready to serve client requests that need none"
-                ),
-            }
-            Ok(())
-        });
-    }
-}
-
 /// A task that cannot fail but by a panic.
 async fn ok(work: impl Future<Output = ()>) -> Result<(), Fatal> {
     work.await;
     Ok(())
-}
-
-struct Listeners {
-    client: Vec<Box<dyn Listener>>,
-    metrics: Vec<Box<dyn Listener>>,
-    peer: Vec<Box<dyn Listener>>,
-}
-
-impl Listeners {
-    async fn bind(config: &Config, platform: &Platform) -> Result<Listeners, Fatal> {
-        let client = bind_all(platform, &config.listen_client, "client").await?;
-        let peer = bind_all(platform, &config.listen_peer, "peer").await?;
-        let metrics = bind_all(platform, &config.listen_metrics, "metrics").await?;
-        Ok(Listeners { client, metrics, peer })
-    }
-}
-
-async fn bind_all(
-    platform: &Platform,
-    addrs: &[SocketAddr],
-    whose: &str,
-) -> Result<Vec<Box<dyn Listener>>, Fatal> {
-    let mut bound = Vec::new();
-    for &addr in addrs {
-        let listener = platform.net.listen(addr).await.map_err(Fatal::io(format!(
-            "listen for {whose} traffic on {addr} (is another process using the port?)"
-        )))?;
-        tracing::info!(address = %listener.local_addr().unwrap_or(addr), "listening for {whose} traffic");
-        bound.push(listener);
-    }
-    Ok(bound)
 }

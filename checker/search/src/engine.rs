@@ -1,21 +1,16 @@
 //! The search itself: it lifts operations out of the list of calls and returns, and puts them back.
 
+mod attempts;
+mod classes;
+mod stuck;
+
+pub(crate) use attempts::by_search;
+pub use attempts::search;
+
 use super::cache::{Cache, combine, scatter};
 use super::list::{self, END, List};
-use crate::model::{Call, Limits, Lookahead, Model, Outcome, SearchResult, Stuck};
-
-/// Decides whether a history is linearizable: directly if the model can, else by search.
-pub fn search<M: Model>(model: &M, calls: &[Call<M::Op>], limits: &Limits) -> SearchResult {
-    let needed = base_bytes(model, calls);
-    if needed > limits.memory_bytes {
-        let outcome = Outcome::Unknown(Stuck::default());
-        return SearchResult { outcome, steps: 0, memory: Some(needed) };
-    }
-    match model.directly(calls) {
-        Some(outcome) => SearchResult { outcome, steps: calls.len() as u64, memory: None },
-        None => by_search(model, calls, limits),
-    }
-}
+use crate::model::{Call, Limits, Lookahead, Model, Outcome};
+use classes::{Equal, equal};
 
 /// The most bytes per operation that the model may take to decide directly or to look ahead.
 const OF_MODEL: usize = 320;
@@ -32,53 +27,6 @@ fn base_bytes<M: Model>(model: &M, calls: &[Call<M::Op>]) -> usize {
     calls.len() * each + model.lookahead_bytes(calls) + FIXED
 }
 
-/// Runs searches with two orders of candidates in turn, with growing budgets. The order in which
-/// candidates are tried decides between milliseconds and hours, and neither order is best for every
-/// history.
-pub(crate) fn by_search<M: Model>(
-    model: &M,
-    calls: &[Call<M::Op>],
-    limits: &Limits,
-) -> SearchResult {
-    const FIRST_BUDGET: u64 = 100_000;
-    let mut spent = 0;
-    let mut budget = FIRST_BUDGET.min(limits.steps);
-    let mut furthest = Stuck::default();
-    let mut memory = None;
-    let mut open = vec![Prefer::Return, Prefer::Call];
-    loop {
-        let mut decided = None;
-        open.retain(|prefer| {
-            let left = limits.steps.saturating_sub(spent);
-            if decided.is_some() || left == 0 {
-                return true;
-            }
-            let limits = Limits { steps: budget.min(left), ..*limits };
-            let found = decide(model, calls, &limits, *prefer);
-            spent += found.steps;
-            match found.outcome {
-                Outcome::Unknown(stuck) => {
-                    if stuck.order.len() >= furthest.order.len() {
-                        furthest = stuck;
-                    }
-                }
-                outcome => decided = Some(outcome),
-            }
-            // More steps do not help a search that ran out of memory.
-            memory = memory.max(found.memory);
-            found.memory.is_none()
-        });
-        if let Some(outcome) = decided {
-            return SearchResult { outcome, steps: spent, memory: None };
-        }
-        if open.is_empty() || spent >= limits.steps {
-            let memory = memory.filter(|_| open.is_empty());
-            return SearchResult { outcome: Outcome::Unknown(furthest), steps: spent, memory };
-        }
-        budget = budget.saturating_mul(8);
-    }
-}
-
 /// The candidate that is tried first: the one that returns first, or the one called first.
 #[derive(Clone, Copy)]
 enum Prefer {
@@ -91,34 +39,6 @@ struct Attempt {
     prefer: Prefer,
     /// The seed of the keys of sets of operations.
     seed: u64,
-}
-
-fn decide<M: Model>(
-    model: &M,
-    calls: &[Call<M::Op>],
-    limits: &Limits,
-    prefer: Prefer,
-) -> SearchResult {
-    let one = |seed, limits: &Limits| {
-        let mut search = Search::new(model, calls, limits, Attempt { prefer, seed });
-        let outcome = search.run();
-        let memory = search
-            .out_of_memory
-            .then(|| search.base_bytes + search.cache_bytes + search.path_bytes);
-        (SearchResult { outcome, steps: search.steps, memory }, search.pruned)
-    };
-    let (first, pruned) = one(0, limits);
-    if !pruned || !matches!(first.outcome, Outcome::Illegal(_)) {
-        return first;
-    }
-    // Two sets with the same 128-bit key would prune wrongly, at odds that never occur. A verdict
-    // of "illegal" is worth a second search with other keys.
-    let (second, _) = one(0x6a09_e667_f3bc_c908, limits);
-    let steps = first.steps + second.steps;
-    match second.outcome {
-        Outcome::Unknown(_) => SearchResult { steps, ..first },
-        _ => SearchResult { steps, ..second },
-    }
 }
 
 struct Linearized<S> {
@@ -419,59 +339,4 @@ impl<'a, M: Model> Search<'a, M> {
             self.furthest.next.push((op, impossible));
         }
     }
-
-    /// The longest order that failed, in words. If a candidate is legal and only the lookahead
-    /// forbids it, the order goes on with this candidate, and the operation that it makes
-    /// impossible is reported.
-    fn stuck(&mut self) -> Stuck {
-        let Furthest { order, state, next, .. } = &mut self.furthest;
-        let (mut order, next) = (std::mem::take(order), std::mem::take(next));
-        let Some(state) = state.take() else { return Stuck { order, ..Stuck::default() } };
-        let why = |state: &M::State, op: usize| {
-            let mismatch = self.model.step(state, &self.calls[op].op).err()?;
-            Some((op, mismatch.to_string()))
-        };
-        let mut rejected: Vec<_> = next.iter().filter_map(|(op, _)| why(&state, *op)).collect();
-        let further = next.iter().find_map(|(op, impossible)| {
-            let after = self.model.step(&state, &self.calls[*op].op).ok()?;
-            Some((*op, why(&after, (*impossible)?)?))
-        });
-        if let Some((op, impossible)) = further {
-            order.push(op);
-            rejected = vec![impossible];
-        }
-        Stuck { order, rejected, among: None }
-    }
-}
-
-/// The operations with the same effect as an operation.
-#[derive(Clone, Copy)]
-struct Equal {
-    /// The number of the class of equal operations; END for an operation without equals.
-    class: u32,
-    /// For an indeterminate operation: its predecessor, the last earlier call of an indeterminate
-    /// operation with the same effect, or END. The predecessor stands for this operation until the
-    /// search linearizes the predecessor.
-    twin: u32,
-}
-
-/// The equal operations of each operation, and the number of classes.
-fn equal<M: Model>(model: &M, calls: &[Call<M::Op>]) -> (Vec<Equal>, usize) {
-    let effects = calls.iter().enumerate();
-    let effects = effects.filter_map(|(op, call)| Some((model.effect(&call.op)?, call.call, op)));
-    let mut effects: Vec<([u64; 3], u64, usize)> = effects.collect();
-    effects.sort_unstable();
-    let mut all = vec![Equal { class: END, twin: END }; calls.len()];
-    let mut classes = 0;
-    for same in effects.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1) {
-        let mut twin = END;
-        for (_, _, op) in same {
-            all[*op].class = classes;
-            if calls[*op].returned.is_none() {
-                all[*op].twin = std::mem::replace(&mut twin, *op as u32);
-            }
-        }
-        classes += 1;
-    }
-    (all, classes as usize)
 }

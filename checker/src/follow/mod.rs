@@ -24,11 +24,13 @@
 //! not name the initial store, since all answers together infer it.
 
 mod advance;
+mod decided;
 mod end;
 mod enter;
 mod entry;
 mod ledger;
 mod options;
+mod push;
 mod runs;
 mod window;
 
@@ -39,14 +41,13 @@ use ledger::Ledger;
 pub use options::FollowOptions;
 use runs::Runs;
 
-use crate::assumptions::by_itself;
-use crate::budget::{FIXED, needed_for, too_much};
-use crate::history::{History, Origin, Record, Role};
+use crate::budget::FIXED;
+use crate::history::{Origin, Record, Role};
 use crate::linearizability::Bounds;
 use crate::linearizability::followed::ambiguity::AmbiguousRevision;
 use crate::model::Store;
-use crate::verdict::{Doubt, Figures, LINEARIZABILITY, Verdict};
-use crate::{Contradiction, initial_store, refusal, words};
+use crate::verdict::{Figures, LINEARIZABILITY, Verdict};
+use crate::{Contradiction, refusal, words};
 
 /// The progress of the judgement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -167,69 +168,6 @@ impl Follower {
         }
     }
 
-    /// Takes the next record.
-    pub fn push(&mut self, record: Record) -> Result<Progress, Contradiction> {
-        if self.broken.is_some() {
-            self.records += 1;
-            return Ok(self.progress());
-        }
-        by_itself(&record)
-            .map_err(|(cause, remedy)| self.flaw(&record, (cause.to_owned(), remedy)))?;
-        if !self.ids.insert(record.id) {
-            let cause = format!("the id {} is used twice", record.id);
-            return Err(self.flaw(&record, (cause, "give each record an id of its own")));
-        }
-        if record.call_ns < self.called_before {
-            let cause = format!(
-                "it was called before {}, and everything called before that is said to stand above",
-                self.called_before
-            );
-            return Err(self.flaw(&record, (cause, "say so only when every call is written")));
-        }
-        if self.store.is_none() {
-            let origin = self.origin.clone();
-            let first = History { origin, records: vec![record.clone()] };
-            let given =
-                initial_store::given(&first).map_err(|cause| self.flaw(&record, (cause, START)))?;
-            if let Some(store) = &given {
-                self.ledger.begin(store);
-            }
-            self.store = given;
-            self.begun = record.return_ns.unwrap_or(0);
-        } else if record.call_ns < self.begun {
-            let cause = "it was called before the first record returned".to_owned();
-            return Err(self.flaw(&record, (cause, START)));
-        }
-        self.records += 1;
-        self.gathered_bytes += needed_for(std::iter::once(&record)) + LISTS;
-        self.fresh.push(record);
-        self.keep_within_memory()?;
-        Ok(self.progress())
-    }
-
-    /// Keeps within the memory allowed: judges early if memory runs short, and gives up if that
-    /// does not help.
-    fn keep_within_memory(&mut self) -> Result<(), Contradiction> {
-        let most = self.options.memory_bytes;
-        let needed = |follower: &Self| follower.kept_bytes + follower.gathered_bytes;
-        if needed(self) > most && self.gathered_bytes > most / 8 {
-            self.settle()?;
-        }
-        if needed(self) > most && self.broken.is_none() {
-            self.end(Some(too_much(needed(self), &self.options.of_the_whole())));
-        }
-        Ok(())
-    }
-
-    /// Counts the bytes of the kept records.
-    fn count_kept(&mut self) {
-        let held = self.held.iter().map(|held| &held.record).chain(&self.fresh);
-        let lists = (self.held.len() + self.fresh.len()) as u64 * LISTS;
-        let store = self.store.as_ref().map_or(0, Store::held_bytes);
-        self.kept_bytes = FIXED + store + lists + needed_for(held.chain(self.ledger.records()));
-        self.gathered_bytes = 0;
-    }
-
     /// Promises that every record called before a moment was pushed. A call in flight holds the
     /// promise back until it returns or is given up as unknown.
     pub fn called_before(&mut self, ns: u64) -> Result<Progress, Contradiction> {
@@ -291,45 +229,6 @@ impl Follower {
         Contradiction { place: self.records as usize, id: record.id, what, cause, remedy }
     }
 
-    /// Ends the judgement: the verdict cannot change any more.
-    fn end(&mut self, verdict: Option<Verdict>) {
-        let held = std::mem::take(&mut self.held);
-        let records: Vec<Record> = held.into_iter().map(|held| held.record).collect();
-        if let Some(verdict) = &verdict {
-            self.show(verdict, &records);
-        }
-        self.broken = verdict.map(|verdict| self.weigh(verdict));
-        self.fresh.clear();
-    }
-
-    /// Keeps the records that a verdict names.
-    fn show(&mut self, verdict: &Verdict, records: &[Record]) {
-        let named = match verdict {
-            Verdict::Broken(violation) => &violation.evidence,
-            Verdict::Unknown(doubt) => &doubt.evidence,
-            Verdict::Legal => return,
-        };
-        let of_leases = self.ledger.records().filter(|record| named.contains(&record.id));
-        let records = records.iter().filter(|record| named.contains(&record.id));
-        let all: BTreeMap<u64, &Record> =
-            of_leases.chain(records).map(|record| (record.id, record)).collect();
-        self.evidence = all.into_values().cloned().collect();
-    }
-
-    /// Downgrades a violation to unknown if it follows a guess or rests on an incomplete recording.
-    fn weigh(&self, verdict: Verdict) -> Verdict {
-        let Verdict::Broken(violation) = verdict else { return verdict };
-        let why = match self.guessed {
-            Some(revision) => format!("which unknown write made revision {revision} was guessed"),
-            None if self.interrupted => {
-                "the recording was interrupted, and what was in flight is not in it".to_owned()
-            }
-            None => return Verdict::Broken(violation),
-        };
-        let reason = format!("{why}, so this proves nothing: {}", violation.reason);
-        Verdict::Unknown(Doubt { checker: violation.checker, reason, evidence: violation.evidence })
-    }
-
     /// Asserts the invariant, record by record.
     fn check_invariants(&self) {
         let base = self.base();
@@ -361,47 +260,8 @@ impl Follower {
     }
 }
 
-/// A judgement moves a record between lists, and a list may be half empty.
-const LISTS: u64 = 2 * size_of::<Held>() as u64;
-
 const START: &str = "begin with a range over all keys before anything else is called, or leave \
                      start_revision out";
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::history::{Header, PutRequest, PutResponse, Request, Response};
-
-    /// Four puts were read, one after another, and all but the last are judged.
-    fn follower() -> Follower {
-        let mut follower = Follower::new(Origin::default(), FollowOptions::default());
-        for id in 1..=4 {
-            let request = Request::Put(PutRequest { key: "a".into(), ..PutRequest::default() });
-            let header = Some(Header { revision: id as i64 + 1, ..Header::default() });
-            let answer = Response::Put(PutResponse { header, prev_kv: None });
-            let record = Record::called(id, 1, 1, 10 * id, request).ok(10 * id + 5, answer);
-            follower.push(record).expect("a right record");
-        }
-        follower.called_before(100).expect("a right moment");
-        follower.settle().expect("a right recording");
-        assert!(follower.broken().is_none() && follower.progress().kept < 4);
-        follower.check_invariants();
-        follower
-    }
-
-    #[test]
-    #[should_panic(expected = "record 9 is held, but was not read")]
-    fn a_record_from_nowhere_is_noticed() {
-        let mut follower = follower();
-        follower.held[0].record.id = 9;
-        follower.check_invariants();
-    }
-
-    #[test]
-    #[should_panic(expected = "of revision 2 is held")]
-    fn a_record_of_a_revision_that_is_certain_is_noticed() {
-        let mut follower = follower();
-        follower.held[0].role = Role::Mutator(2);
-        follower.check_invariants();
-    }
-}
+mod tests;

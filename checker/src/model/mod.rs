@@ -13,6 +13,7 @@
 //! The store does not model compaction. A compaction only forbids reads, and its answer does not
 //! say when it took effect: the caller judges that.
 
+mod compare;
 mod execute;
 mod index;
 mod leases;
@@ -24,9 +25,10 @@ mod store;
 mod tests;
 mod validate;
 
+pub use compare::differ;
 pub use execute::Refusal;
 pub(crate) use index::KeyIndex;
-pub use mismatch::{Mismatch, Scope, Told, differ};
+pub use mismatch::{Mismatch, Scope, Told};
 pub use read::{View, holds};
 pub use span::Span;
 pub use store::{Change, Store, Version};

@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
-use super::{FlagError, Flags, in_url};
+use super::addresses::in_url;
+use super::{FlagError, Flags};
 use crate::config::{InitialMember, host, place};
 
 /// The flag's default, which nobody has written.

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
 
-use super::{FlagError, Flags, address, addresses, in_url};
+use super::addresses::{address, addresses, in_url};
+use super::{FlagError, Flags};
 use crate::config::{host, is_secure, peer_addr};
 use crate::platform::real::{Credentials, Dialect, Files, Guests, Security, Version};
 

@@ -2,13 +2,15 @@
 
 mod applied;
 mod members;
+mod proposed;
+mod ready;
 mod received;
 mod snapshots;
+mod standing;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::admissions::Admissions;
@@ -16,18 +18,17 @@ use super::audit::Audit;
 use super::backlog::Backlog;
 use super::cutting::Cutting;
 use super::event::Event;
-use super::handle::{NodeStatus, Shared};
+use super::handle::Shared;
 use super::intake::Intake;
 use super::promoter::Promoter;
-use super::proposals::{Office, Proposals};
+use super::proposals::Proposals;
 use super::reads::Reads;
 use super::stopping::Stopping;
 use super::{Fatal, applier, writer};
 use crate::command::ProposalId;
 use crate::consensus::Core;
-use crate::consensus::types::{Index, Message, MessageBody, Ready, Role, Status};
+use crate::consensus::types::{Index, Message, Role};
 use crate::peer::{Allowance, Peers, Share};
-use crate::probe::{Said, Standing};
 use crate::{planted, probe};
 use members::Changes;
 use snapshots::Beside;
@@ -186,17 +187,6 @@ impl EventLoop {
         }
     }
 
-    /// Says whether the member can serve: somebody leads, storage works, and entries are applied.
-    fn tell_health(&mut self) {
-        let writes = !self.core.storage_hangs() && self.shared.ballast.is_held();
-        let serves = self.status().told().1 != 0 && !self.core.state_hangs() && writes;
-        self.shared.serves.send_if_modified(|served| {
-            let is_news = *served != serves;
-            *served = serves;
-            is_news
-        });
-    }
-
     fn on_event(&mut self, event: Event) {
         match event {
             Event::Peer(received) => self.on_received(received),
@@ -234,174 +224,6 @@ impl EventLoop {
             Event::Stopped | Event::Fatal(_) => unreachable!("the loop ends on these"),
         }
     }
-
-    /// Gives the core, or the leader's member, the proposals that nobody has.
-    fn hand_out_proposals(&mut self) {
-        let Status { role, term, leader, .. } = self.core.status();
-        self.intake.leads_in(if role == Role::Leader { term } else { 0 });
-        if self.is_way_full {
-            return;
-        }
-        for (id, command) in self.proposals.take(Office { term, leader }) {
-            if role == Role::Leader && self.must_wait(&command) {
-                self.proposals.refused(id);
-                continue;
-            }
-            let is_taken = if role == Role::Leader {
-                self.take_in(id, command)
-            } else {
-                self.pass_on(Office { term, leader }, command)
-            };
-            if !is_taken {
-                self.is_way_full = true;
-                self.proposals.refused(id);
-            }
-        }
-    }
-
-    /// A proposal of this member's clients goes into its own log.
-    fn take_in(&mut self, id: ProposalId, command: Bytes) -> bool {
-        let Some(share) = self.intake.share(command.len()) else { return false };
-        let is_taken = self.append(command);
-        if is_taken {
-            self.intake.took(self.core.last_index(), Some(id), share);
-        }
-        is_taken
-    }
-
-    fn pass_on(&self, office: Office, command: Bytes) -> bool {
-        let Office { term, leader } = office;
-        let from = self.shared.identity.member_id;
-        self.peers.takes_proposal(leader, command.len())
-            && self.peers.send(Message {
-                from,
-                to: leader,
-                term,
-                body: MessageBody::Propose { command },
-            })
-    }
-
-    /// Hands out what the core wants done until it wants nothing more.
-    fn process_all(&mut self) -> Result<(), Fatal> {
-        if !self.core.hands_over() {
-            for (message, share) in std::mem::take(&mut self.held) {
-                self.on_proposal(message, share);
-            }
-            self.begin_defragmentation();
-        }
-        if self.stopping.is_due(&self.core) {
-            let _ = self.applier.send(applier::Job::Stop);
-        }
-        loop {
-            self.hand_out_proposals();
-            if let Some(context) = self.reads.start(self.core.status().leader) {
-                self.core.read_index(context);
-            }
-            if !self.core.has_ready() {
-                break;
-            }
-            let ready = self.core.ready();
-            if let Some(broken) = ready.broken {
-                return Err(broken.into());
-            }
-            self.process_ready(ready);
-        }
-        self.reads.release(self.applied);
-        self.publish();
-        self.ending.take().map_or(Ok(()), Err)
-    }
-
-    fn process_ready(&mut self, ready: Ready) {
-        for message in ready.messages {
-            let to = message.to;
-            tell(&message, true);
-            if !self.peers.send(message) {
-                self.core.unreachable(to);
-            }
-        }
-        if let Some(batch) = ready.append {
-            self.backlog.writes(batch.token, &batch.entries);
-            let _ = self.writer.send(writer::Job::Append(batch));
-        }
-        if !ready.committed.is_empty() {
-            self.backlog.applies(&ready.committed);
-            let _ = self.applier.send(applier::Job::Apply(ready.committed));
-        }
-        for read in ready.reads {
-            self.reads.confirm(&read.context, read.index);
-        }
-        for context in ready.dropped_reads {
-            self.reads.dropped(&context, self.core.status().leader);
-        }
-        for to in ready.snapshots_to {
-            let term = self.core.status().term;
-            let peers = self.peers.clone();
-            let wanted = applier::Export { to, term, peers };
-            let _ = self.applier.send(applier::Job::Export(wanted));
-        }
-    }
-
-    /// Shows where the member stands to the services, and says once that it serves.
-    fn publish(&mut self) {
-        let status = self.status();
-        let mut shown = self.shared.status.write().expect("no holder panics");
-        if shown.leader != status.leader && status.leader != 0 {
-            self.shared.metrics.leader_changes.add(1);
-        }
-        if shown.leader != status.leader || shown.term != status.term {
-            tracing::info!(
-                term = status.term,
-                leader = format_args!("{:x}", status.leader),
-                name = self.shared.name_of(status.leader),
-                role = ?self.core.role(),
-                "leadership changed"
-            );
-        }
-        self.shared.register.set_empty(self.core.last_index() == 0);
-        let is_news = shown.told().1 != status.told().1;
-        *shown = status;
-        drop(shown);
-        if is_news {
-            // Whoever has just been served is not told that the member does not serve.
-            self.tell_health();
-        }
-        probe::stands(|| self.standing());
-    }
-
-    /// Where the member stands now.
-    fn status(&self) -> NodeStatus {
-        let Status { term, leader, commit, .. } = self.core.status();
-        NodeStatus {
-            leader,
-            term,
-            durable_term: self.core.durable_term(),
-            commit_index: commit,
-            applied_index: self.applied,
-        }
-    }
-
-    /// The member's description of itself.
-    fn standing(&self) -> Standing {
-        let store = self.shared.store();
-        Standing {
-            applied: self.applied,
-            revision: store.revision(),
-            compact_revision: store.compact_revision(),
-            watchers: self.shared.hub.lock().expect("no holder panics").watchers(),
-            outbox_bytes: self.peers.waiting_bytes(),
-            taken_bytes: self.intake.taken_bytes(),
-            backlog_bytes: self.backlog.bytes(),
-            is_beside_taken: self.beside.is_busy,
-            ..self.core.standing()
-        }
-    }
-}
-
-/// Tells whoever looks at the run of a message.
-fn tell(message: &Message, is_sent: bool) {
-    let Message { from, to, term, body } = message;
-    let peer = if is_sent { *to } else { *from };
-    probe::said(&Said { peer, is_sent, term: *term, words: body });
 }
 
 /// Ticks of a heartbeat interval in an election timeout.

@@ -1,112 +1,33 @@
 //! What the services hold of the node: propose, wait for a read index, look at state and status.
 
+mod lease_time;
+mod members;
+mod shared;
+
 use std::collections::BTreeSet;
-use std::pin::pin;
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
-use super::ballast::Ballast;
 use super::event::{Event, NodeError, Proposal};
-use super::lessor::{Ask, Word};
 use super::metrics::Metrics;
 use super::storing;
-use crate::command::{
-    Alarm, Attributes, Draft, Header, MemberChange, MemberChangeKind, MemberRecord, Proposable,
-    ProposalId, Rejected,
-};
+use crate::command::{Alarm, Draft, Header, Proposable, ProposalId, Rejected};
 use crate::config::Config;
 use crate::consensus::TransferError;
 use crate::consensus::types::{Index, NodeId, Term};
 use crate::identity::Identity;
 use crate::mvcc::Store;
-use crate::peer::{Allowance, Beginning, LeaseTime, Peers, Register, Traffic};
+use crate::peer::{Allowance, Traffic};
 use crate::platform::{Platform, timeout};
 use crate::watch::Hub;
-
-/// Pause before a member says again who it is.
-const PUBLISH_AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-/// Pause before the leader is asked for the time of a lease again.
-const ASK_LESSOR_AGAIN_AFTER: Duration = Duration::from_millis(50);
+pub use members::Member;
+pub(crate) use shared::Shared;
 
 /// A cheap handle to the running node.
 #[derive(Clone)]
 pub struct Handle(Arc<Shared>);
-
-/// What the handle, the loop and the applier share.
-pub(crate) struct Shared {
-    pub(crate) identity: Identity,
-    pub(crate) beginning: Beginning,
-    pub(crate) register: Arc<Register>,
-    pub(crate) config: Config,
-    pub(crate) platform: Platform,
-    pub(crate) ballast: Arc<Ballast>,
-    pub(crate) inbox: mpsc::Sender<Event>,
-    pub(crate) lessor: mpsc::Sender<Word>,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) traffic: Traffic,
-    pub(crate) peers: Peers,
-    pub(crate) store: RwLock<Arc<Store>>,
-    pub(crate) hub: Arc<Mutex<Hub>>,
-    pub(crate) hub_work: Notify,
-    /// Bytes of answers that clients have not taken yet.
-    pub(crate) answers: Allowance,
-    pub(crate) status: RwLock<NodeStatus>,
-    /// Whether the member can serve: somebody leads, and what is committed is applied here.
-    pub(crate) serves: watch::Sender<bool>,
-    /// Who belonged to the cluster when this member began.
-    pub(crate) members: Vec<MemberRecord>,
-}
-
-impl Shared {
-    /// The current state.
-    pub(crate) fn store(&self) -> Arc<Store> {
-        Arc::clone(&self.store.read().expect("no holder panics"))
-    }
-
-    /// A change of who belongs to the cluster, as this member was told to have it judged.
-    pub(crate) fn member_change(&self, kind: MemberChangeKind) -> MemberChange {
-        let Config { is_strict, learners_max, joins, .. } = self.config;
-        let founders = if joins { Vec::new() } else { self.members.clone() };
-        MemberChange { kind, founders, is_strict, learners_max }
-    }
-
-    /// Who belongs to the cluster; nothing while a member that joins has not heard of itself.
-    pub(crate) fn known_members(&self) -> Option<Vec<MemberRecord>> {
-        let cluster = self.store().cluster();
-        let known = &cluster.members.known;
-        if known.is_empty() {
-            return (!self.config.joins).then(|| self.members.clone());
-        }
-        Some(known.values().cloned().collect())
-    }
-
-    /// What a member calls itself, or was called when the cluster was declared; empty when nobody has said.
-    pub(crate) fn name_of(&self, id: NodeId) -> String {
-        let cluster = self.store().cluster();
-        let said = cluster.published.get(&id).map(|said| &said.name);
-        let declared = self.members.iter().find(|member| member.id == id);
-        let declared = declared.map(|member| &member.name);
-        said.filter(|name| !name.is_empty()).or(declared).cloned().unwrap_or_default()
-    }
-}
-
-/// A member of the cluster as the API shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
-    /// Its id.
-    pub id: u64,
-    /// Its name.
-    pub name: String,
-    /// Where peers reach it.
-    pub peer_urls: Vec<String>,
-    /// Where clients reach the member; empty until the member published them.
-    pub client_urls: Vec<String>,
-    /// Whether it receives without voting.
-    pub is_learner: bool,
-}
 
 /// Where this member stands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -156,12 +77,6 @@ impl Handle {
         &self.0.traffic
     }
 
-    /// Whether this member receives without voting.
-    pub fn is_learner(&self) -> bool {
-        let own = self.0.identity.member_id;
-        self.members().iter().any(|member| member.id == own && member.is_learner)
-    }
-
     /// How the member was set up.
     pub fn config(&self) -> &Config {
         &self.0.config
@@ -185,56 +100,6 @@ impl Handle {
     /// Whether this member can serve now, and from now on.
     pub fn serves(&self) -> watch::Receiver<bool> {
         self.0.serves.subscribe()
-    }
-
-    /// The members of the cluster, each with the attributes it published last.
-    pub fn members(&self) -> Vec<Member> {
-        let cluster = self.store().cluster();
-        let members = self.0.known_members().unwrap_or_else(|| self.0.members.clone());
-        let member = |record: MemberRecord| {
-            let said = cluster.published.get(&record.id);
-            let MemberRecord { id, name, peer_urls, is_learner, .. } = record;
-            Member {
-                id,
-                name: said.map_or(name, |said| said.name.clone()),
-                peer_urls,
-                client_urls: said.map(|said| said.client_urls.clone()).unwrap_or_default(),
-                is_learner,
-            }
-        };
-        members.into_iter().map(member).collect()
-    }
-
-    /// Changes who belongs to the cluster, if this member has been connected to enough voters for a while.
-    pub async fn change_members(
-        &self,
-        kind: MemberChangeKind,
-    ) -> Result<Result<(), Rejected>, NodeError> {
-        let change = self.0.member_change(kind);
-        if let Err(rejected) = self.0.check_connections(&change) {
-            return Ok(Err(rejected));
-        }
-        self.propose(change).await
-    }
-
-    /// Tells the cluster how this member is called and where clients reach it, until it has been heard.
-    pub(crate) async fn publish(self) {
-        let own = Attributes {
-            member: self.identity().member_id,
-            name: self.config().name.clone(),
-            client_urls: self.config().advertise_client_urls.clone(),
-            life: self.0.beginning.life,
-        };
-        loop {
-            if self.read_index().await.is_ok()
-                && (self.store().cluster().published.get(&own.member) == Some(&own)
-                    || matches!(self.propose(own.clone()).await, Ok(Ok(()))))
-            {
-                tracing::info!("ready to serve client requests");
-                return;
-            }
-            self.0.platform.clock.sleep(PUBLISH_AGAIN_AFTER).await;
-        }
     }
 
     /// The watch hub. Hold the lock briefly and never across an await.
@@ -290,43 +155,6 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         let read = self.ask(Event::Read { reply }, answer).await.and_then(|read| read);
         read.inspect_err(|error| self.0.metrics.read_failed(*error))
-    }
-
-    /// The time of a lease, from whoever leads; it begins anew if `renews`. Nothing when there is no such lease.
-    pub async fn lease_time(&self, id: i64, renews: bool) -> Result<Option<LeaseTime>, NodeError> {
-        let clock = &self.0.platform.clock;
-        let answered = async {
-            loop {
-                let leader = self.status().leader;
-                let time = if leader == self.0.identity.member_id {
-                    let (reply, time) = oneshot::channel();
-                    let _ = self.0.lessor.send(Word::Asked(Ask { id, renews, reply })).await;
-                    time.await.ok()
-                } else if leader == 0 {
-                    None
-                } else {
-                    self.ask_lessor(leader, id, renews).await
-                };
-                match time {
-                    Some(time) => return time,
-                    None => clock.sleep(ASK_LESSOR_AGAIN_AFTER).await,
-                }
-            }
-        };
-        timeout(&**clock, self.request_timeout(), answered).await.map_err(|_| NodeError::Timeout)
-    }
-
-    /// Asks another member, for as long as that leads.
-    async fn ask_lessor(&self, leader: NodeId, id: i64, renews: bool) -> Option<Option<LeaseTime>> {
-        let mut asked = pin!(self.0.peers.ask_lessor(leader, id, renews));
-        while self.status().leader == leader {
-            tokio::select! {
-                biased;
-                time = &mut asked => return time.ok(),
-                () = self.0.platform.clock.sleep(ASK_LESSOR_AGAIN_AFTER) => {}
-            }
-        }
-        None
     }
 
     /// Hands leadership to another member, and waits until that one leads.

@@ -14,6 +14,9 @@
 //! # Source
 //! etcd `lease/lessor.go`: the extension at promotion, the looks twice a second, the notes every five minutes.
 
+mod questions;
+mod times;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -23,10 +26,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::{Fatal, Handle};
 use crate::command::{LeaseExpire, LeaseMark, LeaseNote, Proposable};
 use crate::consensus::types::Term;
-use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
-use crate::{planted, probe};
+use crate::probe;
 
 /// Between two looks for leases that ran out.
 const LOOK_AFTER: Duration = Duration::from_millis(500);
@@ -162,77 +164,6 @@ struct Done {
 }
 
 impl Lessor {
-    /// Takes office, or leaves it. False while another member leads.
-    fn holds_office(&mut self) -> bool {
-        let (status, store) = (self.node.status(), self.node.store());
-        let leads = status.leader == self.node.identity().member_id;
-        // What was committed before its term a leader has applied when it has applied something of its term.
-        let term = if leads && store.applied().term == status.term { status.term } else { 0 };
-        if term != self.term {
-            self.term = term;
-            if !planted!("M59") {
-                self.ends.clear();
-            }
-            self.unsure.clear();
-            if term != 0 {
-                self.begin_times();
-            }
-        }
-        term != 0
-    }
-
-    /// Every lease gets all of its time anew, or what was noted of it, and an election timeout on top.
-    fn begin_times(&mut self) {
-        let now = self.node.platform().clock.now();
-        let extension = self.node.config().election_timeout;
-        self.noted_at = now;
-        for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
-            let left = if remaining > 0 { remaining } else { ttl };
-            if planted!("M59") && self.ends.contains_key(&id) {
-                continue;
-            }
-            self.ends.insert(id, (granted, now + seconds(left) + extension));
-        }
-    }
-
-    /// Learns of leases that came and went.
-    fn look(&mut self) {
-        if !self.holds_office() {
-            return;
-        }
-        let (now, leases) = (self.node.platform().clock.now(), self.node.store().leases());
-        let is_there =
-            |id: &i64, granted: u64| leases.get(id).is_some_and(|lease| lease.granted == granted);
-        self.ends.retain(|id, (granted, _)| is_there(id, *granted));
-        self.unsure.retain(|id, _| self.ends.contains_key(id));
-        for (id, Lease { ttl, granted, .. }) in leases {
-            self.ends.entry(id).or_insert_with(|| (granted, now + seconds(ttl)));
-        }
-    }
-
-    /// Whether nothing is applied, though something is committed. Such a time does not count, once it is longer than
-    /// the time between two looks: no moment is given back twice.
-    fn stands_still(&mut self) -> bool {
-        let (applied, committed) =
-            (self.node.store().applied().index, self.node.status().commit_index);
-        let (now, is_behind) = (self.node.platform().clock.now(), applied < committed);
-        let stands_still = is_behind && self.looked.is_behind && applied == self.looked.applied;
-        if !stands_still {
-            self.looked = Looked { applied, is_behind, moved_at: now, ..self.looked };
-            return false;
-        }
-        if now >= self.looked.moved_at + 2 * LOOK_AFTER {
-            probe!("leases wait for the applier");
-            // It began before the last look that saw it move, and ends before the next one that does.
-            let moved_at = self.looked.moved_at;
-            let began = moved_at.checked_sub(LOOK_AFTER).unwrap_or(moved_at);
-            let (from, until) = (began.max(self.looked.given_until), now + LOOK_AFTER);
-            self.ends.values_mut().for_each(|(_, end)| *end += until - from);
-            self.looked.given_until = until;
-        }
-        true
-    }
-
     /// One that could not be ended is due at the next look.
     fn end_what_ran_out(&mut self, heard: &[Word]) {
         let (now, term, store) = (self.node.platform().clock.now(), self.term, self.node.store());
@@ -307,83 +238,4 @@ impl Lessor {
             self.confirm(asks);
         }
     }
-
-    fn hear(&mut self, words: Vec<Word>) {
-        let mut asks = Vec::new();
-        for word in words {
-            match word {
-                Word::Granted(id) => self.begin_time(id),
-                Word::Asked(ask) => asks.push(ask),
-            }
-        }
-        if !asks.is_empty() {
-            self.confirm(asks);
-        }
-    }
-
-    fn begin_time(&mut self, id: i64) {
-        if self.holds_office()
-            && let Some(Lease { ttl, granted, .. }) = self.node.store().lease(id)
-        {
-            let now = self.node.platform().clock.now();
-            self.ends.insert(id, (granted, now + seconds(ttl)));
-        }
-    }
-
-    /// Has a quorum confirm the leader before it answers.
-    fn confirm(&mut self, asks: Vec<Ask>) {
-        self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
-        let node = self.node.clone();
-        self.confirmed.push(Box::pin(async move {
-            (planted!("X5") || node.read_index().await.is_ok(), asks)
-        }));
-    }
-
-    /// Answers in the name of the leader, or not at all.
-    fn answer(&mut self, asks: Vec<Ask>) {
-        if !self.holds_office() {
-            return;
-        }
-        let (now, store) = (self.node.platform().clock.now(), self.node.store());
-        let extension = self.node.config().election_timeout;
-        let mut outlived = Vec::new();
-        for ask in asks {
-            let lease = store.lease(ask.id);
-            let is_noted = lease.is_some_and(|lease| lease.remaining != 0);
-            if ask.renews && lease.is_some() && (is_noted || self.unsure.contains_key(&ask.id)) {
-                outlived.push(ask);
-                continue;
-            }
-            let time = lease.map(|Lease { ttl, granted, .. }| {
-                let anew = (granted, now + seconds(ttl));
-                let known = self.ends.entry(ask.id).or_insert(anew);
-                if ask.renews || known.0 != granted {
-                    *known = anew;
-                }
-                self.node.metrics().leases_renewed.add(u64::from(ask.renews));
-                // No more than a new leader would give it.
-                let most = seconds(ttl) + extension;
-                let left = known.1.saturating_duration_since(now).min(most);
-                LeaseTime { granted: ttl, left }
-            });
-            let _ = ask.reply.send(time);
-        }
-        if !outlived.is_empty() {
-            self.void(outlived);
-        }
-    }
-
-    /// What was noted of a lease must not outlive its renewal, nor an end that was proposed before: a new note
-    /// makes it void. The renewals wait for that.
-    fn void(&mut self, asks: Vec<Ask>) {
-        let (term, store) = (self.term, self.node.store());
-        let ids: BTreeSet<i64> = asks.iter().map(|ask| ask.id).collect();
-        let marks = ids.iter().filter_map(|id| Some((*id, store.lease(*id)?.mark(), 0)));
-        let remaining: Vec<(i64, LeaseMark, i64)> = marks.collect();
-        self.propose(LeaseNote { remaining, term }, ids.into_iter().collect(), asks);
-    }
-}
-
-fn seconds(count: i64) -> Duration {
-    Duration::from_secs(u64::try_from(count).unwrap_or(0))
 }

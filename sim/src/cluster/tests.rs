@@ -10,7 +10,7 @@ use madsim::runtime::Runtime;
 use mettle_server::probe::NAMES;
 
 use super::*;
-use crate::disk::{DiskFault, FailedSync, FileClass, Keep};
+use crate::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
 use crate::environment::EnvironmentConfig;
 use crate::planner;
 use crate::system::Mettle;

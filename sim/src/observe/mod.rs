@@ -21,6 +21,8 @@ mod office;
 mod promises;
 mod raft;
 mod rules;
+#[cfg(madsim)]
+mod simulated_media;
 mod standings;
 mod wait;
 

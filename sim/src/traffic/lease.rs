@@ -5,7 +5,10 @@ use mettle_checker::history::{
     RangeRequest, Request,
 };
 
-use super::{Draw, NO_SUCH_LEASE};
+use super::Draw;
+
+/// A lease nobody granted: puts with it are refused.
+pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
 
 /// The longest time that a lease is granted for (s): those that nobody renews run out within the run.
 pub const LONGEST_TTL: u64 = 8;

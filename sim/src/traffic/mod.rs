@@ -10,8 +10,10 @@
 mod keys;
 mod large_txn;
 mod lease;
+mod operation;
 mod own;
 mod paging;
+mod range;
 mod reference;
 mod refused;
 mod seen;
@@ -19,50 +21,22 @@ mod taping;
 mod txn;
 mod values;
 mod watch;
+mod write;
 
 pub use lease::LONGEST_TTL;
+pub use operation::{LaneNumber, Operation, Patience, When};
 pub use own::Own;
 pub use seen::Seen;
 pub use taping::{Source, Taping, Watches, check};
 pub use watch::{Beside, Start, Stop, WatchPlan, Watcher};
 
-use mettle_checker::history::{
-    Blob, DeleteRangeRequest, PutRequest, RangeRequest, Request, RequestOp, Response, SortOrder,
-    SortTarget, TxnRequest,
-};
+use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values, wide};
-use mettle_scenarios::tape::{Aim, StepName};
+use mettle_scenarios::tape::Aim;
 
-use crate::host::ClientNumber;
-use crate::member::Member;
 use crate::stream::{Stream, Streams};
 use keys::{KeyNames, Span};
 use values::ValueDraw;
-
-/// A lease nobody granted: puts with it are refused.
-const NO_SUCH_LEASE: i64 = 0x7e57;
-
-/// A lane of a client: one of its sequential processes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LaneNumber {
-    /// Whose it is.
-    pub client: ClientNumber,
-    /// From 0.
-    pub lane: u16,
-}
-
-impl LaneNumber {
-    /// Names the random streams of the lane.
-    pub fn entity(self) -> u64 {
-        u64::from(self.lane) << 32 | u64::from(self.client.get())
-    }
-
-    /// The name of an operation, by its ordinal from 1.
-    pub fn step(self, ordinal: u64) -> StepName {
-        let LaneNumber { client, lane } = self;
-        StepName { client: client.get(), lane, ordinal }
-    }
-}
 
 /// The shortest deadline of a client in a hurry (ns).
 const SHORTEST_DEADLINE_NS: u64 = 5_000_000;
@@ -83,50 +57,6 @@ pub struct Generator {
     calls: Calls,
     deadline_ns: u64,
     next_page: Option<RangeRequest>,
-}
-
-/// One operation, and how it is called.
-#[derive(Clone, Debug)]
-pub struct Operation {
-    /// Which one it is.
-    pub name: StepName,
-    /// Whom to ask, when a tape says it.
-    pub member: Option<Member>,
-    /// When to ask.
-    pub when: When,
-    /// What to ask.
-    pub request: Request,
-    /// How long to wait.
-    pub patience: Patience,
-    /// Why it is asked.
-    pub aim: Aim,
-}
-
-/// When an operation is called, in a closed loop.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
-    /// After a pause (ns).
-    After(u64),
-    /// At a time (ns), if the lane is free by then.
-    At(u64),
-}
-
-/// How long a client waits for an answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
-    /// The call's deadline (ns).
-    pub deadline_ns: u64,
-    /// It is shorter than deadlines are.
-    pub hurried: bool,
-    /// When the client drops the call, if it does (ns).
-    pub abandoned_ns: Option<u64>,
-}
-
-impl Patience {
-    /// Waits to the deadline.
-    pub fn of(deadline_ns: u64) -> Patience {
-        Patience { deadline_ns, hurried: false, abandoned_ns: None }
-    }
 }
 
 impl Generator {
@@ -280,116 +210,6 @@ impl Draw<'_> {
                 let width = 1 + self.stream.below(u64::from(self.keys.count()).min(8)) as u32;
                 Span { key, range_end: self.keys.name(first + width) }
             }
-        }
-    }
-
-    fn put(&mut self) -> PutRequest {
-        let key = self.key();
-        let mut put = PutRequest { key, value: self.values.next(), ..PutRequest::default() };
-        put.prev_kv = self.percent(30);
-        match self.stream.below(100) {
-            0 => put.lease = NO_SUCH_LEASE,
-            1 => (put.ignore_value, put.value) = (true, Blob::default()),
-            2 => put.ignore_lease = true,
-            _ => {}
-        }
-        put
-    }
-
-    fn get(&mut self) -> RangeRequest {
-        let get = RangeRequest { key: self.key(), ..RangeRequest::default() };
-        if self.percent(10) { self.with_options(get) } else { get }
-    }
-
-    fn range(&mut self) -> RangeRequest {
-        let Span { key, range_end } = self.span();
-        self.with_options(RangeRequest { key, range_end, ..RangeRequest::default() })
-    }
-
-    /// What is answered: perhaps a part, in an order, within bounds.
-    fn with_options(&mut self, mut range: RangeRequest) -> RangeRequest {
-        match self.stream.below(10) {
-            0 => range.count_only = true,
-            1 => range.keys_only = true,
-            _ => {}
-        }
-        if self.percent(30) {
-            range.limit = 1 + self.stream.below(4) as i64;
-        }
-        if self.percent(25) {
-            let orders = [SortOrder::None, SortOrder::Ascend, SortOrder::Descend];
-            // By value only where values are there to sort by.
-            let targets = [
-                SortTarget::Key,
-                SortTarget::Version,
-                SortTarget::Create,
-                SortTarget::Mod,
-                SortTarget::Value,
-            ];
-            range.sort_order = orders[self.stream.below(3) as usize];
-            range.sort_target = targets[self.stream.below(5) as usize];
-        }
-        if self.percent(10) {
-            let bound = self.seen.a_revision(&mut self.stream);
-            match self.stream.below(4) {
-                0 => range.min_mod_revision = bound,
-                1 => range.max_mod_revision = bound,
-                2 => range.min_create_revision = bound,
-                _ => range.max_create_revision = bound,
-            }
-        }
-        range
-    }
-
-    /// Mostly readable history; at times compacted or in the future, to hear the refusal.
-    fn history(&mut self) -> RangeRequest {
-        let mut range = if self.percent(50) { self.get() } else { self.range() };
-        range.revision = match self.stream.below(20) {
-            0 => 1,
-            1 if self.percent(50) => self.seen.revision() + 1,
-            1 => self.seen.revision() + 1_000_000,
-            2 => self.seen.compacted().max(1),
-            _ => self.seen.a_revision(&mut self.stream),
-        };
-        range
-    }
-
-    fn serializable(&mut self) -> RangeRequest {
-        let mut range = if self.percent(50) { self.get() } else { self.range() };
-        range.serializable = true;
-        range
-    }
-
-    fn delete(&mut self) -> DeleteRangeRequest {
-        let key = self.key();
-        DeleteRangeRequest { key, range_end: Blob::default(), prev_kv: self.percent(40) }
-    }
-
-    fn delete_range(&mut self) -> DeleteRangeRequest {
-        let first = self.key_number();
-        let width = 1 + self.stream.below(4) as u32;
-        DeleteRangeRequest {
-            key: self.keys.name(first),
-            range_end: self.keys.name(first + width),
-            prev_kv: self.percent(40),
-        }
-    }
-
-    fn delete_of(&mut self, span: Span) -> DeleteRangeRequest {
-        let Span { key, range_end } = span;
-        DeleteRangeRequest { key, range_end, prev_kv: self.percent(40) }
-    }
-
-    fn compare_and_swap(&mut self) -> TxnRequest {
-        let key = self.key();
-        let value = self.values.next();
-        let prev_kv = self.percent(30);
-        let read = RangeRequest { key: key.clone(), ..RangeRequest::default() };
-        let put = PutRequest { key: key.clone(), value, prev_kv, ..PutRequest::default() };
-        TxnRequest {
-            compare: vec![self.seen.unchanged(&key)],
-            success: vec![RequestOp::Put(put)],
-            failure: vec![RequestOp::Range(read)],
         }
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use mettle_checker::history::Request;
+use mettle_checker::history::{Request, RequestOp, TxnRequest};
 
 use mettle_scenarios::settings::WatchSettings;
 
 use super::*;
+use crate::host::ClientNumber;
 
 fn traffic() -> Traffic {
     let weights = OpWeights {

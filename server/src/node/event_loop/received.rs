@@ -1,6 +1,7 @@
 //! Takes in what other members send: messages, proposals, and refusals.
 
-use super::{EventLoop, tell};
+use super::EventLoop;
+use super::standing::tell;
 use crate::command::{Command, Rejoin};
 use crate::consensus::types::{Message, MessageBody, Role, Status};
 use crate::identity::Identity;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// Rooms whose literals become part of what is said.
-const ROOMS: [&str; 21] = [
+const ROOMS: [&str; 22] = [
     "cli/src/judge.rs",
     "cli/src/rows.rs",
     "search/src",
@@ -18,6 +18,7 @@ const ROOMS: [&str; 21] = [
     "src/lease",
     "src/refusal",
     "src/serializable.rs",
+    "src/model/compare.rs",
     "src/model/mismatch.rs",
     "src/linearizability",
     "src/session.rs",

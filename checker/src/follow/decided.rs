@@ -1,0 +1,48 @@
+//! Ends the judgement with a verdict that cannot change any more, and keeps the records that the verdict names.
+
+use std::collections::BTreeMap;
+
+use super::Follower;
+use crate::history::Record;
+use crate::verdict::{Doubt, Verdict};
+
+impl Follower {
+    /// Ends the judgement: the verdict cannot change any more.
+    pub(super) fn end(&mut self, verdict: Option<Verdict>) {
+        let held = std::mem::take(&mut self.held);
+        let records: Vec<Record> = held.into_iter().map(|held| held.record).collect();
+        if let Some(verdict) = &verdict {
+            self.show(verdict, &records);
+        }
+        self.broken = verdict.map(|verdict| self.weigh(verdict));
+        self.fresh.clear();
+    }
+
+    /// Keeps the records that a verdict names.
+    pub(super) fn show(&mut self, verdict: &Verdict, records: &[Record]) {
+        let named = match verdict {
+            Verdict::Broken(violation) => &violation.evidence,
+            Verdict::Unknown(doubt) => &doubt.evidence,
+            Verdict::Legal => return,
+        };
+        let of_leases = self.ledger.records().filter(|record| named.contains(&record.id));
+        let records = records.iter().filter(|record| named.contains(&record.id));
+        let all: BTreeMap<u64, &Record> =
+            of_leases.chain(records).map(|record| (record.id, record)).collect();
+        self.evidence = all.into_values().cloned().collect();
+    }
+
+    /// Downgrades a violation to unknown if it follows a guess or rests on an incomplete recording.
+    pub(super) fn weigh(&self, verdict: Verdict) -> Verdict {
+        let Verdict::Broken(violation) = verdict else { return verdict };
+        let why = match self.guessed {
+            Some(revision) => format!("which unknown write made revision {revision} was guessed"),
+            None if self.interrupted => {
+                "the recording was interrupted, and what was in flight is not in it".to_owned()
+            }
+            None => return Verdict::Broken(violation),
+        };
+        let reason = format!("{why}, so this proves nothing: {}", violation.reason);
+        Verdict::Unknown(Doubt { checker: violation.checker, reason, evidence: violation.evidence })
+    }
+}

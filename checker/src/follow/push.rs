@@ -1,0 +1,76 @@
+//! Takes records one by one, refuses a record that cannot be right, and keeps within the memory allowed.
+
+use super::{Follower, Held, Progress, START};
+use crate::assumptions::by_itself;
+use crate::budget::{FIXED, needed_for, too_much};
+use crate::history::{History, Record};
+use crate::model::Store;
+use crate::{Contradiction, initial_store};
+
+/// A judgement moves a record between lists, and a list may be half empty.
+const LISTS: u64 = 2 * size_of::<Held>() as u64;
+
+impl Follower {
+    /// Takes the next record.
+    pub fn push(&mut self, record: Record) -> Result<Progress, Contradiction> {
+        if self.broken.is_some() {
+            self.records += 1;
+            return Ok(self.progress());
+        }
+        by_itself(&record)
+            .map_err(|(cause, remedy)| self.flaw(&record, (cause.to_owned(), remedy)))?;
+        if !self.ids.insert(record.id) {
+            let cause = format!("the id {} is used twice", record.id);
+            return Err(self.flaw(&record, (cause, "give each record an id of its own")));
+        }
+        if record.call_ns < self.called_before {
+            let cause = format!(
+                "it was called before {}, and everything called before that is said to stand above",
+                self.called_before
+            );
+            return Err(self.flaw(&record, (cause, "say so only when every call is written")));
+        }
+        if self.store.is_none() {
+            let origin = self.origin.clone();
+            let first = History { origin, records: vec![record.clone()] };
+            let given =
+                initial_store::given(&first).map_err(|cause| self.flaw(&record, (cause, START)))?;
+            if let Some(store) = &given {
+                self.ledger.begin(store);
+            }
+            self.store = given;
+            self.begun = record.return_ns.unwrap_or(0);
+        } else if record.call_ns < self.begun {
+            let cause = "it was called before the first record returned".to_owned();
+            return Err(self.flaw(&record, (cause, START)));
+        }
+        self.records += 1;
+        self.gathered_bytes += needed_for(std::iter::once(&record)) + LISTS;
+        self.fresh.push(record);
+        self.keep_within_memory()?;
+        Ok(self.progress())
+    }
+
+    /// Keeps within the memory allowed: judges early if memory runs short, and gives up if that
+    /// does not help.
+    fn keep_within_memory(&mut self) -> Result<(), Contradiction> {
+        let most = self.options.memory_bytes;
+        let needed = |follower: &Self| follower.kept_bytes + follower.gathered_bytes;
+        if needed(self) > most && self.gathered_bytes > most / 8 {
+            self.settle()?;
+        }
+        if needed(self) > most && self.broken.is_none() {
+            self.end(Some(too_much(needed(self), &self.options.of_the_whole())));
+        }
+        Ok(())
+    }
+
+    /// Counts the bytes of the kept records.
+    pub(super) fn count_kept(&mut self) {
+        let held = self.held.iter().map(|held| &held.record).chain(&self.fresh);
+        let lists = (self.held.len() + self.fresh.len()) as u64 * LISTS;
+        let store = self.store.as_ref().map_or(0, Store::held_bytes);
+        self.kept_bytes = FIXED + store + lists + needed_for(held.chain(self.ledger.records()));
+        self.gathered_bytes = 0;
+    }
+}

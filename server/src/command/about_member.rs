@@ -1,0 +1,58 @@
+//! What the log says of a single member: its name, its lives, its alarms, and what its state adds up to.
+
+use serde::{Deserialize, Serialize};
+
+use crate::identity::Life;
+
+/// The alarm NOSPACE of a member. While any is raised, the cluster takes nothing that makes its state larger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alarm {
+    /// The member.
+    pub member: u64,
+    /// Whether the alarm is raised, or taken back.
+    pub is_raised: bool,
+}
+
+/// The alarm CORRUPT of a member, which operators raise and disarm: members with a damaged state mend themselves.
+/// While any is raised, clients write nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Corruption {
+    /// The member.
+    pub member: u64,
+    /// Whether the alarm is raised, or taken back.
+    pub is_raised: bool,
+}
+
+/// What a member's state adds up to after an entry; equal for all members whose states are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Statement {
+    /// Who says it.
+    pub member: u64,
+    /// After this entry.
+    pub index: u64,
+    /// The digest.
+    pub digest: u64,
+}
+
+/// A member that has lost its log begins another life. Whoever knows of it forgets what the old life
+/// promised; nothing that the old life acknowledged counts for this entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rejoin {
+    /// The member.
+    pub member: u64,
+    /// The life that it begins, with more starts than any before.
+    pub life: Life,
+}
+
+/// What a member tells the cluster of itself when it starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attributes {
+    /// Its id.
+    pub member: u64,
+    /// Its name.
+    pub name: String,
+    /// Where clients reach it.
+    pub client_urls: Vec<String>,
+    /// Its disk and its process.
+    pub life: Life,
+}

@@ -1,0 +1,40 @@
+//! Reads times in the notation of Go, such as `1m30s`.
+
+use std::time::Duration;
+
+const NO_TIME: &str = "expected a time such as 10m, 5s or 500ms";
+
+/// A time that passes.
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    time(text).and_then(|time| if time.is_zero() { Err(NO_TIME.to_owned()) } else { Ok(time) })
+}
+
+/// A time as Go writes it: `1m30s`, `1.5h`, `0s`.
+pub(super) fn time(text: &str) -> Result<Duration, String> {
+    let wanted = NO_TIME;
+    let mut rest = text;
+    let mut sum = Duration::ZERO;
+    if text.is_empty() {
+        return Err(wanted.to_owned());
+    }
+    while !rest.is_empty() {
+        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
+        let (count, unit) = rest.split_at(digits);
+        let end = unit.find(|c: char| c.is_ascii_digit()).unwrap_or(unit.len());
+        let (unit, more) = unit.split_at(end);
+        let unit = match unit {
+            "h" => 3600.0,
+            "m" => 60.0,
+            "s" => 1.0,
+            "ms" => 1e-3,
+            "us" => 1e-6,
+            "ns" => 1e-9,
+            _ => return Err(wanted.to_owned()),
+        };
+        let count: f64 = count.parse().map_err(|_| wanted.to_owned())?;
+        let part = Duration::try_from_secs_f64(count * unit).map_err(|_| wanted.to_owned())?;
+        sum = sum.checked_add(part).ok_or(wanted)?;
+        rest = more;
+    }
+    Ok(sum)
+}

@@ -1,0 +1,83 @@
+//! Compacts a tree: drops the changes that nobody can read any more, and joins narrow nodes.
+
+use std::sync::Arc;
+
+use super::{Child, Node, Tree};
+use crate::mvcc::index::entry::IndexEntry;
+use crate::mvcc::index::keyed::{Keyed, WIDTH};
+
+impl Tree {
+    /// Drops what compaction at `revision` makes unreachable, and hands it over.
+    pub(in crate::mvcc::index) fn compact(&mut self, revision: i64) -> Vec<IndexEntry> {
+        let mut gone = Vec::new();
+        if self.root.below().due > revision {
+            return gone;
+        }
+        Arc::make_mut(&mut self.root).compact(revision, &mut gone);
+        while let Node::Inner(children) = &*self.root
+            && children.len() < 2
+        {
+            *self = children
+                .items()
+                .first()
+                .map_or_else(Tree::default, |child| Tree { root: Arc::clone(&child.node) });
+        }
+        gone
+    }
+}
+
+impl Child {
+    /// Changes the node below, and knows it again.
+    fn change<T>(&mut self, change: impl FnOnce(&mut Node) -> T) -> T {
+        let value = change(Arc::make_mut(&mut self.node));
+        self.below = self.node.below();
+        value
+    }
+}
+
+impl Node {
+    fn compact(&mut self, revision: i64, gone: &mut Vec<IndexEntry>) {
+        match self {
+            Node::Leaf(keys) => {
+                keys.retain(|changes| changes.due() > revision || changes.compact(revision, gone));
+            }
+            Node::Inner(children) => {
+                let is_due = |child: &&mut Child| child.below.due <= revision;
+                for child in children.items_mut().iter_mut().filter(is_due) {
+                    child.change(|node| node.compact(revision, gone));
+                }
+                children.retain(|child| child.node.len() > 0);
+                join(children);
+            }
+        }
+    }
+
+    /// Adds the node behind this one, whose first key is `first`.
+    fn append(&mut self, first: &[u8], right: Node) {
+        match (self, right) {
+            (Node::Leaf(keys), Node::Leaf(more)) => keys.append(more),
+            (Node::Inner(children), Node::Inner(mut more)) => {
+                // The first of these now has somebody before it.
+                let (_, child) = more.remove(0);
+                more.insert(0, first, child);
+                children.append(more);
+            }
+            _ => unreachable!("neighbours are equally high"),
+        }
+    }
+}
+
+/// Joins neighbours that are half a node together.
+fn join(children: &mut Keyed<Child>) {
+    let mut at = 1;
+    while at < children.len() {
+        let pair = &children.items()[at - 1..=at];
+        if pair[0].node.len() + pair[1].node.len() > WIDTH / 2 {
+            at += 1;
+            continue;
+        }
+        let (first, right) = children.remove(at);
+        let right = Arc::unwrap_or_clone(right.node);
+        children.items_mut()[at - 1].change(|left| left.append(&first, right));
+    }
+}

@@ -1,0 +1,68 @@
+//! Hands out what the core wants done: to the peers, the log writer, the applier, and the reads.
+
+use super::EventLoop;
+use super::standing::tell;
+use crate::consensus::types::Ready;
+use crate::node::{Fatal, applier, writer};
+
+impl EventLoop {
+    /// Hands out what the core wants done until it wants nothing more.
+    pub(super) fn process_all(&mut self) -> Result<(), Fatal> {
+        if !self.core.hands_over() {
+            for (message, share) in std::mem::take(&mut self.held) {
+                self.on_proposal(message, share);
+            }
+            self.begin_defragmentation();
+        }
+        if self.stopping.is_due(&self.core) {
+            let _ = self.applier.send(applier::Job::Stop);
+        }
+        loop {
+            self.hand_out_proposals();
+            if let Some(context) = self.reads.start(self.core.status().leader) {
+                self.core.read_index(context);
+            }
+            if !self.core.has_ready() {
+                break;
+            }
+            let ready = self.core.ready();
+            if let Some(broken) = ready.broken {
+                return Err(broken.into());
+            }
+            self.process_ready(ready);
+        }
+        self.reads.release(self.applied);
+        self.publish();
+        self.ending.take().map_or(Ok(()), Err)
+    }
+
+    fn process_ready(&mut self, ready: Ready) {
+        for message in ready.messages {
+            let to = message.to;
+            tell(&message, true);
+            if !self.peers.send(message) {
+                self.core.unreachable(to);
+            }
+        }
+        if let Some(batch) = ready.append {
+            self.backlog.writes(batch.token, &batch.entries);
+            let _ = self.writer.send(writer::Job::Append(batch));
+        }
+        if !ready.committed.is_empty() {
+            self.backlog.applies(&ready.committed);
+            let _ = self.applier.send(applier::Job::Apply(ready.committed));
+        }
+        for read in ready.reads {
+            self.reads.confirm(&read.context, read.index);
+        }
+        for context in ready.dropped_reads {
+            self.reads.dropped(&context, self.core.status().leader);
+        }
+        for to in ready.snapshots_to {
+            let term = self.core.status().term;
+            let peers = self.peers.clone();
+            let wanted = applier::Export { to, term, peers };
+            let _ = self.applier.send(applier::Job::Export(wanted));
+        }
+    }
+}

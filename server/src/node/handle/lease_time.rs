@@ -1,0 +1,55 @@
+//! Asks the leader for the time that a lease has left. No other member knows that time.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::Handle;
+use crate::consensus::types::NodeId;
+use crate::node::event::NodeError;
+use crate::node::lessor::{Ask, Word};
+use crate::peer::LeaseTime;
+use crate::platform::timeout;
+
+/// Pause before the leader is asked for the time of a lease again.
+const ASK_LESSOR_AGAIN_AFTER: Duration = Duration::from_millis(50);
+
+impl Handle {
+    /// The time of a lease, from whoever leads; it begins anew if `renews`. Nothing when there is no such lease.
+    pub async fn lease_time(&self, id: i64, renews: bool) -> Result<Option<LeaseTime>, NodeError> {
+        let clock = &self.0.platform.clock;
+        let answered = async {
+            loop {
+                let leader = self.status().leader;
+                let time = if leader == self.0.identity.member_id {
+                    let (reply, time) = oneshot::channel();
+                    let _ = self.0.lessor.send(Word::Asked(Ask { id, renews, reply })).await;
+                    time.await.ok()
+                } else if leader == 0 {
+                    None
+                } else {
+                    self.ask_lessor(leader, id, renews).await
+                };
+                match time {
+                    Some(time) => return time,
+                    None => clock.sleep(ASK_LESSOR_AGAIN_AFTER).await,
+                }
+            }
+        };
+        timeout(&**clock, self.request_timeout(), answered).await.map_err(|_| NodeError::Timeout)
+    }
+
+    /// Asks another member, for as long as that leads.
+    async fn ask_lessor(&self, leader: NodeId, id: i64, renews: bool) -> Option<Option<LeaseTime>> {
+        let mut asked = pin!(self.0.peers.ask_lessor(leader, id, renews));
+        while self.status().leader == leader {
+            tokio::select! {
+                biased;
+                time = &mut asked => return time.ok(),
+                () = self.0.platform.clock.sleep(ASK_LESSOR_AGAIN_AFTER) => {}
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,78 @@
+//! Answers questions about leases, renewals among them, once a quorum has confirmed the leader.
+
+use std::collections::BTreeSet;
+
+use super::times::seconds;
+use super::{Ask, Lessor, Word};
+use crate::command::{LeaseMark, LeaseNote};
+use crate::mvcc::Lease;
+use crate::peer::LeaseTime;
+use crate::planted;
+
+impl Lessor {
+    pub(super) fn hear(&mut self, words: Vec<Word>) {
+        let mut asks = Vec::new();
+        for word in words {
+            match word {
+                Word::Granted(id) => self.begin_time(id),
+                Word::Asked(ask) => asks.push(ask),
+            }
+        }
+        if !asks.is_empty() {
+            self.confirm(asks);
+        }
+    }
+
+    /// Has a quorum confirm the leader before it answers.
+    pub(super) fn confirm(&mut self, asks: Vec<Ask>) {
+        self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
+        let node = self.node.clone();
+        self.confirmed.push(Box::pin(async move {
+            (planted!("X5") || node.read_index().await.is_ok(), asks)
+        }));
+    }
+
+    /// Answers in the name of the leader, or not at all.
+    pub(super) fn answer(&mut self, asks: Vec<Ask>) {
+        if !self.holds_office() {
+            return;
+        }
+        let (now, store) = (self.node.platform().clock.now(), self.node.store());
+        let extension = self.node.config().election_timeout;
+        let mut outlived = Vec::new();
+        for ask in asks {
+            let lease = store.lease(ask.id);
+            let is_noted = lease.is_some_and(|lease| lease.remaining != 0);
+            if ask.renews && lease.is_some() && (is_noted || self.unsure.contains_key(&ask.id)) {
+                outlived.push(ask);
+                continue;
+            }
+            let time = lease.map(|Lease { ttl, granted, .. }| {
+                let anew = (granted, now + seconds(ttl));
+                let known = self.ends.entry(ask.id).or_insert(anew);
+                if ask.renews || known.0 != granted {
+                    *known = anew;
+                }
+                self.node.metrics().leases_renewed.add(u64::from(ask.renews));
+                // No more than a new leader would give it.
+                let most = seconds(ttl) + extension;
+                let left = known.1.saturating_duration_since(now).min(most);
+                LeaseTime { granted: ttl, left }
+            });
+            let _ = ask.reply.send(time);
+        }
+        if !outlived.is_empty() {
+            self.void(outlived);
+        }
+    }
+
+    /// What was noted of a lease must not outlive its renewal, nor an end that was proposed before: a new note
+    /// makes it void. The renewals wait for that.
+    fn void(&mut self, asks: Vec<Ask>) {
+        let (term, store) = (self.term, self.node.store());
+        let ids: BTreeSet<i64> = asks.iter().map(|ask| ask.id).collect();
+        let marks = ids.iter().filter_map(|id| Some((*id, store.lease(*id)?.mark(), 0)));
+        let remaining: Vec<(i64, LeaseMark, i64)> = marks.collect();
+        self.propose(LeaseNote { remaining, term }, ids.into_iter().collect(), asks);
+    }
+}

@@ -1,0 +1,93 @@
+//! Keeps the time that leases have left: from the moment when the member takes office, or from the grant of a lease.
+
+use std::time::Duration;
+
+use super::{LOOK_AFTER, Lessor, Looked};
+use crate::mvcc::Lease;
+use crate::{planted, probe};
+
+impl Lessor {
+    /// Takes office, or leaves it. False while another member leads.
+    pub(super) fn holds_office(&mut self) -> bool {
+        let (status, store) = (self.node.status(), self.node.store());
+        let leads = status.leader == self.node.identity().member_id;
+        // What was committed before its term a leader has applied when it has applied something of its term.
+        let term = if leads && store.applied().term == status.term { status.term } else { 0 };
+        if term != self.term {
+            self.term = term;
+            if !planted!("M59") {
+                self.ends.clear();
+            }
+            self.unsure.clear();
+            if term != 0 {
+                self.begin_times();
+            }
+        }
+        term != 0
+    }
+
+    /// Every lease gets all of its time anew, or what was noted of it, and an election timeout on top.
+    fn begin_times(&mut self) {
+        let now = self.node.platform().clock.now();
+        let extension = self.node.config().election_timeout;
+        self.noted_at = now;
+        for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
+            let left = if remaining > 0 { remaining } else { ttl };
+            if planted!("M59") && self.ends.contains_key(&id) {
+                continue;
+            }
+            self.ends.insert(id, (granted, now + seconds(left) + extension));
+        }
+    }
+
+    pub(super) fn begin_time(&mut self, id: i64) {
+        if self.holds_office()
+            && let Some(Lease { ttl, granted, .. }) = self.node.store().lease(id)
+        {
+            let now = self.node.platform().clock.now();
+            self.ends.insert(id, (granted, now + seconds(ttl)));
+        }
+    }
+
+    /// Learns of leases that came and went.
+    pub(super) fn look(&mut self) {
+        if !self.holds_office() {
+            return;
+        }
+        let (now, leases) = (self.node.platform().clock.now(), self.node.store().leases());
+        let is_there =
+            |id: &i64, granted: u64| leases.get(id).is_some_and(|lease| lease.granted == granted);
+        self.ends.retain(|id, (granted, _)| is_there(id, *granted));
+        self.unsure.retain(|id, _| self.ends.contains_key(id));
+        for (id, Lease { ttl, granted, .. }) in leases {
+            self.ends.entry(id).or_insert_with(|| (granted, now + seconds(ttl)));
+        }
+    }
+
+    /// Whether nothing is applied, though something is committed. Such a time does not count, once it is longer than
+    /// the time between two looks: no moment is given back twice.
+    pub(super) fn stands_still(&mut self) -> bool {
+        let (applied, committed) =
+            (self.node.store().applied().index, self.node.status().commit_index);
+        let (now, is_behind) = (self.node.platform().clock.now(), applied < committed);
+        let stands_still = is_behind && self.looked.is_behind && applied == self.looked.applied;
+        if !stands_still {
+            self.looked = Looked { applied, is_behind, moved_at: now, ..self.looked };
+            return false;
+        }
+        if now >= self.looked.moved_at + 2 * LOOK_AFTER {
+            probe!("leases wait for the applier");
+            // It began before the last look that saw it move, and ends before the next one that does.
+            let moved_at = self.looked.moved_at;
+            let began = moved_at.checked_sub(LOOK_AFTER).unwrap_or(moved_at);
+            let (from, until) = (began.max(self.looked.given_until), now + LOOK_AFTER);
+            self.ends.values_mut().for_each(|(_, end)| *end += until - from);
+            self.looked.given_until = until;
+        }
+        true
+    }
+}
+
+pub(super) fn seconds(count: i64) -> Duration {
+    Duration::from_secs(u64::try_from(count).unwrap_or(0))
+}

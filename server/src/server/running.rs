@@ -1,0 +1,162 @@
+//! Starts the tasks of a member: log writer, lessor and applier first, then the tasks that serve clients.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, RwLock};
+
+use tokio::sync::{Notify, mpsc, watch};
+
+use super::opened::Storage;
+use super::{Listening, ok};
+use crate::command::MemberRecord;
+use crate::config::Config;
+use crate::identity::Identity;
+use crate::node::ballast::Ballast;
+use crate::node::event::Event;
+use crate::node::event_loop::EventLoop;
+use crate::node::handle::Shared;
+use crate::node::metrics::Metrics;
+use crate::node::{Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer};
+use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
+use crate::platform::{BoxFuture, Listener, Platform, timeout};
+use crate::transport::{Settings, serve};
+use crate::watch::Hub;
+
+/// Questions about leases that wait for an answer.
+const LEASES_ASKED_MAX: usize = 4096;
+
+/// What every part of a member is given.
+pub(super) struct Equipment {
+    pub(super) config: Config,
+    pub(super) platform: Platform,
+    pub(super) ballast: Arc<Ballast>,
+    pub(super) identity: Identity,
+    pub(super) register: Arc<Register>,
+    pub(super) allowance: Allowance,
+    pub(super) traffic: Traffic,
+    pub(super) tasks: Tasks,
+    pub(super) inbox: mpsc::Sender<Event>,
+    pub(super) members: Vec<MemberRecord>,
+    pub(super) others: BTreeMap<u64, SocketAddr>,
+}
+
+/// A member whose tasks run.
+pub(super) struct Running {
+    tasks: Tasks,
+    pub(super) event_loop: EventLoop,
+    pub(super) handle: Handle,
+}
+
+impl Running {
+    pub(super) fn start(equipment: Equipment, storage: Storage) -> Running {
+        let Equipment {
+            config,
+            platform,
+            ballast,
+            identity,
+            register,
+            allowance,
+            traffic,
+            tasks,
+            inbox,
+            members,
+            others,
+        } = equipment;
+        let Storage { wal, store, core, beginning } = storage;
+        let ways = tasks.clone();
+        let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
+        let own = Speaker { identity, beginning };
+        // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
+        let settings = WaySettings {
+            outbox_messages: config.limits.outbox_messages,
+            outbox_bytes: config.limits.outbox_bytes,
+            silence_max: config.election_timeout,
+            traffic: traffic.clone(),
+        };
+        let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
+        let metrics = Arc::new(Metrics::default());
+        let (writer, writer_jobs) = mpsc::unbounded_channel();
+        let (applier, applier_jobs) = mpsc::unbounded_channel();
+        let writes = writer::run(
+            wal,
+            platform.clone(),
+            ballast.clone(),
+            metrics.clone(),
+            writer_jobs,
+            inbox.clone(),
+        );
+        tasks.spawn("log writer", writes);
+        let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
+        let shared = Arc::new(Shared {
+            identity,
+            beginning,
+            register,
+            members,
+            hub: Arc::new(Mutex::new(Hub::with_limits(store.revision(), config.limits.watch))),
+            hub_work: Notify::new(),
+            answers: Allowance::new(config.limits.answers_bytes),
+            store: RwLock::new(Arc::new(store)),
+            status: RwLock::new(NodeStatus::default()),
+            serves: watch::Sender::new(false),
+            inbox,
+            lessor,
+            metrics: metrics.clone(),
+            traffic,
+            peers: peers.clone(),
+            config,
+            platform,
+            ballast,
+        });
+        let leases = lessor::run(Handle::new(shared.clone()), asked);
+        tasks.spawn("lessor", leases);
+        let applies = applier::run(shared.clone(), applier_jobs, tasks.clone());
+        tasks.spawn("applier", applies);
+        let event_loop = EventLoop::new(core, shared.clone(), peers, allowance, writer, applier);
+        Running { tasks, event_loop, handle: Handle::new(shared) }
+    }
+
+    pub(super) fn serve_clients(
+        &self,
+        listeners: Vec<Box<dyn Listener>>,
+        metrics: Vec<Box<dyn Listener>>,
+    ) {
+        let clock = &self.handle.platform().clock;
+        let limits = &self.handle.config().limits;
+        let settings = Settings {
+            // Each address has its share.
+            max_connections: limits.client_connections / (listeners.len() + metrics.len()).max(1),
+            max_concurrent_streams: limits.client_streams,
+            ..Settings::client_api()
+        };
+        let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
+        for listener in listeners {
+            let routes = crate::api::routes(&self.handle, &calls);
+            let served = serve(listener, routes, clock.clone(), settings.clone());
+            self.tasks.spawn("listener for clients", ok(served));
+        }
+        for listener in metrics {
+            let pages = crate::api::pages(&self.handle, &calls);
+            let served = serve(listener, pages, clock.clone(), settings.clone());
+            self.tasks.spawn("listener for metrics", ok(served));
+        }
+        self.tasks.spawn("compactor", compactor::run(self.handle.clone()));
+        self.tasks.spawn("scrubber", scrub::run(self.handle.shared().clone()));
+        self.tasks.spawn("pump of the watchers", watchers::run(self.handle.clone()));
+        self.tasks.spawn("publication", ok(self.handle.clone().publish()));
+    }
+
+    pub(super) fn tell_when_it_serves(&self, Listening { tell, patience }: Listening) {
+        let mut serves = self.handle.serves();
+        let clock = self.handle.platform().clock.clone();
+        self.tasks.spawn("word of readiness", async move {
+            match timeout(&*clock, patience, serves.wait_for(|serves| *serves)).await {
+                Ok(Ok(_)) => tell(),
+                Ok(Err(_)) => {}
+                Err(_) => tracing::warn!(
+                    "no quorum answers yet: ready to serve client requests that need none"
+                ),
+            }
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,72 @@
+//! Opens a log: reads its segments, or begins the first one.
+
+use std::sync::Arc;
+
+use super::{Options, Wal};
+use crate::identity::Identity;
+use crate::platform::{Disk, Open};
+use crate::wal::error::{WalError, io_error};
+use crate::wal::layout::next_page;
+use crate::wal::recover::{self, COPY_SUFFIX, Recovered};
+use crate::wal::segment::{segment_number, segment_path};
+
+impl Wal {
+    /// Opens the log in `dir`, or begins one, and returns what it held.
+    pub async fn open(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        identity: Identity,
+        options: Options,
+    ) -> Result<(Wal, Recovered), WalError> {
+        disk.create_dir(dir).await.map_err(|source| io_error("create", dir, source))?;
+        let parent = dir.rsplit_once('/').map_or("", |(parent, _)| parent);
+        disk.sync_dir(parent).await.map_err(|source| io_error("sync", parent, source))?;
+        let names = disk.list(dir).await.map_err(|source| io_error("list", dir, source))?;
+        let numbers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
+        for name in names.iter().filter(|name| name.ends_with(COPY_SUFFIX)) {
+            let path = format!("{dir}/{name}");
+            disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
+        }
+        let end = recover::read(&*disk, dir, identity, &numbers).await?;
+        let (sequence, crc, torn_bytes) = (end.sequence, end.crc, end.torn_bytes);
+        let life = end.content.life;
+        let (hard_state, start, entries) = end.content.finish().map_err(|damage| {
+            let number = end.segments.last().map_or(1, |segment| segment.number);
+            WalError::Corrupt { path: segment_path(dir, number), offset: end.at, damage }
+        })?;
+        let is_new = end.file.is_none();
+        let recovered = Recovered { hard_state, snapshot: start, entries, life, torn_bytes };
+        let file = if let Some(file) = end.file {
+            file
+        } else {
+            let path = segment_path(dir, 1);
+            let file = disk.open(&path, Open::Truncate).await;
+            file.map_err(|source| io_error("create", &path, source))?
+        };
+        let mut wal = Wal {
+            disk,
+            dir: dir.to_owned(),
+            identity,
+            options,
+            segments: end.segments,
+            file,
+            written: end.at,
+            filled: next_page(end.at),
+            buffer: Vec::new(),
+            sequence,
+            crc,
+            durable: sequence,
+            unsealed: true,
+            hard_state,
+            life,
+            start: recovered.snapshot.clone(),
+            cut: 0,
+            last_index: recovered.last_index(),
+            poisoned: false,
+        };
+        if is_new {
+            wal.begin_segment(1).await?;
+        }
+        Ok((wal, recovered))
+    }
+}

@@ -1,0 +1,101 @@
+//! Begins a segment when the last one is full, and removes old segments after the log was cut.
+
+use super::Wal;
+use crate::consensus::types::SnapshotMark;
+use crate::platform::Open;
+use crate::wal::error::WalError;
+use crate::wal::layout::{BATCH_HEADER_LEN, SegmentHeader, next_page};
+use crate::wal::record::RecordRef;
+use crate::wal::segment::{Segment, segment_path};
+use crate::{planted, probe};
+
+impl Wal {
+    /// Lets the log begin after `mark`, which the state machine's durable state must cover. What that
+    /// leaves over goes with [`Wal::remove_oldest`].
+    pub async fn cut(&mut self, mark: &SnapshotMark) -> Result<(), WalError> {
+        self.refuse_poisoned()?;
+        if mark.index <= self.start.index {
+            return Ok(());
+        }
+        assert!(
+            mark.index <= self.last_index,
+            "cut at {}, but the log ends at {}",
+            mark.index,
+            self.last_index
+        );
+        let body = RecordRef { start: Some(mark), ..RecordRef::default() }.encode();
+        self.make_room(body.len()).await?;
+        self.start = mark.clone();
+        self.unsealed = true;
+        self.encode(&body);
+        self.sync().await?;
+        self.cut = mark.index + u64::from(planted!("M08"));
+        Ok(())
+    }
+
+    /// Removes the oldest segment if the log was cut after all of it. Answers whether there was one.
+    ///
+    /// One by one: a crash must not leave a gap between two segments, and appends may come between.
+    pub async fn remove_oldest(&mut self) -> Result<bool, WalError> {
+        self.refuse_poisoned()?;
+        if self.segments.len() < 2 || self.segments[0].highest > self.cut {
+            return Ok(false);
+        }
+        let path = segment_path(&self.dir, self.segments[0].number);
+        let done = self.disk.remove(&path).await;
+        self.checked("remove", &path, done)?;
+        let done = self.disk.sync_dir(&self.dir).await;
+        self.checked("sync", &path, done)?;
+        self.segments.remove(0);
+        for pair in self.segments.windows(2) {
+            let (one, next) = (pair[0].number, pair[1].number);
+            assert_eq!(next, one + 1, "a segment follows segment {one}");
+        }
+        probe!("wal segments removed");
+        Ok(true)
+    }
+
+    /// Begins a new segment when this one has no room for a body of `len` bytes.
+    pub(super) async fn make_room(&mut self, len: usize) -> Result<(), WalError> {
+        let grown = next_page(self.written) + (self.buffer.len() + BATCH_HEADER_LEN + len) as u64;
+        if grown > self.options.segment_bytes {
+            self.sync().await?;
+            let number = self.active().number + 1;
+            self.begin_segment(number).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates a segment and makes its head durable. Everything before it is durable already.
+    pub(super) async fn begin_segment(&mut self, number: u64) -> Result<(), WalError> {
+        let last = self.segments.last().map_or(0, |segment| segment.number);
+        assert_eq!(number, last + 1, "a segment follows segment {last}");
+        assert_eq!(self.durable, self.sequence, "batches durable and written before a segment");
+        let path = segment_path(&self.dir, number);
+        let file = self.disk.open(&path, Open::Truncate).await;
+        self.file = self.checked("create", &path, file)?;
+        let header = SegmentHeader {
+            identity: self.identity,
+            segment: number,
+            first_index: self.last_index + 1,
+            first_sequence: self.sequence + 1,
+            prev_crc: self.crc,
+        };
+        (self.written, self.filled) = (0, 0);
+        self.buffer = header.encode();
+        self.segments.push(Segment { number, highest: 0 });
+        let head = RecordRef {
+            hard_state: Some(self.hard_state),
+            start: Some(&self.start),
+            life: (self.life.incarnation != 0).then_some(self.life),
+            ..RecordRef::default()
+        };
+        self.encode(&head.encode());
+        self.sync().await?;
+        if planted!("M09") {
+            return Ok(());
+        }
+        let done = self.disk.sync_dir(&self.dir).await;
+        self.checked("sync", &path, done)
+    }
+}

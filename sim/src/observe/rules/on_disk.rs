@@ -1,0 +1,100 @@
+//! What a member says must agree with what lies on the members' disks.
+
+use mettle_server::probe::Fact;
+
+use super::Rules;
+use crate::member::Member;
+use crate::observe::disk_log::Media;
+use crate::observe::promises::{LogEnd, LogState, Vote};
+use crate::observe::raft::{LastEntry, Raft};
+
+impl Rules {
+    /// Holds elections, acknowledgements and commits against Raft's safety properties.
+    pub(super) fn safety(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+        let broken = match fact {
+            Fact::Voted { term, candidate } => {
+                let vote = Vote { term, candidate };
+                self.raft.voted(member, vote, &mut self.durable, media);
+                return;
+            }
+            Fact::BecameLeader { term } => self.raft.elected(member, term, &self.durable),
+            Fact::Acknowledged { term, index } => {
+                let leader = self.leader_of.get(&term).filter(|leader| **leader != member);
+                let Some(&leader) = leader else { return };
+                let end = LogEnd { term, index };
+                vec![self.raft.acknowledged(member, end, leader, &mut self.durable, media)]
+            }
+            Fact::Committed { index, term, .. } if !self.committed.contains_key(&index) => {
+                let mut latest = self.leader_of.iter().rev();
+                let led = latest.find(|(_, leader)| **leader == member).map(|(term, _)| *term);
+                let Some(led) = led.filter(|led| *led > term) else { return };
+                self.durable.look(media);
+                vec![Raft::committed_earlier(LastEntry { term, index }, led, &self.durable)]
+            }
+            _ => return,
+        };
+        for broken in broken {
+            self.note(now_ns, broken);
+        }
+    }
+
+    /// Holds what is committed against the disk of whoever leads.
+    pub(super) fn lead(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+        match fact {
+            Fact::BecameLeader { term } => {
+                self.in_office.insert(member, (term, now_ns));
+                if self.leader_now() == Some(member) {
+                    self.office.leads(now_ns, member);
+                }
+            }
+            Fact::SteppedDown { .. } => drop(self.in_office.remove(&member)),
+            Fact::Committed { index, .. } => {
+                let leader = self.leader_now().filter(|leader| self.durable.trusts(*leader));
+                let log = leader.and_then(|leader| self.durable.log_of(media, leader));
+                let broken = log
+                    .and_then(|log| self.office.committed(now_ns, index, log.last.max(log.start)));
+                self.note(now_ns, broken);
+            }
+            _ => {}
+        }
+    }
+
+    /// Holds what a member promises, or has read of its promises, against its disk.
+    pub(super) fn promise(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+        if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
+            let broken = self.promises.takes_part(member);
+            self.note(now_ns, broken);
+            let broken = self.durable.takes_part(media, member);
+            self.note(now_ns, broken);
+        }
+        let broken = match fact {
+            Fact::Voted { term, candidate } => {
+                let vote = Vote { term, candidate };
+                let durable = self.durable.log_of(media, member);
+                durable.and_then(|durable| self.promises.voted(member, vote, durable))
+            }
+            Fact::Acknowledged { term, index } => {
+                let end = LogEnd { term, index };
+                let durable = self.durable.log_of(media, member);
+                durable.and_then(|durable| self.promises.acknowledged(member, end, durable))
+            }
+            Fact::Recovered { term, vote, start, last, digest } => {
+                let read = LogState { term, vote, start, last, digest };
+                self.promises.recovered(member, read)
+            }
+            Fact::BeginsNewLog => {
+                // Nobody who counts the new life's votes counts the old life's.
+                self.vote_of.retain(|(voter, _), _| *voter != member);
+                self.durable.begins_new_log(member);
+                self.promises.begins_new_log(member, self.durable.is_damaged(member))
+            }
+            Fact::StandsAt { index } => {
+                self.promises.stands(member, index);
+                None
+            }
+            Fact::Applied { index, .. } => self.promises.applied(member, index),
+            _ => None,
+        };
+        self.note(now_ns, broken);
+    }
+}

@@ -1,0 +1,101 @@
+//! What one member says must agree with what all members have said before.
+
+use mettle_reports::timeline::Leadership;
+
+use super::Rules;
+use crate::member::Member;
+use crate::observe::durable::Broken;
+
+/// At most one member leads a term.
+pub const ONE_LEADER: &str = "one leader per term";
+/// A member votes for at most one candidate in a term, also across restarts.
+pub const ONE_VOTE: &str = "one vote per member and term";
+/// Members that hold an index to be committed hold the same entry.
+pub const COMMITTED_EQUAL: &str = "committed prefix equal";
+/// Nothing is applied that no member holds to be committed.
+pub const APPLIED_COMMITTED: &str = "applied never ahead of committed";
+/// Members that applied the same index arrived at the same revision.
+pub const APPLIED_EQUAL: &str = "applied revisions equal";
+
+/// Members at the same revision, equally compacted, hold the same.
+pub const HASHES_EQUAL: &str = "hashes equal at equal revision";
+
+/// States are equal after the same entry: at each member, and after a restart or a snapshot.
+pub const STATES_EQUAL: &str = "states equal after the same entry";
+
+impl Rules {
+    pub(super) fn hash(
+        &mut self,
+        member: Member,
+        revision: i64,
+        compacted: i64,
+        hash: u32,
+    ) -> Broken {
+        let (first_hash, first) =
+            *self.hashed.entry((revision, compacted)).or_insert((hash, member));
+        (first_hash != hash).then(|| {
+            let reason = format!(
+                "at revision {revision}, compacted at {compacted}, {first} holds {first_hash:08x} \
+                 and {member} {hash:08x}"
+            );
+            (HASHES_EQUAL, reason)
+        })
+    }
+
+    pub(super) fn digest(&mut self, member: Member, index: u64, digest: u32) -> Broken {
+        let (first_digest, first) = *self.digested.entry(index).or_insert((digest, member));
+        (first_digest != digest).then(|| {
+            let reason = if first == member {
+                format!("{member} knew something else after entry {index} than it knows now")
+            } else {
+                format!("after entry {index} {first} and {member} know different things")
+            };
+            (STATES_EQUAL, reason)
+        })
+    }
+
+    pub(super) fn leader(&mut self, at_ns: u64, member: Member, term: u64) -> Broken {
+        self.leaders.push(Leadership { at_ns, term, member: member.into() });
+        let first = *self.leader_of.entry(term).or_insert(member);
+        (first != member)
+            .then(|| (ONE_LEADER, format!("{first} and {member} both lead term {term}")))
+    }
+
+    pub(super) fn vote(&mut self, member: Member, term: u64, candidate: u64) -> Broken {
+        let first = *self.vote_of.entry((member, term)).or_insert(candidate);
+        (first != candidate).then(|| {
+            let reason =
+                format!("{member} voted for {first:x} and for {candidate:x} in term {term}");
+            (ONE_VOTE, reason)
+        })
+    }
+
+    pub(super) fn commit(&mut self, member: Member, index: u64, term: u64, crc: u32) -> Broken {
+        self.committed_by.insert(member, index);
+        let (first_term, first_crc, first) =
+            *self.committed.entry(index).or_insert((term, crc, member));
+        ((first_term, first_crc) != (term, crc)).then(|| {
+            let reason = format!(
+                "entry {index} is of term {first_term} with CRC {first_crc:08x} for {first}, of \
+                 term {term} with CRC {crc:08x} for {member}"
+            );
+            (COMMITTED_EQUAL, reason)
+        })
+    }
+
+    pub(super) fn apply(&mut self, member: Member, index: u64, revision: i64) -> Broken {
+        self.applied_by.insert(member, (index, revision));
+        let committed = self.committed.last_key_value().map_or(0, |(index, _)| *index);
+        if index > committed {
+            let reason = format!("{member} applied entry {index}; committed so far: {committed}");
+            return Some((APPLIED_COMMITTED, reason));
+        }
+        let (first_revision, first) = *self.applied.entry(index).or_insert((revision, member));
+        (first_revision != revision).then(|| {
+            let reason = format!(
+                "after entry {index} {first} was at revision {first_revision}, {member} at {revision}"
+            );
+            (APPLIED_EQUAL, reason)
+        })
+    }
+}

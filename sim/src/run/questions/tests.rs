@@ -1,0 +1,130 @@
+//! Each rule for answers holds on lawful answers and breaks on wrong ones.
+
+use mettle_server::probe::NAMES;
+
+use super::rules::{DOWNGRADE, HASHES, HEALTH, IDS, MEMBERS, STATE};
+use super::*;
+use crate::planner;
+
+const M1: Member = Member::new(1);
+const M2: Member = Member::new(2);
+
+fn rules() -> Rules {
+    let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
+    let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
+    Rules::new(&planner::plan(&scenario, 1, &[]))
+}
+
+fn header(member_id: u64, revision: i64) -> pb::ResponseHeader {
+    pb::ResponseHeader { cluster_id: 1, member_id, revision, raft_term: 1 }
+}
+
+fn listed(number: u64, name: &str) -> pb::Member {
+    pb::Member {
+        id: 10 + number,
+        name: name.to_owned(),
+        peer_urls: vec![format!("http://10.0.0.{number}:2380")],
+        client_urls: Vec::new(),
+        is_learner: false,
+    }
+}
+
+fn list(members: Vec<pb::Member>) -> Answer {
+    Answer::Members(pb::MemberListResponse { header: Some(header(11, 5)), members })
+}
+
+fn status(revision: i64, applied: u64, leader: u64) -> Answer {
+    Answer::Status(pb::StatusResponse {
+        header: Some(header(11, revision)),
+        raft_applied_index: applied,
+        raft_index: 20,
+        raft_term: 1,
+        db_size: 4096,
+        version: "3.7.0".to_owned(),
+        leader,
+        ..pb::StatusResponse::default()
+    })
+}
+
+fn hash(member_id: u64, hash_revision: i64, hash: u32) -> Answer {
+    let header = Some(header(member_id, 9));
+    let answer = pb::HashKvResponse { header, hash, compact_revision: 3, hash_revision };
+    Answer::Hash { asked: 0, answer }
+}
+
+fn rule(rules: &mut Rules, member: Member, answer: &Answer) -> Option<&'static str> {
+    rules.hear(member, answer, 50).map(|(rule, _)| rule)
+}
+
+#[test]
+fn members_are_listed_as_they_are() {
+    let good = || vec![listed(2, "m2"), listed(1, "m1"), listed(3, "")];
+    assert_eq!(rule(&mut rules(), M1, &list(good())), None, "a name may not be known yet");
+    let mut wrong = [good(), good(), good(), good()];
+    wrong[0].pop();
+    wrong[1][0].name = "m1".to_owned();
+    wrong[2][2].is_learner = true;
+    wrong[3].push(listed(3, "m3"));
+    for wrong in wrong {
+        assert_eq!(rule(&mut rules(), M1, &list(wrong)), Some(MEMBERS));
+    }
+    let mut other = rules();
+    assert_eq!(rule(&mut other, M2, &hash(11, 9, 1)), None);
+    assert_eq!(rule(&mut other, M1, &list(good())), Some(IDS), "m2 answered under the id of m1");
+}
+
+#[test]
+fn a_status_is_one_that_can_be() {
+    let unknown = rule(&mut rules(), M1, &status(50, 20, 99));
+    assert_eq!(unknown, None, "who is there is not known yet");
+    let mut rules = rules();
+    let members = vec![listed(1, ""), listed(2, ""), listed(3, "")];
+    assert_eq!(rule(&mut rules, M1, &list(members)), None);
+    for good in [status(50, 20, 12), status(1, 0, 0)] {
+        assert_eq!(rule(&mut rules, M1, &good), None);
+    }
+    for wrong in [status(51, 20, 12), status(50, 21, 12), status(50, 20, 99), status(50, 20, 11)] {
+        assert_eq!(rule(&mut rules, M1, &wrong), Some(STATUS));
+    }
+}
+
+#[test]
+fn all_members_have_one_version_and_none_goes_back() {
+    let of = |version: &str| {
+        let Answer::Status(status) = status(9, 9, 0) else { unreachable!("it is a status") };
+        Answer::Status(pb::StatusResponse { version: version.to_owned(), ..status })
+    };
+    let mut rules = rules();
+    assert_eq!(rule(&mut rules, M1, &of("3.7.0")), None);
+    assert_eq!(rule(&mut rules, M1, &of("3.6.0")), Some(STATUS));
+    assert_eq!(rule(&mut self::rules(), M1, &of("")), Some(STATUS));
+    assert_eq!(rule(&mut rules, M1, &Answer::GoesBack), Some(DOWNGRADE));
+    let hash =
+        |revision| Answer::State(pb::HashResponse { header: Some(header(11, revision)), hash: 1 });
+    assert_eq!(rule(&mut rules, M1, &hash(50)), None);
+    assert_eq!(rule(&mut rules, M1, &hash(51)), Some(STATE));
+}
+
+#[test]
+fn who_knows_no_leader_does_not_serve() {
+    let health = |serves, before, after, took_ns| {
+        let health = Health { serves, leaders: [before, after], took_ns };
+        rule(&mut rules(), M1, &Answer::Health(health))
+    };
+    assert_eq!(health(true, (4, 0), (4, 0), 1_000), Some(HEALTH));
+    assert_eq!(health(false, (4, 0), (4, 0), 1_000), None);
+    assert_eq!(health(true, (4, 12), (4, 0), 1_000), None);
+    assert_eq!(health(true, (4, 0), (5, 0), 1_000), None);
+    assert_eq!(health(true, (4, 0), (4, 0), SECOND_NS), None, "somebody may have led meanwhile");
+}
+
+#[test]
+fn hashes_of_one_version_agree_and_ids_stay() {
+    let mut rules = rules();
+    assert_eq!(rule(&mut rules, M1, &hash(11, 9, 1)), None);
+    assert_eq!(rule(&mut rules, M2, &hash(12, 9, 1)), None);
+    assert_eq!(rule(&mut rules, M2, &hash(12, 8, 2)), None);
+    assert_eq!(rule(&mut rules, M2, &hash(12, 9, 2)), Some(HASHES));
+    assert_eq!(rule(&mut rules, M2, &hash(13, 9, 1)), Some(IDS));
+    assert_eq!(rule(&mut rules, M1, &hash(12, 9, 1)), Some(IDS));
+}

@@ -1,0 +1,71 @@
+//! Ranges: one key or several, now or in the past, with every option of a read.
+
+use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
+
+use super::{Draw, Span};
+
+impl Draw<'_> {
+    pub(super) fn get(&mut self) -> RangeRequest {
+        let get = RangeRequest { key: self.key(), ..RangeRequest::default() };
+        if self.percent(10) { self.with_options(get) } else { get }
+    }
+
+    pub(super) fn range(&mut self) -> RangeRequest {
+        let Span { key, range_end } = self.span();
+        self.with_options(RangeRequest { key, range_end, ..RangeRequest::default() })
+    }
+
+    /// What is answered: perhaps a part, in an order, within bounds.
+    fn with_options(&mut self, mut range: RangeRequest) -> RangeRequest {
+        match self.stream.below(10) {
+            0 => range.count_only = true,
+            1 => range.keys_only = true,
+            _ => {}
+        }
+        if self.percent(30) {
+            range.limit = 1 + self.stream.below(4) as i64;
+        }
+        if self.percent(25) {
+            let orders = [SortOrder::None, SortOrder::Ascend, SortOrder::Descend];
+            // By value only where values are there to sort by.
+            let targets = [
+                SortTarget::Key,
+                SortTarget::Version,
+                SortTarget::Create,
+                SortTarget::Mod,
+                SortTarget::Value,
+            ];
+            range.sort_order = orders[self.stream.below(3) as usize];
+            range.sort_target = targets[self.stream.below(5) as usize];
+        }
+        if self.percent(10) {
+            let bound = self.seen.a_revision(&mut self.stream);
+            match self.stream.below(4) {
+                0 => range.min_mod_revision = bound,
+                1 => range.max_mod_revision = bound,
+                2 => range.min_create_revision = bound,
+                _ => range.max_create_revision = bound,
+            }
+        }
+        range
+    }
+
+    /// Mostly readable history; at times compacted or in the future, to hear the refusal.
+    pub(super) fn history(&mut self) -> RangeRequest {
+        let mut range = if self.percent(50) { self.get() } else { self.range() };
+        range.revision = match self.stream.below(20) {
+            0 => 1,
+            1 if self.percent(50) => self.seen.revision() + 1,
+            1 => self.seen.revision() + 1_000_000,
+            2 => self.seen.compacted().max(1),
+            _ => self.seen.a_revision(&mut self.stream),
+        };
+        range
+    }
+
+    pub(super) fn serializable(&mut self) -> RangeRequest {
+        let mut range = if self.percent(50) { self.get() } else { self.range() };
+        range.serializable = true;
+        range
+    }
+}
