@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::error::{WalError, io_error};
-use super::layout::{BatchHeader, encode_batch};
+use super::layout::{BATCH_HEADER_LEN, BatchHeader, encode_batch, next_page};
 use super::record::RecordRef;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{AppendBatch, HardState, Index, SnapshotMark};
@@ -159,7 +159,7 @@ impl Wal {
             let (offset, bytes) = self.take_buffer();
             let written = || probe!("wal written, not yet synced");
             let done = self.file.write_and_sync(offset, bytes, written).await;
-            self.checked("write", &self.active_path(), done)?
+            self.written_to_active(done)?
         };
         if let Err(source) = synced {
             probe!("wal sync failed");
@@ -210,6 +210,9 @@ impl Wal {
             durable_to: self.durable,
             prev_crc: self.crc,
         };
+        // What is gathered goes to the disk in whole pages.
+        let len = self.buffer.len();
+        self.buffer.reserve(next_page((len + BATCH_HEADER_LEN + body.len()) as u64) as usize - len);
         self.crc = encode_batch(&mut self.buffer, self.identity, header, body);
         self.sequence += 1;
     }
@@ -224,6 +227,11 @@ impl Wal {
 
     fn refuse_poisoned(&self) -> Result<(), WalError> {
         if self.poisoned { Err(WalError::Poisoned) } else { Ok(()) }
+    }
+
+    /// [`Wal::checked`] for a write to the last segment, whose path is needed only for an error.
+    fn written_to_active<T>(&mut self, done: io::Result<T>) -> Result<T, WalError> {
+        done.or_else(|error| self.checked("write", &self.active_path(), Err(error)))
     }
 
     /// After an error nobody knows what the disk holds: no further use.

@@ -90,7 +90,9 @@ impl Scan {
         if let Some(hard_state) = record.hard_state {
             self.hard_state = hard_state;
         }
-        if let Some(first) = record.entries.first() {
+        if let Some(first) = record.entries.first()
+            && self.entries.last_key_value().is_some_and(|(last, _)| *last >= first.index)
+        {
             self.entries.split_off(&first.index);
         }
         for entry in &record.entries {

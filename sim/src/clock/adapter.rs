@@ -19,7 +19,10 @@ const SLICE_NS: u64 = 500_000;
 
 /// The clocks of one host.
 #[derive(Clone)]
-pub struct SimClock {
+pub struct SimClock(Arc<Shared>);
+
+/// What a host's clock shares with each of its timers.
+struct Shared {
     clocks: Clocks,
     /// This host's among them.
     own: Arc<Entry>,
@@ -28,7 +31,7 @@ pub struct SimClock {
     /// The processor's time that one event takes (ns).
     event_ns: u64,
     /// The time of events that was not taken yet (ns).
-    owed_ns: Arc<AtomicU64>,
+    owed_ns: AtomicU64,
     /// The instant at which every monotonic clock showed 0.
     start: Instant,
 }
@@ -40,22 +43,23 @@ impl SimClock {
         let passed = time.elapsed();
         let start = time.now_instant().checked_sub(passed).expect("the world began at an instant");
         let own = clocks.entry(host);
-        SimClock { clocks, own, time, host, event_ns, owed_ns: Arc::default(), start }
+        let owed_ns = AtomicU64::new(0);
+        SimClock(Arc::new(Shared { clocks, own, time, host, event_ns, owed_ns, start }))
     }
 
     fn monotonic_of(&self, instant: Instant) -> u64 {
-        instant.saturating_duration_since(self.start).as_nanos() as u64
+        instant.saturating_duration_since(self.0.start).as_nanos() as u64
     }
 }
 
 impl platform::Clock for SimClock {
     fn now(&self) -> Instant {
-        let now_ns = self.clocks.now_ns();
-        self.start + Duration::from_nanos(self.own.standing().clock.monotonic(now_ns))
+        let now_ns = self.0.clocks.now_ns();
+        self.0.start + Duration::from_nanos(self.0.own.standing().clock.monotonic(now_ns))
     }
 
     fn wall(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_nanos(self.clocks.wall(self.host))
+        SystemTime::UNIX_EPOCH + Duration::from_nanos(self.0.clocks.wall(self.0.host))
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn platform::Sleep>> {
@@ -64,12 +68,12 @@ impl platform::Clock for SimClock {
     }
 
     fn work(&self, events: usize) -> Option<Pin<Box<dyn platform::Sleep>>> {
-        let new_ns = self.event_ns * events as u64;
-        let owed_ns = self.owed_ns.fetch_add(new_ns, Ordering::Relaxed) + new_ns;
+        let new_ns = self.0.event_ns * events as u64;
+        let owed_ns = self.0.owed_ns.fetch_add(new_ns, Ordering::Relaxed) + new_ns;
         if owed_ns < SLICE_NS {
             return None;
         }
-        self.owed_ns.store(0, Ordering::Relaxed);
+        self.0.owed_ns.store(0, Ordering::Relaxed);
         Some(self.sleep(Duration::from_nanos(owed_ns)))
     }
 }
@@ -91,8 +95,8 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let Sleep { clock: SimClock { clocks, own, time, host, .. }, deadline_ns, alarm } =
-            self.get_mut();
+        let Sleep { clock, deadline_ns, alarm } = self.get_mut();
+        let Shared { clocks, own, time, host, .. } = &*clock.0;
         let at_ns = own.standing().clock.true_time_of(*deadline_ns);
         let (polled, armed) = alarm.poll(time, at_ns, cx);
         if let Some(slot) = armed {

@@ -66,8 +66,9 @@ impl Drop for Alarm {
 /// Wakes somebody at a moment of true time, at once if it is over.
 pub(crate) fn ring(time: &TimeHandle, at_ns: u64, waker: &Waker) {
     let ahead_ns = at_ns.saturating_sub(time.elapsed().as_nanos() as u64);
-    let mut sleep = time.sleep(Duration::ZERO);
-    Pin::new(&mut sleep).reset(time.now_instant() + Duration::from_nanos(ahead_ns));
+    let deadline = time.now_instant() + Duration::from_nanos(ahead_ns);
+    let mut sleep = time.sleep_until(deadline);
+    Pin::new(&mut sleep).reset(deadline);
     if Pin::new(&mut sleep).poll(&mut Context::from_waker(waker)).is_ready() {
         waker.wake_by_ref();
     }

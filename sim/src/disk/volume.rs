@@ -194,11 +194,8 @@ impl Volume {
         if self.barriers.is_empty() || self.stalled_by().is_some() {
             return;
         }
-        for barrier in std::mem::take(&mut self.barriers) {
-            if barrier.at_ns > now_ns {
-                self.barriers.push(barrier);
-                continue;
-            }
+        while let Some(over) = self.barriers.iter().position(|barrier| barrier.at_ns <= now_ns) {
+            let barrier = self.barriers.remove(over);
             self.changes += 1;
             match &barrier.target {
                 Target::File(file) => {

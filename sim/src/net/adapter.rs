@@ -180,14 +180,22 @@ impl AsyncRead for SimStream {
 
 impl AsyncWrite for SimStream {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let SimStream { handle, time, end, writing, .. } = &mut *self;
         loop {
             let written =
-                handle.with(|network, now_ns| network.write(now_ns, *end, bytes, cx.waker()));
+                handle.with(|network, now_ns| network.write(now_ns, *end, parts, cx.waker()));
             match written {
                 Write::Taken(len) => return Poll::Ready(Ok(len)),
                 Write::Failed(kind) => return Poll::Ready(Err(kind.into())),
@@ -202,18 +210,6 @@ impl AsyncWrite for SimStream {
 
     fn is_write_vectored(&self) -> bool {
         true
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
-        for part in parts {
-            bytes.extend_from_slice(part);
-        }
-        self.poll_write(cx, &bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

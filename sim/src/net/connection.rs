@@ -1,7 +1,7 @@
 //! Connections: two ends, and in each direction an ordered run of segments with arrival times.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, IoSlice};
 use std::task::Waker;
 
 use bytes::Bytes;
@@ -131,22 +131,20 @@ impl End {
 
 impl Network {
     pub(super) fn open(&mut self, dialler: Host, acceptor: Host) -> EndId {
-        let connection = self.next_connection;
-        self.next_connection += 1;
         let ends = [End::new(dialler), End::new(acceptor)];
-        self.connections.insert(connection, Connection { ends, silenced: None });
+        let connection = self.connections.add(Connection { ends, silenced: None });
         EndId { connection, side: 0 }
     }
 
     pub(super) fn end(&mut self, id: EndId) -> Option<&mut End> {
         self.connections
-            .get_mut(&id.connection)
+            .get_mut(id.connection)
             .map(|connection| &mut connection.ends[usize::from(id.side)])
     }
 
     /// Both ends, this one first.
     pub(super) fn pair(&mut self, id: EndId) -> Option<(&mut End, &mut End)> {
-        let [dialler, acceptor] = &mut self.connections.get_mut(&id.connection)?.ends;
+        let [dialler, acceptor] = &mut self.connections.get_mut(id.connection)?.ends;
         Some(if id.side == 0 { (dialler, acceptor) } else { (acceptor, dialler) })
     }
 
@@ -162,7 +160,7 @@ impl Network {
 
     fn select(&self, wanted: impl Fn(Host, Host) -> bool) -> Vec<EndId> {
         let mut found = Vec::new();
-        for (&connection, Connection { ends: [dialler, acceptor], .. }) in &self.connections {
+        for (connection, Connection { ends: [dialler, acceptor], .. }) in self.connections.iter() {
             if wanted(dialler.host, acceptor.host) {
                 found.push(EndId { connection, side: 0 });
             }
@@ -206,7 +204,8 @@ impl Network {
         match end.arrivals.front_mut() {
             Some(segment) if segment.at_ns <= now_ns => match &mut segment.piece {
                 Piece::Bytes(bytes) => {
-                    let taken = bytes.split_to(bytes.len().min(limit));
+                    let is_all = bytes.len() <= limit;
+                    let taken = if is_all { std::mem::take(bytes) } else { bytes.split_to(limit) };
                     if bytes.is_empty() {
                         end.arrivals.pop_front();
                     }
@@ -250,7 +249,7 @@ impl Network {
     }
 
     /// Writes as many bytes as the window has room for.
-    pub fn write(&mut self, now_ns: u64, id: EndId, bytes: &[u8], waker: &Waker) -> Write {
+    pub fn write(&mut self, now_ns: u64, id: EndId, parts: &[IoSlice<'_>], waker: &Waker) -> Write {
         self.expire(now_ns, id);
         let NetConfig { window, user_timeout_ns, segment, .. } = self.config;
         let Some(end) = self.end(id) else { return Write::Failed(ErrorKind::BrokenPipe) };
@@ -266,8 +265,9 @@ impl Network {
             return Write::Failed(ErrorKind::ConnectionReset);
         }
         assert!(end.in_flight <= window, "{} bytes fill a window of {window}", end.in_flight);
-        let room = bytes.len().min(window - end.in_flight).min(segment);
-        if room == 0 && !bytes.is_empty() {
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        let room = len.min(window - end.in_flight).min(segment);
+        if room == 0 && len > 0 {
             let reset_ns = reset.map(|last| last.at_ns);
             let timeout_ns = end.unacked_since_ns.map(|since_ns| since_ns + user_timeout_ns);
             let until_ns = [reset_ns, timeout_ns].into_iter().flatten().min();
@@ -276,7 +276,7 @@ impl Network {
         }
         end.in_flight += room;
         let member = end.host.member();
-        let bytes = Bytes::copy_from_slice(&bytes[..room]);
+        let bytes = first_bytes(parts, room);
         let numbers = [id.connection, u64::from(id.side), room as u64];
         let event = Event { verb: "tx", numbers };
         self.trace.record_bytes(now_ns, member, Kind::Net, event, &bytes);
@@ -314,6 +314,15 @@ impl Network {
         }
         self.forget(id);
     }
+}
+
+/// The first `len` bytes of some parts, in one piece.
+fn first_bytes(parts: &[IoSlice<'_>], len: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(len);
+    for part in parts {
+        bytes.extend_from_slice(&part[..part.len().min(len - bytes.len())]);
+    }
+    bytes.into()
 }
 
 /// Remembers who waits.

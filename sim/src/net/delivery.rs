@@ -57,14 +57,14 @@ impl Network {
 
     /// Whether bytes of this connection do not get from one host to the other now.
     fn is_blocked(&mut self, id: EndId, from: Host, to: Host) -> bool {
-        let silenced = self.connections.get(&id.connection).is_some_and(|c| c.silenced.is_some());
+        let silenced = self.connections.get(id.connection).is_some_and(|c| c.silenced.is_some());
         silenced || !self.is_powered(to) || self.link(from, to).is_held()
     }
 
     /// The faults to blame for that.
     fn blockers(&mut self, id: EndId, from: Host, to: Host) -> Vec<FaultId> {
         let mut faults: Vec<FaultId> = self.link(from, to).holding().collect();
-        faults.extend(self.connections.get(&id.connection).and_then(|c| c.silenced));
+        faults.extend(self.connections.get(id.connection).and_then(|c| c.silenced));
         faults
     }
 
@@ -202,7 +202,7 @@ impl Network {
 
     /// Every further byte of a connection vanishes.
     pub(super) fn silence(&mut self, now_ns: u64, id: EndId, fault: FaultId) {
-        if let Some(connection) = self.connections.get_mut(&id.connection) {
+        if let Some(connection) = self.connections.get_mut(id.connection) {
             connection.silenced = Some(fault);
         }
         self.pull_back(now_ns, id);
@@ -269,7 +269,7 @@ impl Network {
     pub(super) fn forget(&mut self, id: EndId) {
         let Some((end, peer)) = self.pair(id) else { return };
         if end.closed && peer.closed {
-            self.connections.remove(&id.connection);
+            self.connections.forget(id.connection);
         }
     }
 

@@ -29,10 +29,9 @@ impl NetHandle {
         let mut network = self.network.lock().expect("no one panics while holding the network");
         let answer = work(&mut network, now_ns);
         network.end_step();
-        let (wakes, rings) = (network.take_wakes(), network.take_rings());
-        drop(network);
-        wakes.into_iter().for_each(std::task::Waker::wake);
-        rings.into_iter().for_each(ring);
+        // A task that is woken runs later, and so does not ask for the network while it is held.
+        network.wakes.drain(..).for_each(std::task::Waker::wake);
+        network.rings.drain(..).for_each(ring);
         answer
     }
 

@@ -32,7 +32,7 @@ impl Network {
     /// Looks at one end only, in a time that does not depend on how much it holds.
     pub(super) fn check_end(&self, id: EndId) {
         if cfg!(debug_assertions)
-            && let Some(connection) = self.connections.get(&id.connection)
+            && let Some(connection) = self.connections.get(id.connection)
         {
             connection.ends[usize::from(id.side)].check(self.config.window, id);
         }
@@ -40,12 +40,7 @@ impl Network {
 
     /// Asserts everything that the head of this file says.
     pub fn check_invariants(&self) {
-        for (&number, connection) in &self.connections {
-            assert!(
-                number < self.next_connection,
-                "connection {number} is from the future: the next one is {}",
-                self.next_connection
-            );
+        for (number, connection) in self.connections.iter() {
             connection.check(self.config.window, number);
         }
         for (host, machine) in &self.machines {
@@ -62,7 +57,7 @@ impl Network {
                     "whoever accepts at {host}:{port} sleeps while a connection waits"
                 );
                 for (end, _) in &backlog.waiting {
-                    let connection = self.connections.get(&end.connection);
+                    let connection = self.connections.get(end.connection);
                     let known = connection.is_some_and(|c| !c.ends[usize::from(end.side)].closed);
                     assert!(known, "{end:?} waits at {host}:{port}, and is closed");
                 }
@@ -160,7 +155,7 @@ mod tests {
     use super::*;
 
     fn ends(story: &mut Story) -> &mut [End; 2] {
-        let connection = story.net.connections.values_mut().next();
+        let connection = story.net.connections.get_mut(story.a.connection);
         &mut connection.expect("the story has a connection").ends
     }
 

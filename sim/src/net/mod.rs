@@ -1,7 +1,7 @@
 //! The simulated network: byte streams between hosts, as TCP would carry them.
 //!
 //! [`Network`] is a plain state machine: every method takes the simulated time, and nothing awaits.
-//! Wakers are collected and woken when the lock is released. `adapter` implements
+//! Wakers are collected and woken when a step is over. `adapter` implements
 //! [`mettle_platform::Net`] on top.
 //!
 //! **Bytes.** A segment's arrival is decided when it is sent: now, plus a latency from the dice of
@@ -33,6 +33,7 @@ mod fault;
 mod handle;
 mod invariants;
 mod link;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -44,8 +45,8 @@ use crate::host::{Host, Process};
 use crate::stream::{FaultId, Streams};
 use crate::trace::{Kind, Trace};
 
-use connection::Connection;
 use link::Link;
+use table::Connections;
 
 #[cfg(madsim)]
 pub use adapter::SimNet;
@@ -63,10 +64,9 @@ pub struct Network {
     trace: Trace,
     machines: BTreeMap<Host, Machine>,
     links: BTreeMap<(Host, Host), Link>,
-    connections: BTreeMap<u64, Connection>,
-    next_connection: u64,
+    connections: Connections,
     effects: BTreeMap<FaultId, NetEffect>,
-    /// Whoever must be polled again once the network is no longer borrowed.
+    /// Whoever must be polled again once the step is over.
     wakes: Vec<Waker>,
     /// Whoever must be polled again at a time that lies ahead.
     rings: Vec<Ring>,
@@ -115,8 +115,7 @@ impl Network {
             trace,
             machines: BTreeMap::new(),
             links: BTreeMap::new(),
-            connections: BTreeMap::new(),
-            next_connection: 1,
+            connections: Connections::default(),
             effects: BTreeMap::new(),
             wakes: Vec::new(),
             rings: Vec::new(),
@@ -220,17 +219,7 @@ impl Network {
 
     /// How many connections are not yet forgotten.
     pub fn connections(&self) -> usize {
-        self.connections.len()
-    }
-
-    /// Takes the wakers that are due; the caller wakes them without holding the network.
-    pub fn take_wakes(&mut self) -> Vec<Waker> {
-        std::mem::take(&mut self.wakes)
-    }
-
-    /// Takes those who are to be woken later; the caller sets a timer for each.
-    pub(crate) fn take_rings(&mut self) -> Vec<Ring> {
-        std::mem::take(&mut self.rings)
+        self.connections.iter().count()
     }
 
     fn link(&mut self, from: Host, to: Host) -> &mut Link {

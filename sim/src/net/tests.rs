@@ -51,7 +51,7 @@ impl Story {
     }
 
     pub(super) fn write(&mut self, end: EndId, bytes: &[u8]) -> Write {
-        self.net.write(self.now, end, bytes, Waker::noop())
+        self.net.write(self.now, end, &[std::io::IoSlice::new(bytes)], Waker::noop())
     }
 
     fn read(&mut self, end: EndId) -> Read {

@@ -42,7 +42,7 @@ struct State {
     standings: Standings,
     leftovers: Leftovers,
     messages: Messages,
-    probes: BTreeMap<String, u64>,
+    probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
     traps: Vec<Trap>,
     waits: Waits,
@@ -133,7 +133,7 @@ impl Hook for Observer {
         self.tell(member, Topic::Probe, format_args!("{name}"));
         let due = {
             let mut state = self.state();
-            *state.probes.entry(name.to_owned()).or_default() += 1;
+            *state.probes.entry(name).or_default() += 1;
             state.waits.due(|waited| match waited {
                 Happening::Trigger(Trigger::Probe(probe)) => probe == name,
                 _ => false,

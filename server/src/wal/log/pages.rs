@@ -14,7 +14,7 @@ impl Wal {
     pub(super) async fn write_out(&mut self) -> Result<(), WalError> {
         let (offset, bytes) = self.take_buffer();
         let done = self.file.write_at(offset, bytes).await;
-        self.checked("write", &self.active_path(), done)
+        self.written_to_active(done)
     }
 
     /// What is gathered, and where it is to be written. No use of the log follows if that fails.

@@ -140,6 +140,6 @@ impl Observer {
 
     /// Rare paths reached so far.
     pub fn probes(&self) -> BTreeMap<String, u64> {
-        self.state().probes.clone()
+        self.state().probes.iter().map(|(name, times)| ((*name).to_owned(), *times)).collect()
     }
 }
