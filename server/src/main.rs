@@ -27,6 +27,7 @@ mod real {
     use mettle_server::flags::{self, Flags, StartError, Started};
     use mettle_server::node::Fatal;
     use mettle_server::platform::real::{self, Syncs};
+    use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::stop::Stop;
     use mettle_server::process::{descriptors, log};
     use mettle_server::server::Listening;
@@ -42,9 +43,6 @@ mod real {
     /// When the member has stopped, its tasks have so long to end; the last one closes the state's file. A reader that
     /// still holds the state is not waited for.
     const CLOSING_MAX: Duration = Duration::from_secs(1);
-
-    /// A panic is told within this time, or not at all.
-    const END_ON_PANIC_WITHIN: Duration = Duration::from_secs(2);
 
     /// A disk that damages all that it is given does not keep the processor busy.
     const START_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -188,24 +186,6 @@ mod real {
         };
         let _ = writeln!(std::io::stderr(), "mettled: cannot start again: {error}");
         ExitCode::from(EXIT_FAILED)
-    }
-
-    /// A panic ends the process: whatever the panicking task held, nobody shall go on without it.
-    ///
-    /// But for one of redb on a damaged page, which becomes an error of the state.
-    fn end_on_panic() {
-        let say = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |panic| {
-            if mettle_server::mvcc::panics_are_caught() {
-                tracing::error!("redb cannot read a page: {panic}");
-                return;
-            }
-            log::end_process_within(END_ON_PANIC_WITHIN);
-            say(panic);
-            tracing::error!("a panic ends the member: {panic}");
-            log::end();
-            std::process::abort();
-        }));
     }
 
     /// What is no text is wrong wherever it stands, and is shown in the error.

@@ -134,8 +134,10 @@ pub enum Fatal {
     /// Something is damaged or lost, and a member that starts again mends it.
     #[error("{0}; the member starts again, and takes what it lacks from the others")]
     StartsAnew(Box<Fatal>),
-    /// A task of the member is gone, by a panic: without it the member would vote and not answer.
-    #[error("the {task} is gone: it panicked; the member stops, please report what stands above")]
+    /// A task of the member has panicked, or has returned though it must go on: without it the member would vote and not answer.
+    #[error(
+        "the {task} is gone: it panicked or ended early; the member stops, please report what stands above"
+    )]
     TaskLost {
         /// Which task.
         task: &'static str,

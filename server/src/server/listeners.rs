@@ -57,6 +57,6 @@ pub(super) fn serve_peers(
         let routes = Routes::new(service.clone()).into_axum_router().fallback(api::unserved);
         let routes = Routes::from(routes).prepare();
         let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
-        tasks.spawn("listener for peers", ok(served));
+        tasks.spawn_lasting("listener for peers", ok(served));
     }
 }

@@ -85,6 +85,7 @@ impl Running {
             writer_jobs,
             inbox.clone(),
         );
+        // It returns when the loop is gone.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
         let shared = Arc::new(Shared {
@@ -108,8 +109,9 @@ impl Running {
             ballast,
         });
         let leases = lessor::run(Handle::new(shared.clone()), asked);
-        tasks.spawn("lessor", leases);
+        tasks.spawn_lasting("lessor", leases);
         let applies = applier::run(shared.clone(), applier_jobs, tasks.clone());
+        // It returns at a stop, before the loop has heard of that.
         tasks.spawn("applier", applies);
         let event_loop = EventLoop::new(core, shared.clone(), peers, allowance, writer, applier);
         Running { tasks, event_loop, handle: Handle::new(shared) }
@@ -132,16 +134,16 @@ impl Running {
         for listener in listeners {
             let routes = crate::api::routes(&self.handle, &calls);
             let served = serve(listener, routes, clock.clone(), settings.clone());
-            self.tasks.spawn("listener for clients", ok(served));
+            self.tasks.spawn_lasting("listener for clients", ok(served));
         }
         for listener in metrics {
             let pages = crate::api::pages(&self.handle, &calls);
             let served = serve(listener, pages, clock.clone(), settings.clone());
-            self.tasks.spawn("listener for metrics", ok(served));
+            self.tasks.spawn_lasting("listener for metrics", ok(served));
         }
-        self.tasks.spawn("compactor", compactor::run(self.handle.clone()));
-        self.tasks.spawn("scrubber", scrub::run(self.handle.shared().clone()));
-        self.tasks.spawn("pump of the watchers", watchers::run(self.handle.clone()));
+        self.tasks.spawn_lasting("compactor", compactor::run(self.handle.clone()));
+        self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
+        self.tasks.spawn_lasting("pump of the watchers", watchers::run(self.handle.clone()));
         self.tasks.spawn("publication", ok(self.handle.clone().publish()));
     }
 

@@ -6,6 +6,7 @@
 mod boot;
 mod etcdctl;
 mod gateway;
+mod panics;
 mod ranges;
 mod rpcs;
 mod strangers;

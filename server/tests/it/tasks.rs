@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Parser;
-use mettle_api::etcdserverpb::{PutRequest, kv_client::KvClient};
+use mettle_api::etcdserverpb::watch_client::WatchClient;
+use mettle_api::etcdserverpb::watch_request::RequestUnion;
+use mettle_api::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient};
 use mettle_server::flags::Flags;
 use mettle_server::node::Fatal;
 use mettle_server::platform::{BoxFuture, Disk, File, Open, Platform, StateFile, real, timeout};
@@ -16,6 +18,7 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio_stream::StreamExt as _;
 
 pub(crate) const FINE: u8 = 0;
 /// The next work of the store panics.
@@ -24,6 +27,8 @@ const STORE_PANICS: u8 = 1;
 pub(crate) const STORE_HANGS: u8 = 2;
 /// The next sync of the log panics.
 const SYNC_PANICS: u8 = 3;
+/// The next read of the store panics.
+const READ_PANICS: u8 = 4;
 /// So many syncs above this come to an end, and no other.
 const SYNCS_HANG: u8 = 100;
 /// One more comes to an end.
@@ -75,7 +80,10 @@ impl Disk for Trap {
         }
     }
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        self.disk.read(work)
+        match self.mode.load(Ordering::Relaxed) {
+            READ_PANICS => self.disk.read(Box::new(|| panic!("planted: a read panics"))),
+            _ => self.disk.read(work),
+        }
     }
 }
 
@@ -143,7 +151,9 @@ fn start(name: &str, mode: u8) -> Served {
         ["--election-timeout", "50"],
     ];
     let flags = std::iter::once("mettled").chain(flags.into_iter().flatten());
-    let config = Flags::parse_from(flags).config().unwrap();
+    let mut config = Flags::parse_from(flags).config().unwrap();
+    // Only the store has what a watcher missed.
+    config.limits.watch.recent_bytes = 0;
     let mode = Arc::new(AtomicU8::new(mode));
     let mut platform = real::platform(&dir).unwrap();
     platform.disk = Arc::new(Trap { disk: platform.disk.clone(), mode: mode.clone() });
@@ -185,6 +195,24 @@ async fn a_panic_in_the_log_writer_ends_the_member() {
     let served = serve("writer-panics").await;
     served.mode.store(SYNC_PANICS, Ordering::Relaxed);
     assert_eq!(served.lost_task().await, "log writer");
+}
+
+#[tokio::test]
+async fn a_panic_in_the_pump_ends_the_member() {
+    let served = serve("pump-panics").await;
+    served.mode.store(READ_PANICS, Ordering::Relaxed);
+    // The watcher has missed the first put.
+    let create =
+        WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = tokio_stream::once(request).chain(tokio_stream::pending());
+    let Platform { net, clock, .. } = served.platform.clone();
+    let channel = Channel::new(net, clock.clone(), served.client, Settings::client_api());
+    let mut client = WatchClient::new(channel);
+    let _open = client.watch(requests).await;
+    let ended = timeout(&*clock, Duration::from_secs(30), served.ended).await;
+    let is_lost = matches!(ended, Ok(Ok(Err(Fatal::TaskLost { task: "pump of the watchers" }))));
+    assert!(is_lost, "{ended:?}");
 }
 
 #[tokio::test]
