@@ -7,7 +7,6 @@
 mod listeners;
 mod opened;
 mod repair;
-#[cfg(not(madsim))]
 mod restore;
 mod roster;
 mod running;
@@ -34,7 +33,6 @@ use crate::platform::{Platform, timeout};
 use crate::probe::{Fact, fact};
 use listeners::{Listeners, serve_peers};
 use opened::Opened;
-#[cfg(not(madsim))]
 pub use restore::restore;
 use roster::Known;
 use running::{Equipment, Running};

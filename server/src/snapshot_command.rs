@@ -12,7 +12,6 @@ use tokio::sync::mpsc;
 use crate::bolt::{ReadError, Source};
 use crate::etcd_file::{Reader, Summary, Waived};
 use crate::flags::{self, StartError, Started};
-use crate::mvcc::Build;
 use crate::node::ballast;
 use crate::node::snapshot::{STATE_FILE, STATE_FILE_NEW};
 use crate::platform::real;
@@ -199,15 +198,8 @@ pub(crate) fn begin_with(reader: Reader<Disk>, flags: &flags::Flags) -> Result<S
     let runtime = runtime()?;
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     let summary = reader.summary();
-    let read = move || {
-        let leases = reader.leases().iter().map(|(id, lease)| (*id, *lease));
-        let mut build = Build::begin(identity.cluster_id, reader.standing(), leases);
-        let gone = |_| ReadError::Refused("the state is not taken any more".to_owned());
-        reader.changes(&mut |revision, kv| {
-            build.add(revision, &kv).try_for_each(|chunk| sender.blocking_send(chunk)).map_err(gone)
-        })?;
-        sender.blocking_send(build.end()).map_err(gone)
-    };
+    let read =
+        move || reader.chunks(identity.cluster_id, |chunk| sender.blocking_send(chunk).is_ok());
     let restored = runtime.block_on(async {
         let read = tokio::task::spawn_blocking(read);
         let restored = server::restore(&config, &platform, chunks).await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use mettle_api::mvccpb;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
@@ -9,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::{AUTH, KEY, LEASE, LeaseRecord, META};
 use crate::bolt::{File, ReadError, Source};
 use crate::command::KeyValue;
-use crate::mvcc::{AppliedMark, Lease, Revision, Standing};
+use crate::mvcc::{AppliedMark, Build, Lease, Revision, Standing};
 
 /// A file without a checksum ends with a whole number of these.
 const SECTOR_BYTES: u64 = 512;
@@ -146,6 +147,20 @@ impl<S: Source> Reader<S> {
     /// Its leases, each granted by the beginning.
     pub fn leases(&self) -> &BTreeMap<i64, Lease> {
         &self.leases
+    }
+
+    /// Gives what the file holds as the chunks of a snapshot for a cluster; `take` says whether it took one.
+    pub fn chunks(
+        &self,
+        cluster_id: u64,
+        mut take: impl FnMut(Bytes) -> bool,
+    ) -> Result<(), ReadError> {
+        let leases = self.leases.iter().map(|(id, lease)| (*id, *lease));
+        let mut build = Build::begin(cluster_id, self.standing(), leases);
+        let gone = || ReadError::Refused("the state is not taken any more".to_owned());
+        let mut give = |chunk| take(chunk).then_some(()).ok_or_else(gone);
+        self.changes(&mut |revision, kv| build.add(revision, &kv).try_for_each(&mut give))?;
+        give(build.end())
     }
 
     /// Goes through all changes in the order of revisions; a deletion has version 0.
