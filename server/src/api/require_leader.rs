@@ -15,8 +15,8 @@ use tower_service::Service;
 
 use super::Refusal;
 use crate::node::Handle;
-use crate::planted;
 use crate::transport::is_grpc;
+use crate::{planted, probe};
 
 /// Looks that find no leader before a stream ends.
 const LOOKS: u32 = 3;
@@ -63,6 +63,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         if asks(request.headers()) && is_grpc(request.headers()) && self.node.status().leader == 0 {
+            probe!("request refused without a leader");
             let refusal = Status::from(Refusal::NoLeader).into_http();
             return Either::Left(ready(Ok(refusal)));
         }

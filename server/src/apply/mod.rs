@@ -137,6 +137,11 @@ fn change_membership(
     }
     writer.change_members(change);
     writer.set_membership(membership.clone());
+    match change.kind {
+        MemberChangeKind::Add(_) => probe!("member added"),
+        MemberChangeKind::Remove(_) => probe!("member removed"),
+        _ => {}
+    }
     Ok((header.id, Ok(Applied::Member(()))))
 }
 
@@ -177,13 +182,22 @@ fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<Appli
         },
         Body::DeleteRange(request) => Ok(Applied::DeleteRange(writer.delete_range(request)?)),
         Body::Txn(request) => writer.txn(request)?.map(Applied::Txn),
-        Body::Compact(request) => writer.compact(request.revision).map(Applied::Compact),
+        Body::Compact(request) => {
+            let compacted = writer.compact(request.revision);
+            if compacted.is_ok() {
+                probe!("compaction applied");
+            } else {
+                probe!("compaction refused");
+            }
+            compacted.map(Applied::Compact)
+        }
         Body::Publish(attributes) => {
             writer.publish(attributes);
             Ok(Applied::Publish(()))
         }
         Body::Rejoin(rejoin) => {
             writer.rejoin(*rejoin);
+            probe!("rejoin applied");
             Ok(Applied::Rejoin(rejoin.member))
         }
         Body::Audit(statement) => Ok(Applied::Audit(*statement)),
@@ -206,12 +220,17 @@ fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<
             writer.end_lease(*id)?;
             Ok(Applied::LeaseRevoke(writer.view().revision))
         }
-        Body::LeaseRevoke(_) => Err(Rejected::LeaseNotFound),
+        Body::LeaseRevoke(_) => {
+            probe!("lease to revoke is gone");
+            Err(Rejected::LeaseNotFound)
+        }
         Body::LeaseExpire(expire) => {
             let is_of_leader = expire.term == term || planted!("X3");
             let is_due = is_of_leader && writer.lease_as(expire.id, expire.seen).is_some();
             if is_due {
                 writer.end_lease(expire.id)?;
+            } else {
+                probe!("lease expiry out of date");
             }
             Ok(Applied::LeaseExpire(is_due))
         }

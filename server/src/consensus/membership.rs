@@ -123,6 +123,7 @@ impl Core {
         if self.membership == Membership::default()
             && let Some(membership) = self.log.first_membership_of(self.config.id)
         {
+            probe!("consensus newcomer finds itself in the log");
             self.membership = membership.clone();
         }
     }
@@ -150,6 +151,7 @@ impl Core {
         leader.leaving.retain(|id| {
             let is_told = progress.get(id).is_none_or(|gone| gone.sent_commit >= removed_at);
             if is_told {
+                probe!("consensus removed follower let go");
                 progress.remove(id);
             }
             !is_told
@@ -160,6 +162,7 @@ impl Core {
     pub(super) fn give_up_leaving(&mut self) {
         let leader = self.role_state.expect_leader();
         for id in std::mem::take(&mut leader.leaving) {
+            probe!("consensus removed follower given up");
             leader.progress.remove(&id);
         }
     }

@@ -12,6 +12,7 @@
 use std::collections::VecDeque;
 
 use super::types::Index;
+use crate::probe;
 
 /// How appends are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -95,7 +96,10 @@ impl Progress {
         self.next = self.next.max(index + 1);
         match &mut self.state {
             ProgressState::Probe { .. } if is_news || index == self.matched => self.replicate(),
-            ProgressState::Snapshot { .. } if self.matched + 1 >= first_index => self.replicate(),
+            ProgressState::Snapshot { .. } if self.matched + 1 >= first_index => {
+                probe!("consensus follower is back from a snapshot");
+                self.replicate();
+            }
             ProgressState::Replicate { inflight } => {
                 while inflight.front().is_some_and(|&last| last <= index) {
                     inflight.pop_front();
@@ -114,10 +118,14 @@ impl Progress {
                 self.probe(self.matched + 1);
             }
             ProgressState::Probe { paused } if rejected + 1 == self.next => {
+                probe!("consensus leader steps further back");
                 *paused = false;
                 self.next = rejected.min(hint + 1).max(self.matched + 1);
             }
-            _ => return false,
+            _ => {
+                probe!("consensus rejection out of date");
+                return false;
+            }
         }
         true
     }
@@ -128,6 +136,7 @@ impl Progress {
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = false,
             ProgressState::Replicate { inflight } if inflight.len() >= inflight_max => {
+                probe!("consensus full window opened by a heartbeat");
                 inflight.pop_front();
             }
             _ => {}

@@ -175,6 +175,8 @@ impl Core {
         if self.forwarded.remove(&context).is_some() {
             let index = if planted!("M06") { self.log.commit() } else { index };
             self.outbox.reads.push(ReadState { context, index });
+        } else {
+            probe!("consensus read answered too late");
         }
     }
 
@@ -206,6 +208,8 @@ impl Core {
         for (from, context) in reads.held.into_iter().chain(asked) {
             if from == self.config.id {
                 self.drop_read(context);
+            } else {
+                probe!("consensus former leader leaves a follower's read");
             }
         }
     }

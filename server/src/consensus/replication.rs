@@ -67,9 +67,11 @@ impl Core {
     /// have come.
     pub(super) fn on_committed(&mut self, last: EntryId, commit: Index) {
         if last.index < self.log.commit() {
+            probe!("consensus commit notice out of date");
             return;
         }
         if self.log.term_at(last.index) != Some(last.term) {
+            probe!("consensus commit notice for a missing entry");
             return self.reject(last);
         }
         self.commit_held(commit, last.index);
@@ -95,6 +97,7 @@ impl Core {
     pub(super) fn on_heartbeat(&mut self, commit: Index, context: Bytes) {
         let last = self.log.last_index();
         if commit > last {
+            probe!("consensus follower has lost entries");
             self.outbox.broken = Some(Broken::LostEntries { known: commit, last });
             return;
         }
@@ -158,6 +161,7 @@ impl Core {
         if let Some(follower) = leader.progress.get_mut(&node)
             && follower.is_replicating()
         {
+            probe!("consensus follower unreachable");
             follower.probe(follower.matched + 1);
         }
     }

@@ -46,6 +46,7 @@ impl Core {
         let last_index = self.log.last_index();
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         if let Some(follower) = leader.progress.get_mut(&member) {
+            probe!("consensus follower forgotten");
             *follower = Progress { active: follower.active, ..Progress::new(last_index) };
         }
         self.check_after_event();
@@ -66,6 +67,7 @@ impl Core {
                 self.replicate_to(to, true);
             } else {
                 // Not before the follower is heard again.
+                probe!("consensus snapshot failed");
                 follower.state = ProgressState::Probe { paused: true };
             }
         }
@@ -77,6 +79,7 @@ impl Core {
     /// no reason to refuse, and the sender is not taken for the leader.
     pub(super) fn install(&mut self, from: NodeId, term: Term, mark: SnapshotMark) {
         if term > self.term {
+            probe!("consensus snapshot of a later term");
             self.become_follower(term, 0);
         }
         if mark.index <= self.log.commit() {
@@ -87,6 +90,7 @@ impl Core {
             self.commit_to(mark.index);
             self.log.skip_to(&mark);
         } else {
+            probe!("consensus snapshot replaces the log");
             self.log.restart_at(&mark);
             self.membership = mark.membership.clone();
             self.outbox.snapshot = Some(mark);

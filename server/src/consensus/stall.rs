@@ -141,6 +141,9 @@ impl Core {
         if vote.term == self.term && self.leader == 0 {
             let taken_ticks = std::mem::take(&mut self.election_elapsed_ticks);
             if vote.to == self.config.id {
+                if taken_ticks > 0 {
+                    probe!("consensus own vote was slow to be stored");
+                }
                 self.stall.patience_ticks = 2 * taken_ticks;
             }
         }

@@ -8,6 +8,7 @@
 
 use super::core::{Core, RoleState};
 use super::types::{MessageBody, NodeId};
+use crate::probe;
 
 /// A transfer that is going on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -81,6 +82,7 @@ impl Core {
         let Some(transfer) = &mut leader.transfer else { return };
         transfer.ticks += 1;
         if transfer.ticks >= self.config.election_timeout_ticks {
+            probe!("consensus transfer given up");
             leader.transfer = None;
         }
     }

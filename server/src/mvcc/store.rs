@@ -16,6 +16,7 @@ use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnRes
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
+use crate::probe;
 
 /// The multi-version store of one member. One writer at a time; readers see whole batches.
 pub struct Store {
@@ -252,6 +253,7 @@ impl Store {
         drop(memory);
         let value = self.or_fail(written)?;
         if is_too_much && !is_brief {
+            probe!("batch leaves too much unstored");
             self.store_some()?;
         }
         Ok(value)

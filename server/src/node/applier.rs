@@ -176,6 +176,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
         }
         let (ok, read) = tokio::join!(peers.send_snapshot(to, term, mark, chunks), read);
         if ok {
+            probe!("snapshot sent");
             shared.metrics.snapshots.took(shared.platform.clock.now() - began);
         }
         tracing::info!(to = format_args!("{to:x}"), ok, "snapshot sent");
@@ -195,6 +196,7 @@ async fn defragment(shared: &Arc<Shared>) -> Result<bool, Fatal> {
     read?;
     let store = match written {
         Err(Fatal::Store(error)) if error.is_of_snapshot() => {
+            probe!("state not defragmented");
             tracing::warn!(%error, "the state is not defragmented");
             return Ok(false);
         }
@@ -202,6 +204,7 @@ async fn defragment(shared: &Arc<Shared>) -> Result<bool, Fatal> {
     };
     let after = snapshot::install(shared, store).await?.size();
     shared.metrics.defragmentations.took(platform.clock.now() - began);
+    probe!("state defragmented");
     tracing::info!(before, after, "the state is defragmented");
     Ok(true)
 }
@@ -214,6 +217,7 @@ fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tas
         if reply.send(chunks).is_err() {
             return Ok(());
         }
+        probe!("state lent");
         read.await
     });
 }

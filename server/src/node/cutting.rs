@@ -9,7 +9,7 @@
 
 use crate::config::Config;
 use crate::consensus::types::Index;
-use crate::planted;
+use crate::{planted, probe};
 
 /// The state is made durable when the log has grown by so much.
 const FLUSH_BYTES: usize = 16 << 20;
@@ -76,6 +76,9 @@ impl Cutting {
         self.durable = durable;
         let spared = durable.saturating_sub(self.spared).max(place_of_tail(SPARED_BYTES_MAX));
         let usual = if planted!("M33") { 0 } else { spared };
+        if held < usual {
+            probe!("log kept for a follower");
+        }
         usual.min(held).max(place_of_tail(LOG_BYTES_MAX)).min(durable)
     }
 

@@ -21,6 +21,7 @@ use crate::identity::Identity;
 use crate::mvcc::Store;
 use crate::peer::{Allowance, Traffic};
 use crate::platform::{Platform, timeout};
+use crate::probe;
 use crate::watch::Hub;
 pub use members::Member;
 pub(crate) use shared::Shared;
@@ -123,6 +124,7 @@ impl Handle {
         request: R,
     ) -> Result<Result<R::Answer, Rejected>, NodeError> {
         if request.grows() && !self.has_space() {
+            probe!("write refused for want of space");
             return Ok(Err(Rejected::NoSpace));
         }
         if request.grows() && self.is_over_quota() {
@@ -202,6 +204,7 @@ impl Handle {
         };
         timeout(&*self.0.platform.clock, self.request_timeout(), work)
             .await
+            .inspect_err(|_| probe!("request timed out"))
             .unwrap_or(Err(NodeError::Timeout))
     }
 

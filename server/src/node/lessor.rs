@@ -96,6 +96,8 @@ pub(crate) async fn run(node: Handle, mut words: mpsc::Receiver<Word>) -> Result
             Some((is_confirmed, asks)) = lessor.confirmed.next() => {
                 if is_confirmed {
                     lessor.answer(asks);
+                } else {
+                    probe!("lessor is not confirmed as the leader");
                 }
             }
             () = &mut look => {

@@ -124,6 +124,7 @@ impl Proposals {
     /// The link to `to` broke: what was on it may be lost.
     pub fn link_broke(&mut self, to: NodeId) {
         if self.office.leader == to && !planted!("M27") {
+            probe!("link to the leader broke");
             self.recall();
         }
     }
@@ -190,6 +191,7 @@ impl Proposals {
         let left = self.waiting.values().filter(|waiting| waiting.reply.is_closed());
         let left: Vec<u64> = left.map(|waiting| waiting.id.sequence).collect();
         for sequence in left {
+            probe!("proposal left by its caller");
             self.remove(sequence);
         }
         self.check_invariants();

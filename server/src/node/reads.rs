@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::event::ReadWaiter;
 use crate::consensus::types::{Index, NodeId};
-use crate::planted;
+use crate::{planted, probe};
 
 /// Reads waiting for a round, in a round, or for the applier.
 pub struct Reads {
@@ -87,6 +87,9 @@ impl Reads {
     /// The core confirmed a context; other contexts than the current round's are of rounds long ended.
     pub fn confirm(&mut self, context: &Bytes, index: Index) {
         if let Some(round) = self.round.take_if(|round| round.contexts.contains(context)) {
+            if round.contexts.last() != Some(context) {
+                probe!("read index answered for an earlier attempt");
+            }
             self.confirmed.push((index, round.waiters));
         }
     }
@@ -126,9 +129,10 @@ impl Reads {
         round.waiters.retain(|waiter| !waiter.is_closed());
         round.retry_in_ticks = round.retry_in_ticks.saturating_sub(1);
         if round.waiters.is_empty() {
+            probe!("read round left by all its callers");
             self.round = None;
         } else if round.retry_in_ticks == 0 && !round.contexts.is_empty() {
-            crate::probe!("read index asked again");
+            probe!("read index asked again");
         }
     }
 

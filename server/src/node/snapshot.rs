@@ -15,6 +15,7 @@ use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::{Contents, Import, Opened, Portion, Reader, Store, StoreError};
 use crate::platform::{Disk, Open, Platform, blocking, reading};
+use crate::probe;
 
 /// The state's file.
 pub const STATE_FILE: &str = "state.redb";
@@ -83,6 +84,7 @@ pub(super) async fn read(
                 Ok(None) => break Ok(()),
                 Ok(Some(chunk)) => {
                     if sender.send(chunk).await.is_err() {
+                        probe!("snapshot export broken off");
                         break Ok(());
                     }
                 }
@@ -114,9 +116,13 @@ pub async fn write(
     let written = async {
         let mut import = reading(disk, move || Import::begin(file, identity, limits)).await?;
         while let Some(chunk) = chunks.recv().await {
+            let is_another = !is_tight && import.has_records();
             let (taken, rest) = reading(disk, move || (import.take(&chunk), import)).await;
             import = rest;
             taken?;
+            if is_another {
+                probe!("snapshot takes another chunk");
+            }
         }
         reading(disk, move || import.finish(is_tight)).await
     };
@@ -126,7 +132,7 @@ pub async fn write(
             Err(error.into())
         }
         written => {
-            crate::probe!("snapshot written, not yet in place");
+            probe!("snapshot written, not yet in place");
             Ok(written?)
         }
     }
@@ -136,7 +142,7 @@ pub async fn write(
 pub async fn put_in_place(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
     disk.rename(STATE_FILE_NEW, STATE_FILE).await.map_err(Fatal::io("rename state.new"))?;
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
-    crate::probe!("snapshot in place");
+    probe!("snapshot in place");
     Ok(())
 }
 

@@ -71,6 +71,9 @@ impl Coming {
             let gap = format!("chunk {number} of a snapshot came, but chunk {next} is missing");
             return Err(Status::invalid_argument(gap));
         }
+        if number < next {
+            probe!("snapshot chunk came twice");
+        }
         let Some(taker) = chunks.taker.as_ref().filter(|_| number == next) else { return Ok(true) };
         let is_taken = taker.send(payload).await.is_ok();
         chunks.count += u64::from(is_taken);

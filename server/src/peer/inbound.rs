@@ -125,6 +125,7 @@ impl<I: Inbox> PeerService<I> {
         }
         check_commands(&message.body)?;
         if !self.register.heard(&message, from.life) {
+            probe!("message of an earlier life refused");
             return Err(Status::failed_precondition("the member has begun another life since"));
         }
         Ok(message)
@@ -233,6 +234,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
         let life = self.register.life_of(member);
         if wanted.incarnation != 0 && wanted != life {
+            probe!("peer asks to be taken in anew");
             self.give(Received::Rejoins { member, life: wanted }).await?;
         }
         let answer = StandingResponse {

@@ -16,6 +16,7 @@ use super::outbound::{RECONNECT_AFTER, channel};
 use super::seal::seal;
 use crate::consensus::types::Message;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
+use crate::probe;
 
 /// Chunks between the disk and the wire.
 const FRAMES_MAX: usize = 4;
@@ -59,6 +60,7 @@ pub(super) async fn snapshot(
             tracing::info!(to = format_args!("{:x}", message.to), %status, "snapshot refused");
             return false;
         }
+        probe!("snapshot stream broke");
         platform.clock.sleep(RECONNECT_AFTER).await;
     }
     true

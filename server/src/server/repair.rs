@@ -284,6 +284,7 @@ impl Repair<'_> {
         let (mark, will_do) = (store.applied(), will_do(&store));
         blocking(&platform.disk, move || drop(store)).await;
         if !will_do {
+            probe!("state of another will not do");
             return Ok(None);
         }
         snapshot::put_in_place(&platform.disk).await?;

@@ -124,6 +124,7 @@ impl Wal {
         self.encode(&body);
         if self.buffer.len() > self.options.buffer_bytes {
             self.write_out().await?;
+            probe!("wal buffer written out early");
         }
         Ok(())
     }

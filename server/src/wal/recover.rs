@@ -86,6 +86,7 @@ pub(super) async fn read(
     };
     for (at, &number) in numbers.iter().enumerate() {
         if at > 0 && number != numbers[at - 1] + 1 {
+            probe!("wal segment missing");
             let missing = numbers[at - 1] + 1;
             return Err(reader.corrupt(missing, 0, Damage::SegmentMissing));
         }
@@ -132,6 +133,7 @@ impl Reader<'_> {
                 return self.torn_creation(number, &bytes).await;
             }
             Err(HeaderFault::Unreadable) => {
+                probe!("wal segment header damaged");
                 return Err(self.corrupt(number, 0, Damage::SegmentHeader));
             }
         };
@@ -147,6 +149,7 @@ impl Reader<'_> {
             self.end.crc = header.prev_crc;
         } else if header.first_sequence != self.end.sequence + 1 || header.prev_crc != self.end.crc
         {
+            probe!("wal segments do not join");
             let damage =
                 Damage::SegmentChain { wants: header.first_sequence, ends: self.end.sequence };
             return Err(self.corrupt(number, 0, damage));
@@ -178,6 +181,7 @@ impl Reader<'_> {
         }
         if bytes[at..].iter().any(|byte| *byte != 0) {
             // A segment is created only when the segment before is durable as a whole.
+            probe!("wal older segment damaged");
             let damage = Damage::BatchBeforeSegment { sequence: self.end.sequence + 1 };
             return Err(self.corrupt(number, at as u64, damage));
         }

@@ -121,6 +121,7 @@ impl Missing {
             let from = first.next;
             let readers = &mut Together::new(&ranges);
             let Ok(history) = store.events(readers, from, upto, scan_changes)? else {
+                probe!("compaction overtook a scan for watchers");
                 ranges.remove(0);
                 continue;
             };
@@ -129,6 +130,9 @@ impl Missing {
             found.push((history, ranges.drain(..served).collect()));
         }
         watchers.extend(keys.into_iter().chain(ranges));
+        if !watchers.is_empty() {
+            probe!("watchers wait for the next read of history");
+        }
         Ok(Found(found))
     }
 }
@@ -165,9 +169,11 @@ impl Hub {
                 let compacted = if planted!("M38") { 0 } else { compacted };
                 self.end(name.0, name.1, WatchBody::Compacted(compacted));
             } else if let Some(changes) = recent.from(next).filter(|_| next > compacted) {
+                probe!("watcher fed from recent changes");
                 let end = (self.revision + 1).min(next + scan_changes as i64);
                 self.feed(name, changes.take_while(|(revision, _)| *revision < end), end);
             } else {
+                probe!("watcher is behind the recent changes");
                 let (number, range) = (watcher.number, watcher.request.range.clone());
                 let room_bytes = self.streams[&name.0].room_bytes(&self.limits, share);
                 missing.watchers.push(Behind { name, number, range, next, room_bytes });
@@ -189,6 +195,7 @@ impl Hub {
             let watcher = stream.and_then(|stream| stream.watchers.get(&name.1));
             // The client may have left meanwhile, or cancelled the watcher.
             let Some(watcher) = watcher.filter(|watcher| watcher.number == number) else {
+                probe!("watcher gone while its history was read");
                 continue;
             };
             assert_eq!(watcher.next, next, "nobody else serves {name:?} meanwhile");
@@ -215,6 +222,7 @@ impl Hub {
     fn feed<'e>(&mut self, name: Name, changes: impl Iterator<Item = &'e Changes>, end: i64) {
         let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
         if !stream.may_be_fed(&self.limits) {
+            probe!("watcher not fed for want of room");
             return;
         }
         let mut pending = changes.peekable();
@@ -226,7 +234,10 @@ impl Hub {
             }
             match pending.peek() {
                 None => break end,
-                Some((revision, _)) if !stream.has_room(&self.limits) => break *revision,
+                Some((revision, _)) if !stream.has_room(&self.limits) => {
+                    probe!("watch stream full in the middle of history");
+                    break *revision;
+                }
                 Some(_) => {}
             }
         };

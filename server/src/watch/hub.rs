@@ -143,6 +143,9 @@ impl Hub {
         let told = self.revision + i64::from(planted!("M39"));
         opened.push(watch_id, told, WatchBody::Created);
         let start = request.start_revision;
+        if start > self.revision + 1 {
+            probe!("watcher begins in the future");
+        }
         let synced = start == 0 || start > self.revision;
         let next = if synced { start.max(self.revision + 1) } else { start };
         if synced {
@@ -175,6 +178,9 @@ impl Hub {
         }
         self.progress_wanted.insert(stream);
         self.answer_progress(stream);
+        if self.progress_wanted.contains(&stream) {
+            probe!("watch progress held back");
+        }
         self.check_after_call();
     }
 
@@ -194,6 +200,8 @@ impl Hub {
             for watch_id in due {
                 if stream.has_room(&self.limits) {
                     stream.push(watch_id, self.revision, WatchBody::Progress);
+                } else {
+                    probe!("watch progress left out for want of room");
                 }
             }
         }
@@ -293,6 +301,7 @@ impl Hub {
         }
         let Some(asked) = self.streams.get_mut(&stream) else { return };
         if asked.watchers.is_empty() {
+            probe!("watch progress asked without watchers");
             self.progress_wanted.remove(&stream);
         } else if asked.watchers.values().all(|watcher| watcher.may_progress(self.revision)) {
             asked.push(NO_WATCHER, self.revision, WatchBody::Progress);

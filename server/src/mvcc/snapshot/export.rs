@@ -12,6 +12,7 @@ use crate::mvcc::record::{self, Record};
 use crate::mvcc::records::Records;
 use crate::mvcc::storage::guarded;
 use crate::mvcc::{Store, StoreError};
+use crate::probe;
 
 /// What a chunk has beside its piece of the stream, at most: checksum, flag and length.
 const CHUNK_OVERHEAD_BYTES: usize = 16;
@@ -59,6 +60,9 @@ impl Store {
             cutter,
             is_done: false,
         };
+        if export.is_removing {
+            probe!("snapshot begun during a compaction");
+        }
         Ok((mark, export))
     }
 }

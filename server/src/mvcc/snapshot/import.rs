@@ -14,8 +14,8 @@ use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
 use crate::mvcc::storage::{Batch, Storage, guarded, open};
 use crate::mvcc::{Cluster, Lease, Opened, Store, StoreError, record};
-use crate::planted;
 use crate::platform::StateFile;
+use crate::{planted, probe};
 
 /// A snapshot that is being written. Until it is finished the file says so, and no store opens it.
 ///
@@ -59,6 +59,11 @@ impl Import {
             })
         });
         begun.map_err(StoreError::into_snapshots)
+    }
+
+    /// Whether a record has come already, so that the sections before the records are over.
+    pub fn has_records(&self) -> bool {
+        self.records > 0
     }
 
     /// Writes the next chunk.
@@ -241,6 +246,7 @@ impl Joiner {
 
     fn end(&self) -> Result<(), StoreError> {
         if !self.ended || self.read != self.joined.len() {
+            probe!("snapshot ends too early");
             return Err(StoreError::Snapshot("it ends too early".to_owned()));
         }
         Ok(())

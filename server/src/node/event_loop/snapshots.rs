@@ -43,6 +43,7 @@ impl EventLoop {
         assert!(!(is_busy && planted!("R11")), "the file of the snapshot before is gone");
         let gives_way = self.beside.gives_way_to(&snapshot.message);
         if !self.wants(&snapshot.message) || is_busy && !gives_way {
+            probe!("snapshot not wanted");
             let _ = snapshot.reply.send(false);
         } else if is_busy {
             probe!("snapshot gives way to a later one");
@@ -104,6 +105,7 @@ impl EventLoop {
     /// timeout at most.
     pub(super) fn on_defragment(&mut self, reply: Defragmented) {
         if self.beside.is_busy {
+            probe!("defragmentation refused while the file is busy");
             let _ = reply.send(Err(NodeError::TooManyRequests));
             return;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Options, Wal};
 use crate::identity::Identity;
 use crate::platform::{Disk, Open};
+use crate::probe;
 use crate::wal::error::{WalError, io_error};
 use crate::wal::layout::next_page;
 use crate::wal::recover::{self, COPY_SUFFIX, Recovered};
@@ -24,6 +25,7 @@ impl Wal {
         let names = disk.list(dir).await.map_err(|source| io_error("list", dir, source))?;
         let numbers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
         for name in names.iter().filter(|name| name.ends_with(COPY_SUFFIX)) {
+            probe!("wal unfinished copy found");
             let path = format!("{dir}/{name}");
             disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
         }

@@ -62,6 +62,7 @@ impl Wal {
             self.sync().await?;
             let number = self.active().number + 1;
             self.begin_segment(number).await?;
+            probe!("wal segment rolled");
         }
         Ok(())
     }

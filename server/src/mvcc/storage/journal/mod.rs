@@ -24,6 +24,7 @@ use super::{Batch, ReadView, Storage};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{self, Revision};
 use crate::platform::StateFile;
+use crate::probe;
 use tables::Tables;
 
 /// What a drive writes as a whole, at most. Each durable write begins a new one: a torn write damages no frame
@@ -190,6 +191,7 @@ impl Journal {
             is_whole |= place.last == mark.durable;
         }
         if !is_whole {
+            probe!("journal ends before a durable frame");
             return Err(corrupt("its journal ends before a frame that was durable"));
         }
         let Place { end, last } = place;
