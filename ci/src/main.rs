@@ -2,6 +2,7 @@
 
 mod cargo;
 mod clients;
+mod fresh;
 mod fuzz;
 mod nightly;
 mod shared_builds;
@@ -36,7 +37,7 @@ enum Verb {
     Test,
     /// The long tests, which `cargo test` begins only: all of them, or one by its name
     Soak {
-        /// The name of one long test; without it all are run
+        /// The name of one long test; without it all are run, and the swarm with fresh seeds
         item: Option<String>,
         /// Seeds from A up to, but not including, B, instead of the test's own
         #[arg(long, value_name = "A..B")]
@@ -67,7 +68,7 @@ enum Verb {
     Same,
     /// Builds the simulator for long sweeps, optimised for what it does: twice the build, a quarter less time a run
     Tune,
-    /// Tidy, lint, test and same
+    /// Tidy, lint, test, same, and the swarm with a few fresh seeds
     All,
 }
 
@@ -80,7 +81,10 @@ fn main() -> ExitCode {
         Verb::Prose => print_prose(&root),
         Verb::Lint => lint(&root),
         Verb::Test => cargo::test(&root),
-        Verb::Soak { item, seeds } => cargo::soak(&root, item.as_deref(), seeds.as_deref()),
+        Verb::Soak { item, seeds } => {
+            cargo::soak(&root, item.as_deref(), seeds.as_deref())
+                && (item.is_some() || fresh::sweep(&root, fresh::MANY))
+        }
         Verb::Nightly(args) => nightly::run(&root, &args),
         Verb::Compare { peer, seconds } => cargo::compare(&root, &peer, seconds),
         Verb::Clients { server } => clients::run(&root, &server),
@@ -94,6 +98,7 @@ fn main() -> ExitCode {
                 && cargo::fuzz_targets(&root, "server/fuzz/Cargo.toml")
                 && cargo::test(&root)
                 && cargo::same(&root)
+                && fresh::sweep(&root, fresh::FEW)
         }
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }
