@@ -151,6 +151,7 @@ pub(crate) fn plan() -> Plan {
         disk: DiskSettings::default(),
         traffic: Traffic { deadline_ns: 1000 * MILLISECOND, ..Traffic::default() },
         faults: vec![],
+        dropped: vec![],
         service: ServiceSettings::default(),
         floor: Floor { ok_operations: 1, ..Floor::default() },
         tape: None,

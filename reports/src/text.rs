@@ -262,7 +262,8 @@ impl Page<'_> {
             ),
         );
         let operations = verdict.operations;
-        let because = if verdict.faults.is_empty() { "" } else { ", as faults do" };
+        let has_faults = verdict.faults.iter().any(|fault| fault.armed > 0);
+        let because = if has_faults { ", as faults do" } else { "" };
         self.row(
             "operations",
             &format!(
@@ -274,6 +275,7 @@ impl Page<'_> {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
             let what = match (fired, skipped) {
                 (0, 0) => "never due".to_owned(),
+                (0, _) if *armed == 0 => "skipped: drawn, and impossible here".to_owned(),
                 (0, _) => "skipped: nobody to strike".to_owned(),
                 (_, 0) => format!("{effect} felt"),
                 _ => format!("{effect} felt, {skipped} skipped"),

@@ -146,7 +146,8 @@ pub struct FaultCount {
     pub fired: u64,
     /// How often something observable changed because of it.
     pub effect: u64,
-    /// How often there was nobody to strike, or no more copies might be damaged.
+    /// How often there was nobody to strike, or no more copies might be damaged. A fault that a swarm
+    /// drew and that was impossible counts here too, and not as armed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub skipped: u64,
 }

@@ -56,6 +56,9 @@ pub struct Plan {
     pub traffic: Traffic,
     /// In order of `at_ns`.
     pub faults: Vec<PlannedFault>,
+    /// The words of faults that a swarm drew and that are impossible in this run. They count as skipped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped: Vec<String>,
     /// What is asked of the service.
     #[serde(default)]
     pub service: ServiceSettings,

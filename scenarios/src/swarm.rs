@@ -68,6 +68,19 @@ impl Swarm {
         (self.only.is_empty() || has(&self.only)) && !has(&self.without)
     }
 
+    /// Whether seeds may draw a fault in a cluster of so many members.
+    fn fits(&self, kind: &Kind, members: u32) -> bool {
+        kind.targets.needs_members <= members
+            && (members > 1 || !kind.targets.needs_peers)
+            && self.draws(kind.word)
+    }
+
+    /// Whether faults are asked for, and a cluster of so many members leaves none to draw.
+    pub(crate) fn draws_in_vain(&self, members: u32) -> bool {
+        let mut kinds = fault::FAMILIES.into_iter().flat_map(|family| family.kinds.iter());
+        self.faults.most() > 0 && !kinds.any(|kind| self.fits(kind, members))
+    }
+
     /// The faults of one seed, in a cluster of so many members and for so long. A fault that a
     /// cluster of this size has no place for may be among them.
     pub fn faults(
@@ -116,12 +129,7 @@ impl Swarm {
             if self.leaves_out(&mut sources.source(&purpose, before.count() as u64)) {
                 continue;
             }
-            let fits = |kind: &&&'static Kind| {
-                kind.targets.needs_members <= members
-                    && (members > 1 || !kind.targets.needs_peers)
-                    && self.draws(kind.word)
-            };
-            kept.extend(family.kinds.iter().filter(fits).copied());
+            kept.extend(family.kinds.iter().copied().filter(|kind| self.fits(kind, members)));
         }
         kept
     }

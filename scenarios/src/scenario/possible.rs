@@ -32,6 +32,15 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
             .remedy("lower `base`, or raise `deadline` in [traffic]")
             .into());
     }
+    // What is possible in a small cluster is possible in a larger one.
+    let members = scenario.members.most() as u32;
+    if let Some(swarm) = swarm.as_ref().filter(|swarm| swarm.draws_in_vain(members)) {
+        let key = if swarm.only.is_empty() { "without" } else { "only" };
+        let problem = format!("no fault is left to be drawn in a cluster of {members}");
+        return Err(complain("swarm", key, problem)?
+            .remedy("raise `members` in [cluster], or let other faults be drawn")
+            .into());
+    }
     let most_faults = most_faults(scenario);
     if let Some(wanted) = floor.faults_fired.filter(|wanted| *wanted > most_faults) {
         let problem = format!("{wanted} faults are to fire, and {most_faults} can at most");

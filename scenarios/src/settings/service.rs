@@ -6,6 +6,9 @@ use crate::error::LoadError;
 use crate::reader::Keys;
 use crate::time::{MILLISECOND, SECOND};
 
+/// No scenario lets a write wait longer after an election (ns).
+const MOST_PENDING_NS: u64 = SECOND;
+
 /// What is asked of the service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -26,14 +29,21 @@ pub struct ServiceSettings {
 
 impl ServiceSettings {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<ServiceSettings, LoadError> {
-        Ok(ServiceSettings {
+        let service = ServiceSettings {
             latency_ns: keys.time_above_zero("latency", SECOND)?,
             usual_latency_ns: keys.time_above_zero("usual_latency", 250 * MILLISECOND)?,
             recovery: keys.number("recovery", 1..=100, 5)?,
             pending_ns: keys.time_above_zero("pending", SECOND)?,
             changes_per_fault: keys.number("changes_per_fault", 1..=100, 2)?,
             change_every_ns: keys.time_above_zero("change_every", 2 * SECOND)?,
-        })
+        };
+        match keys.written() {
+            Some(section) if service.pending_ns > MOST_PENDING_NS => Err(section
+                .complain("pending", "`pending` is above 1s, and this bound is never raised")
+                .remedy("write 1s or less, and make the server answer in time")
+                .into()),
+            _ => Ok(service),
+        }
     }
 }
 

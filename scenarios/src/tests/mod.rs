@@ -1,6 +1,7 @@
 //! What a scenario file says is read.
 
 mod hostile;
+mod impossible;
 mod keys;
 mod plans;
 mod refusals;

@@ -8,7 +8,7 @@ use crate::fault::words;
 use crate::{LoadError, parse};
 
 /// The words of all faults are shown as `FAULTS`.
-fn refused(body: &str, says: Expect) {
+pub(super) fn refused(body: &str, says: Expect) {
     let text = format!("title = \"t\"\nwhy = \"w\"\n{body}");
     let error = parse("scenarios/x.toml", "x", &text, &PROBES).unwrap_err();
     says.assert_eq(&format!("{}\n", error.to_string().replace(&words().join(", "), "FAULTS")));

@@ -5,6 +5,8 @@
 //! the members comes before what clients saw of it, where it came earlier; a service that is not
 //! there comes last, since most of what is wrong also stops the service.
 
+mod counts;
+
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 
@@ -49,7 +51,7 @@ pub(super) fn verdict(
     if outcome.convergence == Convergence::NotReached && outcome.panic.is_none() {
         return Err(HarnessError::NotConverged);
     }
-    let faults = faults(outcome);
+    let faults = counts::by_kind(&outcome.faults, &plan.dropped);
     let mut findings = by_cause(history(judgement, records), observed(outcome));
     findings.extend(convergence(outcome));
     findings.extend(served(service));
@@ -81,10 +83,10 @@ pub(super) fn verdict(
 }
 
 /// Hash of a plan's printed form, 32 hex digits. The tape is left out: a run that draws its operations
-/// and the run of its tape are the same run.
+/// and the run of its tape are the same run. Dropped faults change no run, and are left out too.
 pub(crate) fn plan_hash(plan: &Plan) -> String {
     let mut hasher = SipHasher13::new();
-    hasher.write(Plan { tape: None, ..plan.clone() }.print().as_bytes());
+    hasher.write(Plan { tape: None, dropped: Vec::new(), ..plan.clone() }.print().as_bytes());
     format!("{:032x}", hasher.finish128().as_u128())
 }
 
@@ -284,23 +286,6 @@ fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
     let service = judged.service.iter().map(|check| (check.name, check.examined));
     let judges = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));
     judges.chain(observer).collect()
-}
-
-/// Counts by kind of fault, in the order in which the plan names them first.
-fn faults(outcome: &Outcome) -> Vec<FaultCount> {
-    let mut kinds: Vec<FaultCount> = Vec::new();
-    for fault in &outcome.faults {
-        let place = kinds.iter().position(|kind| kind.name == fault.name).unwrap_or_else(|| {
-            let name = fault.name.clone();
-            kinds.push(FaultCount { name, armed: 0, fired: 0, effect: 0, skipped: 0 });
-            kinds.len() - 1
-        });
-        kinds[place].armed += fault.armed;
-        kinds[place].fired += fault.fired;
-        kinds[place].effect += fault.effect;
-        kinds[place].skipped += fault.skipped;
-    }
-    kinds
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! the fault fires.
 
 mod capacity;
+mod chosen;
 mod moments;
 
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use mettle_scenarios::settings::{
     Sources, Traffic,
 };
 
-use crate::planner::moments::MOMENTS;
+use crate::planner::chosen::{dropped, rules};
 use crate::sabotage::sabotaged;
 use crate::stream::{Stream, Streams};
 
@@ -63,6 +64,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         service: scenario.service.clone(),
         floor: scenario.floor.of(least_fired(&faults, members, scenario.unrestricted), watched),
         faults,
+        dropped: dropped(scenario, members, streams),
         tape: None,
     }
 }
@@ -157,33 +159,6 @@ impl Random for Stream {
     fn between(&mut self, low: u64, high: u64) -> u64 {
         Stream::between(self, low, high)
     }
-}
-
-/// The faults that are written, and those that the swarm draws.
-fn rules(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> {
-    let mut rules = scenario.faults.clone();
-    if let Some(swarm) = &scenario.swarm {
-        let drawn = swarm.faults(members, scenario.duration_ns, MOMENTS, &streams);
-        rules.extend(with_witnesses(drawn));
-    }
-    rules
-}
-
-/// A disk that is set back is found out by peers that remember, so nothing else may strike them (`fault/witness`).
-/// Where a seed drew such a fault first, that is the run's only one; elsewhere it could not happen, and is left out.
-fn with_witnesses(mut drawn: Vec<FaultRule>) -> Vec<FaultRule> {
-    let sets_back =
-        |rule: &FaultRule| matches!(rule.fault, Fault::Image(ImageFault::Rollback { .. }));
-    if drawn.first().is_some_and(sets_back) {
-        drawn.truncate(1);
-    } else {
-        drawn.retain(|rule| !sets_back(rule));
-    }
-    // What the others wait for need not happen.
-    if let Some(first) = drawn.first_mut() {
-        first.after = None;
-    }
-    drawn
 }
 
 /// The faults that are possible in a cluster of `members`.

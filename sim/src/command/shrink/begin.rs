@@ -22,7 +22,7 @@ pub(super) fn begin(
     folder: &Path,
     program: Program,
 ) -> Result<(Bucket, Smallest), HarnessError> {
-    let plan = Plan { floor: Floor::default(), ..plan };
+    let plan = Plan { floor: Floor::default(), dropped: Vec::new(), ..plan };
     let (judged, taped) = reported(&plan, &folder.join("begin"), program)?;
     let bucket = wanted(&judged.verdict, checker)?.bucket();
     let found = Found::of(judged, &bucket).unwrap_or_default();

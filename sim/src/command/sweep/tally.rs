@@ -12,12 +12,15 @@ use super::bounds::Stopped;
 use super::buckets::{Buckets, Kind, Place, Small};
 use super::ended::{Ended, Judged};
 use super::junit::Junit;
-use super::unreached::Unreached;
+use super::unreached::{EVERYTHING, Unreached};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use summary::Summary;
 
 /// A kind of fault that fired so often in a sweep and never had an effect is a defect of ours.
 const FIRED_ENOUGH: u64 = 30;
+
+/// So is a kind that was armed so often: it is always skipped, or what it waits for never comes.
+const ARMED_ENOUGH: u64 = 100;
 
 /// What a sweep has come to so far.
 #[derive(Debug, Default)]
@@ -25,6 +28,8 @@ pub(super) struct Tally {
     words: BTreeMap<Status, u64>,
     errors: u64,
     runs: u64,
+    /// Runs of the scenario that is meant to reach everything.
+    runs_of_everything: u64,
     wanted: u64,
     /// From the first seed up to, but not including, the end of those that were run.
     seeds: Range<u64>,
@@ -81,6 +86,7 @@ impl Tally {
     /// Counts one run.
     pub(super) fn add(&mut self, ended: &Ended) -> Place {
         self.runs += 1;
+        self.runs_of_everything += u64::from(ended.scenario == EVERYTHING);
         self.seeds.end = self.seeds.end.max(ended.seed.saturating_add(1));
         self.repeated += u64::from(ended.repeated);
         self.cpu_seconds += ended.cpu_seconds;
@@ -142,12 +148,22 @@ impl Tally {
     fn without_effect(&self) -> Vec<String> {
         self.faults
             .values()
-            .filter(|fault| fault.fired >= FIRED_ENOUGH && fault.effect == 0)
+            .filter(|fault| fault.fired >= FIRED_ENOUGH || fault.armed >= ARMED_ENOUGH)
+            .filter(|fault| fault.effect == 0)
             .map(|fault| fault.name.clone())
             .collect()
     }
 
-    /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep that was stopped is unknown.
+    fn unreached(&self) -> Unreached {
+        Unreached::of(&self.probes, &self.examined, &self.seen)
+    }
+
+    fn missing(&self) -> Vec<String> {
+        self.unreached().missing(self.runs_of_everything, &self.probes, &self.seen)
+    }
+
+    /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep that was stopped is unknown. So is one
+    /// that misses what had to occur.
     pub(super) fn exit_code(&self) -> u8 {
         if self.word(Status::Broken) > 0 {
             Status::Broken.exit_code()
@@ -155,7 +171,7 @@ impl Tally {
             EXIT_HARNESS
         } else if self.word(Status::NoConvergence) > 0 {
             Status::NoConvergence.exit_code()
-        } else if self.word(Status::Unknown) > 0 || self.left() > 0 {
+        } else if self.word(Status::Unknown) > 0 || self.left() > 0 || !self.missing().is_empty() {
             Status::Unknown.exit_code()
         } else {
             0
@@ -197,7 +213,8 @@ impl Tally {
             probes: self.probes.clone(),
             examined: self.examined.clone(),
             seen: self.seen.clone(),
-            unreached: Unreached::of(&self.probes, &self.examined, &self.seen),
+            unreached: self.unreached(),
+            missing: self.missing(),
         }
     }
 }

@@ -9,15 +9,11 @@ use serde::Serialize;
 
 use crate::seen::{ANSWERS, refusal};
 
-/// Refusals of services that members do not have yet, and of settings that runs do not use.
-const NOT_SERVED: [&str; 7] = [
-    "etcdserver: lease already exists",
-    "etcdserver: too large lease TTL",
+/// Refusals of authentication, which runs do not use.
+const NOT_SERVED: [&str; 3] = [
     "etcdserver: permission denied",
     "etcdserver: user name is empty",
     "etcdserver: invalid auth token",
-    "etcdserver: corrupt cluster",
-    "etcdserver: mvcc: database space exceeded",
 ];
 
 /// Guarantees about a field that only histories of others have; clients here read it off the revisions.
@@ -25,6 +21,15 @@ const RECORDED_ELSEWHERE: [&str; 1] = ["watch.is_create"];
 
 /// What so many runs did not reach is worth its names.
 const NAMED_FROM: u64 = 200;
+
+/// The scenario that is meant to reach everything.
+pub(super) const EVERYTHING: &str = "swarm/everything";
+
+/// After so many runs of it, a sweep that misses something is unknown.
+const DEMANDED_FROM: u64 = 200;
+
+/// The probe of a snapshot that has more than one chunk.
+const CHUNKED: &str = "snapshot takes another chunk";
 
 /// What was not reached, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -61,6 +66,31 @@ impl Unreached {
         }
     }
 
+    /// What had to occur in a sweep with so many runs of [`EVERYTHING`], and did not.
+    pub(super) fn missing(
+        &self,
+        runs: u64,
+        probes: &BTreeMap<String, u64>,
+        seen: &BTreeMap<String, u64>,
+    ) -> Vec<String> {
+        if runs < DEMANDED_FROM {
+            return Vec::new();
+        }
+        let has = |counts: &BTreeMap<String, u64>, name: &str| {
+            counts.get(name).is_some_and(|count| *count > 0)
+        };
+        let refused = refusal("");
+        let demanded = [
+            ("a refusal", seen.keys().any(|name| name.starts_with(&refused) && has(seen, name))),
+            ("a watch fragment", has(seen, "watch fragment")),
+            ("a compacted watch", has(seen, "watch compacted")),
+            ("a chunked snapshot", has(probes, CHUNKED)),
+        ];
+        let absent = demanded.into_iter().filter(|(_, occurred)| !occurred);
+        let idle = self.guarantees.iter().map(|name| format!("a case for the guarantee {name}"));
+        absent.map(|(what, _)| what.to_owned()).chain(idle).collect()
+    }
+
     /// As lines, of what there is. After few runs much is left, and its names say little.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let all = [
@@ -87,6 +117,29 @@ mod tests {
 
     fn counts(all: &[(&str, u64)]) -> BTreeMap<String, u64> {
         all.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
+    }
+
+    #[test]
+    fn many_runs_must_have_met_each_demand() {
+        let none = counts(&[]);
+        let unreached = Unreached::of(&none, &counts(&[("lease", 0)]), &none);
+        assert!(unreached.missing(199, &none, &none).is_empty());
+        let all = [
+            "a refusal",
+            "a watch fragment",
+            "a compacted watch",
+            "a chunked snapshot",
+            "a case for the guarantee lease",
+        ];
+        assert_eq!(unreached.missing(200, &none, &none), all);
+        let probes = counts(&[(CHUNKED, 1)]);
+        let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
+        assert!(Unreached::default().missing(200, &probes, &seen).is_empty());
+    }
+
+    #[test]
+    fn the_demanded_probe_is_one_of_the_server() {
+        assert!(NAMES.contains(&CHUNKED));
     }
 
     #[test]

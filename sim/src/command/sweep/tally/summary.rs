@@ -43,6 +43,8 @@ pub(in super::super) struct Summary {
     pub(super) seen: BTreeMap<String, u64>,
     /// What the sweep did not reach.
     pub(super) unreached: Unreached,
+    /// What had to occur in a sweep of this size and did not; the sweep is unknown then.
+    pub(super) missing: Vec<String>,
 }
 
 impl Summary {
@@ -78,6 +80,10 @@ impl Summary {
         if !self.faults_without_effect.is_empty() {
             let names = self.faults_without_effect.join(", ");
             lines.push(format!("harness error: no effect in the whole sweep: {names}"));
+        }
+        if !self.missing.is_empty() {
+            let names = self.missing.join(", ");
+            lines.push(format!("unknown: had to occur in this sweep and did not: {names}"));
         }
         lines.extend(self.unreached.lines(self.runs).iter().map(|line| format!("  {line}")));
         lines.push(format!(

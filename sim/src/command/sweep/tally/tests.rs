@@ -168,3 +168,36 @@ fn a_fault_without_effect_in_a_whole_sweep_is_an_error() {
     assert_eq!(tally.summary().faults_without_effect, ["kill"]);
     assert_eq!(tally.exit_code(), EXIT_HARNESS);
 }
+
+#[test]
+fn a_fault_that_is_armed_often_and_never_fires_is_an_error() {
+    // What the planner dropped is skipped and was never armed.
+    for (armed, code) in [(0, 0), (99, 0), (100, EXIT_HARNESS)] {
+        let mut verdict = verdict(Status::Pass, 0);
+        verdict.faults =
+            vec![FaultCount { name: "wipe".to_owned(), armed, fired: 0, effect: 0, skipped: 100 }];
+        let mut tally = Tally::default();
+        tally.add(&ended(vec![end(Ok(verdict))]));
+        assert_eq!(tally.exit_code(), code, "{armed}");
+    }
+}
+
+#[test]
+fn a_long_sweep_of_everything_that_misses_something_is_unknown() {
+    let other = judged(Status::Pass, 1);
+    let everything = Ended { scenario: EVERYTHING.to_owned(), ..other.clone() };
+    let mut tally = Tally::default();
+    for _ in 0..199 {
+        tally.add(&other);
+        tally.add(&everything);
+    }
+    assert_eq!(tally.exit_code(), 0);
+    tally.add(&everything);
+    assert_eq!(tally.exit_code(), 3);
+    let page = tally.summary().page();
+    assert!(
+        page.contains("\nunknown: had to occur in this sweep and did not: a refusal"),
+        "{page}"
+    );
+    assert_eq!(serde_json::to_value(tally.summary()).unwrap()["missing"][0], "a refusal");
+}

@@ -1,0 +1,47 @@
+//! How each kind of fault fared in a run.
+
+use mettle_reports::verdict::FaultCount;
+
+/// Counts by kind of fault, in the order in which the plan names them first. A fault that the planner
+/// dropped is skipped, and was never armed.
+pub(super) fn by_kind(planned: &[FaultCount], dropped: &[String]) -> Vec<FaultCount> {
+    let nothing = |name: &str| FaultCount {
+        name: name.to_owned(),
+        armed: 0,
+        fired: 0,
+        effect: 0,
+        skipped: 0,
+    };
+    let dropped = dropped.iter().map(|word| FaultCount { skipped: 1, ..nothing(word) });
+    let mut kinds: Vec<FaultCount> = Vec::new();
+    for fault in planned.iter().cloned().chain(dropped) {
+        let place = kinds.iter().position(|kind| kind.name == fault.name).unwrap_or_else(|| {
+            kinds.push(nothing(&fault.name));
+            kinds.len() - 1
+        });
+        kinds[place].armed += fault.armed;
+        kinds[place].fired += fault.fired;
+        kinds[place].effect += fault.effect;
+        kinds[place].skipped += fault.skipped;
+    }
+    kinds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dropped_fault_is_skipped_and_not_armed() {
+        let count = |name: &str, armed, skipped| FaultCount {
+            name: name.to_owned(),
+            armed,
+            fired: armed,
+            effect: armed,
+            skipped,
+        };
+        let dropped = ["rollback", "kill", "rollback"].map(str::to_owned);
+        let kinds = by_kind(&[count("kill", 1, 0), count("kill", 1, 0)], &dropped);
+        assert_eq!(kinds, [count("kill", 2, 1), count("rollback", 0, 2)]);
+    }
+}
