@@ -81,7 +81,7 @@ impl Flags {
     }
 
     /// All members, as `NAME=URL,…`.
-    fn cluster(&self) -> String {
+    pub(super) fn cluster(&self) -> String {
         self.initial_cluster.clone().unwrap_or_else(|| {
             let own = self.initial_advertise_peer_urls.iter();
             own.map(|url| format!("{}={url}", self.name)).collect::<Vec<_>>().join(",")
