@@ -10,10 +10,6 @@ use crate::words;
 /// Fewer calls than this say nothing about what is usual.
 const FEW: u64 = 20;
 
-/// What each MiB of an answer may take on its way (ns). HTTP/2 lets a client's window of 64 KiB come at a time, however
-/// quick the member is: over a network of 2 ms, answers of 1 to 15 MiB took 75 to 110 ms for each.
-const MIB_NS: u64 = 100_000_000;
-
 /// The checks of answers, latency and throughput.
 pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
     let mut answered = ServiceCheck::new(ANSWERED);
@@ -34,7 +30,7 @@ pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceChec
         };
         let took_ns = return_ns - record.call_ns;
         calls += 1;
-        quick += u64::from(took_ns <= run.settings.usual_ns);
+        quick += u64::from(took_ns <= run.settings.usual_ns + on_its_way_ns(run, record));
         if slowest.is_none_or(|(_, slowest_ns)| slowest_ns < took_ns) {
             slowest = Some((record, took_ns));
         }
@@ -114,7 +110,7 @@ fn late(
     if took_ns <= latency_ns {
         return None;
     }
-    let bound_ns = latency_ns + record.response.as_ref().map_or(0, carried) * MIB_NS / (1 << 20);
+    let bound_ns = latency_ns + on_its_way_ns(run, record);
     if took_ns <= bound_ns {
         return None;
     }
@@ -129,6 +125,11 @@ fn late(
         words::duration(bound_ns)
     );
     Some(ServiceFinding { reason, evidence: vec![record.id], at_ns: record.call_ns })
+}
+
+/// What an answer may take more for its size (ns).
+fn on_its_way_ns(run: &ServedRun<'_>, record: &Record) -> u64 {
+    record.response.as_ref().map_or(0, carried) * run.settings.mib_ns / (1 << 20)
 }
 
 /// Bytes of the keys and values in an answer.

@@ -71,10 +71,12 @@ pub const RULES: [(&str, &str); 11] = [
 /// What is asked of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServiceSettings {
-    /// The longest time to an answer in a steady window (ns); a large one may take 100 ms more for each MiB.
+    /// The longest time to an answer in a steady window (ns).
     pub latency_ns: u64,
     /// The time within which nine calls of ten in steady windows are answered (ns).
     pub usual_ns: u64,
+    /// What each MiB of an answer adds to both, on its way through the network (ns).
+    pub mib_ns: u64,
     /// From the moment that a quorum can talk to the first write that succeeds (ns).
     pub recovery_ns: u64,
     /// How long a client may take to hear that its stream is dead (ns): a machine without power does not

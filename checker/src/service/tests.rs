@@ -16,6 +16,7 @@ fn settings() -> ServiceSettings {
     ServiceSettings {
         latency_ns: 1_000 * MS,
         usual_ns: 250 * MS,
+        mib_ns: 100 * MS,
         recovery_ns: 5_000 * MS,
         silence_ns: 6_000 * MS,
         pending_ns: 1_000 * MS,
@@ -64,6 +65,17 @@ impl Told {
     /// A put that was refused at once.
     fn refused(&mut self, member: u64, at_ms: u64, message: &str) {
         self.refused_after(member, at_ms, 1, message);
+    }
+
+    /// A range at m2 whose answer carries so many MiB.
+    fn large(&mut self, mib: usize, from_ms: u64, to_ms: u64) {
+        let id = self.records.len() as u64;
+        let range = Request::Range(RangeRequest { key: "a".into(), ..Default::default() });
+        let kv =
+            KeyValue { key: "a".into(), value: vec![0; mib << 20].into(), ..Default::default() };
+        let answer = RangeResponse { kvs: vec![kv], ..RangeResponse::default() };
+        let record = Record::called(id, id, 2, from_ms * MS, range);
+        self.ended(id, record.ok(to_ms * MS, Response::Range(answer)), to_ms);
     }
 
     fn refused_after(&mut self, member: u64, at_ms: u64, took_ms: u64, message: &str) {
@@ -235,13 +247,7 @@ fn an_answer_needs_a_cause_to_be_late() {
 fn a_large_answer_may_take_its_time_on_the_way() {
     let read = |mib: usize| {
         let mut told = calm();
-        let id = told.records.len() as u64;
-        let range = Request::Range(RangeRequest { key: "a".into(), ..Default::default() });
-        let kv =
-            KeyValue { key: "a".into(), value: vec![0; mib << 20].into(), ..Default::default() };
-        let answer = RangeResponse { kvs: vec![kv], ..RangeResponse::default() };
-        let record = Record::called(id, id, 2, 20_500 * MS, range);
-        told.ended(id, record.ok(21_900 * MS, Response::Range(answer)), 21_900);
+        told.large(mib, 20_500, 21_900);
         told.broken()
     };
     assert_eq!(read(5), [""; 0], "1.4 s with a bound of 1.5 s");
@@ -305,6 +311,17 @@ fn most_answers_come_in_the_usual_time() {
         told.ok(1, second * 1_000 + 100, second * 1_000 + 500);
     }
     told.says(THROUGHPUT, &expect!["of 63 calls in times without a fault 53 were answered within 250 ms; nine of ten have to be"]);
+}
+
+#[test]
+fn the_usual_time_grows_with_the_answer() {
+    let read = |mib: usize| {
+        let mut told = calm();
+        (10..20).for_each(|second| told.large(mib, second * 1_000 + 100, second * 1_000 + 500));
+        told.broken()
+    };
+    assert_eq!(read(2), [""; 0], "400 ms, and 450 ms are usual");
+    assert_eq!(read(1), [THROUGHPUT], "350 ms are usual");
 }
 
 #[test]

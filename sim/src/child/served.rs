@@ -24,6 +24,13 @@ const REPAIR_NS: u64 = 3_000 * MILLISECOND_NS;
 /// waits for 3 s.
 const KEEPALIVE_NS: u64 = 5_000 * MILLISECOND_NS;
 
+/// What each MiB of an answer may take on its way (ns). HTTP/2 lets a client's window come at a time, however quick the
+/// member is: over a network of 2 ms, answers of 1 to 15 MiB took 75 to 110 ms for each.
+const MIB_NS: u64 = 100 * MILLISECOND_NS;
+
+/// Windows of the simulated TCP in a MiB.
+const WINDOWS: u64 = 4;
+
 /// Judges the service of a run.
 pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Vec<ServiceCheck> {
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
@@ -143,12 +150,20 @@ fn settings(plan: &Plan) -> ServiceSettings {
     ServiceSettings {
         latency_ns: asked.latency_ns,
         usual_ns: asked.usual_latency_ns,
+        mib_ns: mib_ns(plan),
         recovery_ns: asked.recovery * plan.cluster.election_ms * MILLISECOND_NS,
         silence_ns: KEEPALIVE_NS,
         pending_ns: asked.pending_ns,
         changes_per_fault: asked.changes_per_fault,
         change_every_ns: asked.change_every_ns,
     }
+}
+
+/// Where a write goes in segments, one of the hundreds in a window meets the tail of the latency, and the others wait
+/// behind it.
+fn mib_ns(plan: &Plan) -> u64 {
+    let is_cut = plan.network.segment_bytes > 0;
+    MIB_NS + if is_cut { WINDOWS * plan.network.latency.tail_ns } else { 0 }
 }
 
 #[cfg(test)]
