@@ -100,11 +100,14 @@ mod tests {
     use crate::{Scenario, load};
 
     /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
-    const PROBES: [&str; 6] = [
+    const PROBES: [&str; 9] = [
+        "compaction applied",
         "consensus vote given",
         "log cut",
         "snapshot goes on over another connection",
         "snapshot in place",
+        "snapshot sent",
+        "state defragmented",
         "wal synced",
         "wal written, not yet synced",
     ];

@@ -14,6 +14,8 @@ use crate::time::{Draw, MILLISECOND, SECOND};
 pub enum OperatorAct {
     /// A leader is told to hand its office to another member, as by `etcdctl move-leader`.
     MoveLeader,
+    /// All history is compacted that no watcher of the judge still needs, as by `etcdctl compact --physical`.
+    Compact,
     /// Members write their state anew, without the space that nothing needs, as by `etcdctl defrag`.
     Defragment,
     /// The alarm NOSPACE is raised, and disarmed after the duration: meanwhile no write may grow the store.
@@ -22,6 +24,8 @@ pub enum OperatorAct {
     AlarmCorrupt,
     /// A snapshot is saved, as by `etcdctl snapshot save`, and looked at.
     SnapshotSave,
+    /// A snapshot is saved and restored on a spare machine, which then serves it as a cluster of its own.
+    SnapshotRestore,
     /// A machine is lost with its disk. Its member is removed, and another one is added in its place.
     ReplaceMember,
     /// A member that runs is removed. Once its process has ended, another member is added in its place.
@@ -35,10 +39,12 @@ pub(super) static FAMILY: Family = Family {
     name: "operator",
     kinds: &[
         &MOVE_LEADER,
+        &COMPACT,
         &DEFRAGMENT,
         &ALARM_NOSPACE,
         &ALARM_CORRUPT,
         &SNAPSHOT_SAVE,
+        &SNAPSHOT_RESTORE,
         &REPLACE_MEMBER,
         &RETIRE_MEMBER,
         &MOVE_MEMBER,
@@ -54,6 +60,15 @@ static MOVE_LEADER: Kind = Kind {
     usual_target: Group::Leader,
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::MoveLeader.into()),
+    ..Kind::USUAL
+};
+
+static COMPACT: Kind = Kind {
+    word: "compact",
+    about: "A member is told to compact all history that may go, and to answer once it is removed.",
+    effect: "the member said that it had done so",
+    lasts: Lasts::Instant,
+    read: |_| Ok(OperatorAct::Compact.into()),
     ..Kind::USUAL
 };
 
@@ -93,6 +108,16 @@ static SNAPSHOT_SAVE: Kind = Kind {
     effect: "a whole snapshot came",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::SnapshotSave.into()),
+    ..Kind::USUAL
+};
+
+static SNAPSHOT_RESTORE: Kind = Kind {
+    word: "snapshot_restore",
+    about: "A snapshot is restored on a spare machine, which loses power and then must serve the saved keys. A copy \
+            in which a bit has rotted must be refused.",
+    effect: "the spare machine answered",
+    lasts: Lasts::Instant,
+    read: |_| Ok(OperatorAct::SnapshotRestore.into()),
     ..Kind::USUAL
 };
 
@@ -140,10 +165,12 @@ impl OperatorAct {
     pub(super) fn kind(self) -> &'static Kind {
         match self {
             OperatorAct::MoveLeader => &MOVE_LEADER,
+            OperatorAct::Compact => &COMPACT,
             OperatorAct::Defragment => &DEFRAGMENT,
             OperatorAct::AlarmNospace => &ALARM_NOSPACE,
             OperatorAct::AlarmCorrupt => &ALARM_CORRUPT,
             OperatorAct::SnapshotSave => &SNAPSHOT_SAVE,
+            OperatorAct::SnapshotRestore => &SNAPSHOT_RESTORE,
             OperatorAct::ReplaceMember => &REPLACE_MEMBER,
             OperatorAct::RetireMember => &RETIRE_MEMBER,
             OperatorAct::MoveMember => &MOVE_MEMBER,

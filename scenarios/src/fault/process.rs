@@ -35,6 +35,12 @@ pub enum ProcessFault<T: Value = u64> {
         /// What the disks keep of what was not synced.
         unsynced: Unsynced<T>,
     },
+    /// A power loss that loses sectors which were not synced, and tears none.
+    LostUnsynced,
+    /// A power loss in the middle of a write, which survives in part.
+    TornWrite,
+    /// A power loss after a change of a directory that was not synced, which is undone.
+    LostRename,
     /// The processes die again and again, each time a moment after they started.
     CrashLoop {
         /// How long a process lives at most.
@@ -82,6 +88,9 @@ pub(super) static FAMILY: Family = Family {
         &KILL,
         &POWER_LOSS,
         &POWER_LOSS_MANY,
+        &LOST_UNSYNCED,
+        &TORN_WRITE,
+        &LOST_RENAME,
         &CRASH_LOOP,
         &STOP,
         &SLOW_CPU,
@@ -101,27 +110,52 @@ static KILL: Kind = Kind {
     ..Kind::USUAL
 };
 
-static POWER_LOSS: Kind = Kind {
-    word: "power_loss",
-    about: "Machines lose power: unsynced sectors go by the policy, connections fall silent.",
+/// Machines lose power.
+const POWER: Kind = Kind {
     effect: "something that was not synced was lost or torn",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     meanwhile: Meanwhile::Down,
     lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
-    read: |keys| Ok(ProcessFault::PowerLoss { unsynced: Unsynced::read(keys)? }.into()),
     ..Kind::USUAL
+};
+
+static POWER_LOSS: Kind = Kind {
+    word: "power_loss",
+    about: "Machines lose power: unsynced sectors go by the policy, connections fall silent.",
+    read: |keys| Ok(ProcessFault::PowerLoss { unsynced: Unsynced::read(keys)? }.into()),
+    ..POWER
 };
 
 static POWER_LOSS_MANY: Kind = Kind {
     word: "power_loss_many",
     about: "Any number of machines lose power in the same instant.",
-    effect: "something that was not synced was lost or torn",
-    targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     usual_target: Group::Some,
-    meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |keys| Ok(ProcessFault::PowerLossMany { unsynced: Unsynced::read(keys)? }.into()),
-    ..Kind::USUAL
+    ..POWER
+};
+
+static LOST_UNSYNCED: Kind = Kind {
+    word: "lost_unsynced",
+    about: "Machines lose power, and with it all, the last or any of the sectors that were not synced.",
+    effect: "a sector that was not synced was lost",
+    read: |_| Ok(ProcessFault::LostUnsynced.into()),
+    ..POWER
+};
+
+static TORN_WRITE: Kind = Kind {
+    word: "torn_write",
+    about: "Machines lose power in the middle of a write: its sectors of 512 B or 4 KiB are part old, or garbage.",
+    effect: "a sector was torn or became garbage",
+    read: |_| Ok(ProcessFault::TornWrite.into()),
+    ..POWER
+};
+
+static LOST_RENAME: Kind = Kind {
+    word: "lost_rename",
+    about: "Machines lose power when a file was made, renamed or removed and its directory not yet synced.",
+    effect: "a change of a directory was undone",
+    read: |_| Ok(ProcessFault::LostRename.into()),
+    ..POWER
 };
 
 static CRASH_LOOP: Kind = Kind {
@@ -196,6 +230,9 @@ impl<T: Value> ProcessFault<T> {
             ProcessFault::Kill => &KILL,
             ProcessFault::PowerLoss { .. } => &POWER_LOSS,
             ProcessFault::PowerLossMany { .. } => &POWER_LOSS_MANY,
+            ProcessFault::LostUnsynced => &LOST_UNSYNCED,
+            ProcessFault::TornWrite => &TORN_WRITE,
+            ProcessFault::LostRename => &LOST_RENAME,
             ProcessFault::CrashLoop { .. } => &CRASH_LOOP,
             ProcessFault::Stop => &STOP,
             ProcessFault::SlowCpu { .. } => &SLOW_CPU,
@@ -225,6 +262,9 @@ impl ProcessFault<Draw> {
             ProcessFault::CrashLoop { up_ns, down_ns } => {
                 ProcessFault::CrashLoop { up_ns: up_ns.draw(random), down_ns: down_ns.draw(random) }
             }
+            ProcessFault::LostUnsynced => ProcessFault::LostUnsynced,
+            ProcessFault::TornWrite => ProcessFault::TornWrite,
+            ProcessFault::LostRename => ProcessFault::LostRename,
             ProcessFault::Stop => ProcessFault::Stop,
             ProcessFault::SlowCpu { share_permille, period_ns } => ProcessFault::SlowCpu {
                 share_permille: share_permille.draw_count("share_permille", keyed),

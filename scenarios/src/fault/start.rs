@@ -14,7 +14,7 @@ use crate::reader::{Placed, Section};
 pub enum Trigger {
     /// A member becomes leader: `leader_elected`.
     LeaderElected,
-    /// A member reaches a probe: `probe:NAME`.
+    /// A member reaches a probe: `probe:NAME`. Four probes have a word of their own, such as `snapshot_sent`.
     Probe(String),
     /// A member applies this revision or a later one: `revision:N`.
     Revision(u64),
@@ -24,8 +24,16 @@ pub enum Trigger {
 
 impl Trigger {
     /// How each of them is written.
-    pub const WORDS: [&'static str; 4] =
-        ["leader_elected", "probe:NAME", "revision:N", "fault:NAME"];
+    pub const WORDS: [&'static str; 8] = [
+        "leader_elected",
+        "snapshot_sent",
+        "compaction",
+        "member_added",
+        "defrag",
+        "probe:NAME",
+        "revision:N",
+        "fault:NAME",
+    ];
 
     /// Reads `after`; a probe is one that the server has.
     pub(super) fn read(section: &Section<'_>) -> Result<Option<Trigger>, LoadError> {
@@ -69,9 +77,14 @@ impl FromStr for Trigger {
 
     fn from_str(word: &str) -> Result<Trigger, UnknownTrigger> {
         let unknown = || UnknownTrigger(word.to_owned());
+        let probe = |name: &str| Ok(Trigger::Probe(name.to_owned()));
         match word.split_once(':') {
             None if word == "leader_elected" => Ok(Trigger::LeaderElected),
-            Some(("probe", name)) => Ok(Trigger::Probe(name.to_owned())),
+            None if word == "snapshot_sent" => probe("snapshot sent"),
+            None if word == "compaction" => probe("compaction applied"),
+            None if word == "member_added" => probe("member added"),
+            None if word == "defrag" => probe("state defragmented"),
+            Some(("probe", name)) => probe(name),
             Some(("revision", number)) => {
                 number.parse().map(Trigger::Revision).map_err(|_| unknown())
             }

@@ -67,11 +67,14 @@ pub struct LimitSettings<T: Value = u64> {
     pub sync_watchers: T::Number,
     /// Bytes of the last events that are kept for watchers which missed only these.
     pub recent_bytes: T::Number,
+    /// 1: a member has these limits in its first life, the usual ones after a restart, these after the next, and so on.
+    pub alternate: T::Number,
 }
 
 impl LimitSettings<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<LimitSettings<Draw>, LoadError> {
         let journal = keys.choice("journal", 0..=1, 0, Spread::Wide)?;
+        let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
             keys.choice(key, least..=usual.max(1 << 30), usual, Spread::Wide)
         };
@@ -98,6 +101,7 @@ impl LimitSettings<Draw> {
             scan_changes: limit("scan_changes", 1, 1000)?,
             sync_watchers: limit("sync_watchers", 1, 512)?,
             recent_bytes: limit("recent_bytes", 0, 16 << 20)?,
+            alternate,
         })
     }
 
@@ -126,7 +130,17 @@ impl LimitSettings<Draw> {
             scan_changes: self.scan_changes.draw("scan_changes", keyed),
             sync_watchers: self.sync_watchers.draw("sync_watchers", keyed),
             recent_bytes: self.recent_bytes.draw("recent_bytes", keyed),
+            alternate: self.alternate.draw("alternate", keyed),
         }
+    }
+}
+
+impl LimitSettings {
+    /// The limits of a member in one of its lives, counted from 1.
+    #[must_use]
+    pub fn in_life(&self, life: u64) -> LimitSettings {
+        let is_usual = self.alternate == 1 && life.is_multiple_of(2);
+        if is_usual { LimitSettings::default() } else { self.clone() }
     }
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Keyed, Latency, Random, Value};
 use crate::error::LoadError;
-use crate::number::Number;
+use crate::number::{Number, Spread};
 use crate::reader::Keys;
 use crate::time::{Draw, MILLISECOND};
 
@@ -12,7 +12,10 @@ use crate::time::{Draw, MILLISECOND};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     deny_unknown_fields,
-    bound(serialize = "Latency<T>: Serialize", deserialize = "Latency<T>: Deserialize<'de>")
+    bound(
+        serialize = "Latency<T>: Serialize, T::Count: Serialize + Default + PartialEq",
+        deserialize = "Latency<T>: Deserialize<'de>, T::Count: Deserialize<'de> + Default"
+    )
 )]
 pub struct NetworkSettings<T: Value = u64> {
     /// One way, between members and between clients and members.
@@ -20,15 +23,14 @@ pub struct NetworkSettings<T: Value = u64> {
     /// A write is sent in segments of so many bytes, each with a latency of its own; 0 sends it as
     /// a whole. So a connection that breaks can break in the middle of a frame.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub segment_bytes: u32,
+    pub segment_bytes: T::Count,
     /// Of a thousand connections of a killed process, so many lose a part of what was on its way.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub tail_lost_permille: u32,
+    pub tail_lost_permille: T::Count,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
-fn is_zero(number: &u32) -> bool {
-    *number == 0
+fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
 }
 
 impl NetworkSettings<Draw> {
@@ -42,15 +44,17 @@ impl NetworkSettings<Draw> {
         };
         Ok(NetworkSettings {
             latency: Latency::read(keys, &usual)?,
-            segment_bytes: keys.count("segment_bytes", 0..=1 << 20, 0)?,
-            tail_lost_permille: keys.permille("tail_lost_permille", 0)?,
+            segment_bytes: keys.choice("segment_bytes", 0..=1 << 20, 0, Spread::Wide)?,
+            tail_lost_permille: keys.choice("tail_lost_permille", 0..=1000, 0, Spread::Even)?,
         })
     }
 
     /// Draws what is left open.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> NetworkSettings {
-        let NetworkSettings { ref latency, segment_bytes, tail_lost_permille } = *self;
-        let latency = latency.draw(random, keyed);
-        NetworkSettings { latency, segment_bytes, tail_lost_permille }
+        NetworkSettings {
+            latency: self.latency.draw(random, keyed),
+            segment_bytes: self.segment_bytes.draw_count("segment_bytes", keyed),
+            tail_lost_permille: self.tail_lost_permille.draw_count("tail_lost_permille", keyed),
+        }
     }
 }

@@ -89,7 +89,8 @@ pub(super) fn unseats(rule: &FaultRule) -> bool {
         Target::Both(groups) => groups.contains(&Group::Leader),
         Target::Link(_) => false,
     };
-    strikes_leader && (UNSEATING.contains(&word) || word == "crash_loop")
+    let also = ["crash_loop", "lost_unsynced", "torn_write", "lost_rename"];
+    strikes_leader && (UNSEATING.contains(&word) || also.contains(&word))
 }
 
 /// At times a member that comes back falls again, while the others still tell it what it missed, and take back what

@@ -158,3 +158,17 @@ fn an_unknown_fault_is_refused_by_name() {
     let error = swarm("without = ['kil']").unwrap_err().to_string();
     assert!(error.contains("kil") && error.contains("kill"), "{error}");
 }
+
+#[test]
+fn no_compaction_takes_the_evidence_of_a_throng() {
+    let swarm = swarm("").unwrap();
+    let is_ever_ahead = |clients, rate| {
+        (0..50).any(|seed| {
+            let mut traffic = Traffic { clients, rate, ..Traffic::default() };
+            swarm.mix(&mut traffic, &Seed(seed));
+            traffic.compact_ahead
+        })
+    };
+    assert!(is_ever_ahead(24, 0));
+    assert!(!is_ever_ahead(25, 0) && !is_ever_ahead(4, 1));
+}

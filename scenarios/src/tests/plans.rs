@@ -201,7 +201,7 @@ fn plans_that_cannot_be_run_are_refused() {
           remedy: run it with the simulator that wrote it
         plan.json:1:1: m4 is named, and the cluster has 3 members
           remedy: name a member that is there
-        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `service`, `floor`, `tape`
+        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `dropped`, `service`, `floor`, `tape`
           remedy: take `plan.json` of a report folder as it was written
         plan.json:65:5: EOF while parsing an object
           remedy: take `plan.json` of a report folder as it was written

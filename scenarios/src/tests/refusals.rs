@@ -402,12 +402,12 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\nafter = \"leader_electd\"",
         expect![[r#"
-        scenarios/x.toml:7:9: unknown trigger `leader_electd`
-          7 | after = "leader_electd"
-            |         ^^^^^^^^^^^^^^^
-          allowed: leader_elected, probe:NAME, revision:N, fault:NAME
-          remedy: did you mean `leader_elected`?
-    "#]],
+            scenarios/x.toml:7:9: unknown trigger `leader_electd`
+              7 | after = "leader_electd"
+                |         ^^^^^^^^^^^^^^^
+              allowed: leader_elected, snapshot_sent, compaction, member_added, defrag, probe:NAME, revision:N, fault:NAME
+              remedy: did you mean `leader_elected`?
+        "#]],
     );
     refused_fault(
         "kind = \"kill\"\nafter = \"probe:wal sinced\"",

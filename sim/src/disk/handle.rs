@@ -72,6 +72,14 @@ impl DiskHandle {
         self.with(member, Volume::has_unsynced)
     }
 
+    /// Whether a power loss at this moment could undo a change of one of this member's directories.
+    pub fn has_unsynced_names(&self, member: Member) -> bool {
+        self.with(member, |volume, now_ns| {
+            volume.settle(now_ns);
+            !volume.unsynced_names.is_empty()
+        })
+    }
+
     /// Whether a power loss at this moment could lose what this member's log is said to hold.
     pub fn has_lied(&self, member: Member) -> bool {
         self.with(member, Volume::has_lied)
@@ -142,6 +150,11 @@ impl DiskHandle {
     /// A member's disk is empty. Only while its process is dead.
     pub fn wipe(&self, id: FaultId, member: Member) {
         self.replace(id, member, Volume::wipe);
+    }
+
+    /// Frees what a disk holds that nobody will use again. Only while its process is dead.
+    pub fn discard(&self, member: Member) {
+        self.with(member, Volume::wipe);
     }
 
     /// The files of a class are gone from a member's disk. Only while its process is dead.

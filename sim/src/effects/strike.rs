@@ -115,9 +115,13 @@ fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
         Fault::Clock(_)
         | Fault::Process(ProcessFault::SlowCpu { .. })
         | Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. })
-        | Fault::Operator(OperatorAct::MoveLeader | OperatorAct::SnapshotSave) => {
+        | Fault::Operator(
+            OperatorAct::MoveLeader | OperatorAct::SnapshotSave | OperatorAct::SnapshotRestore,
+        ) => {
             vec![Strike { degrades: true, ..at_group(Strikes::Members) }]
         }
+        // A compaction excuses nothing.
+        Fault::Operator(OperatorAct::Compact) => Vec::new(),
         // One after the other.
         Fault::Operator(OperatorAct::Defragment) => group.into_iter().map(hands_over).collect(),
         Fault::Operator(OperatorAct::AlarmNospace | OperatorAct::AlarmCorrupt) => vec![all()],

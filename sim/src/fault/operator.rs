@@ -1,5 +1,5 @@
-//! What an operator does while the cluster serves: leaders hand over, states are written anew, an alarm
-//! is raised and disarmed, a snapshot is saved, a machine is replaced, a member moves.
+//! What an operator does while the cluster serves: leaders hand over, history is compacted, states are written
+//! anew, an alarm is raised and disarmed, a snapshot is saved or restored, a machine is replaced, a member moves.
 
 mod alarm;
 mod backup;
@@ -10,6 +10,8 @@ mod relocate;
 #[cfg(madsim)]
 mod replace;
 #[cfg(madsim)]
+mod restore;
+#[cfg(madsim)]
 mod two_operators;
 #[cfg(madsim)]
 mod vote;
@@ -18,10 +20,12 @@ mod vote;
 pub(super) use relocate::stays;
 
 use mettle_api::etcdserverpb::AlarmType;
+use mettle_checker::history::{CompactRequest, Request};
 use mettle_scenarios::fault::OperatorAct;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
+use super::skip;
 use crate::client::Client;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
@@ -40,14 +44,23 @@ pub(super) async fn run(
     resolved: &ResolvedTarget,
     act: OperatorAct,
 ) {
+    if act == OperatorAct::Compact && run.plan.cluster.retention_s > 0 {
+        return skip(run, planned, "the cluster compacts by itself, and is judged by that");
+    }
     let span = run.fault_begins(planned, resolved);
+    let mut to_restore = None;
     let mut operator = Operator { run, client: run.client_beside(ClientNumber::OPERATOR) };
     let is_done = match act {
         OperatorAct::MoveLeader => operator.move_leader(planned, resolved).await.is_ok(),
         OperatorAct::Defragment => operator.defragment(resolved).await,
         OperatorAct::AlarmNospace => operator.alarm(AlarmType::Nospace, planned, resolved).await,
         OperatorAct::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
-        OperatorAct::SnapshotSave => operator.save(resolved.group[0]).await,
+        OperatorAct::Compact => operator.compact(resolved.group[0]).await,
+        OperatorAct::SnapshotSave => operator.save(resolved.group[0]).await.is_some(),
+        OperatorAct::SnapshotRestore => {
+            to_restore = operator.save(resolved.group[0]).await;
+            false
+        }
         #[cfg(madsim)]
         OperatorAct::ReplaceMember => operator.replace(planned, resolved.group[0]).await,
         #[cfg(madsim)]
@@ -63,6 +76,13 @@ pub(super) async fn run(
         run.ledger.effect(planned.id, Effect::Seen);
     }
     run.fault_ends(planned, span);
+    // The spare machine is none of the cluster's: what happens there excuses nothing.
+    if let Some(saved) = to_restore {
+        #[cfg(madsim)]
+        restore::run(run, planned, &saved).await;
+        #[cfg(not(madsim))]
+        unreachable!("there is no spare machine for {} bytes", saved.len());
+    }
     #[cfg(madsim)]
     if act.changes_members() {
         operator.until_it_votes(resolved.group[0]).await;
@@ -100,6 +120,16 @@ impl Operator<'_> {
             self.run.broken(HANDED_OVER, format!("{leader} said yes, and it is term {term} still"));
         }
         Ok(())
+    }
+
+    async fn compact(&mut self, at: Member) -> bool {
+        let RunContext { plan, recorder, .. } = self.run;
+        let revision = recorder.compactable(plan);
+        if revision <= recorder.compacted() {
+            return false;
+        }
+        let request = Request::Compact(CompactRequest { revision, physical: true });
+        self.client.call(at, request, plan.traffic.deadline_ns).await.response().is_some()
     }
 
     /// One member after the other, as an operator is advised to do it.

@@ -2,6 +2,8 @@
 
 mod lives;
 #[cfg(madsim)]
+mod loss;
+#[cfg(madsim)]
 mod power;
 
 use mettle_scenarios::fault::ProcessFault;
@@ -12,6 +14,8 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+#[cfg(madsim)]
+use loss::Loss;
 
 /// Acts, and raises the members after the duration.
 pub(super) async fn run(
@@ -24,7 +28,19 @@ pub(super) async fn run(
         ProcessFault::Kill => kill(run, planned, resolved).await,
         #[cfg(madsim)]
         ProcessFault::PowerLoss { unsynced } | ProcessFault::PowerLossMany { unsynced } => {
-            power::power_loss(run, planned, resolved, *unsynced).await;
+            power::power_loss(run, planned, resolved, Loss::any(*unsynced)).await;
+        }
+        #[cfg(madsim)]
+        ProcessFault::LostUnsynced => {
+            power::power_loss(run, planned, resolved, Loss::of_sectors(run, planned)).await;
+        }
+        #[cfg(madsim)]
+        ProcessFault::TornWrite => {
+            power::power_loss(run, planned, resolved, Loss::torn(run, planned)).await;
+        }
+        #[cfg(madsim)]
+        ProcessFault::LostRename => {
+            power::power_loss(run, planned, resolved, Loss::of_names()).await
         }
         ProcessFault::CrashLoop { up_ns, down_ns } => {
             let times = lives::Loop { up_ns: *up_ns, down_ns: *down_ns };
@@ -43,6 +59,9 @@ pub(super) async fn run(
         #[cfg(not(madsim))]
         ProcessFault::PowerLoss { .. }
         | ProcessFault::PowerLossMany { .. }
+        | ProcessFault::LostUnsynced
+        | ProcessFault::TornWrite
+        | ProcessFault::LostRename
         | ProcessFault::CrashAt { .. } => unreachable!("a machine cannot do it: it was left out"),
     }
 }

@@ -9,17 +9,21 @@ pub fn can_do(planned: &PlannedFault) -> Result<(), &'static str> {
         return Err("real processes tell nobody of their probes");
     }
     match &planned.fault {
-        Fault::Process(ProcessFault::PowerLoss { .. } | ProcessFault::PowerLossMany { .. }) => {
-            Err("the machine keeps its power, and what was not synced")
-        }
+        Fault::Process(
+            ProcessFault::PowerLoss { .. }
+            | ProcessFault::PowerLossMany { .. }
+            | ProcessFault::LostUnsynced
+            | ProcessFault::TornWrite
+            | ProcessFault::LostRename,
+        ) => Err("the machine keeps its power, and what was not synced"),
         Fault::Process(ProcessFault::CrashAt { .. }) => {
             Err("real processes tell nobody of their probes")
         }
         Fault::Disk(_)
         | Fault::Image(_)
-        | Fault::Operator(OperatorAct::ReplaceMember | OperatorAct::RetireMember) => {
-            Err("the disk is the machine's own")
-        }
+        | Fault::Operator(
+            OperatorAct::ReplaceMember | OperatorAct::RetireMember | OperatorAct::SnapshotRestore,
+        ) => Err("the disk is the machine's own"),
         Fault::Operator(OperatorAct::MoveMember) => Err("a proxy stands at the member's port"),
         Fault::Clock(_) => Err("the clock is the machine's own"),
         Fault::Link(LinkFault::CorruptBytes { .. }) => {

@@ -24,6 +24,9 @@ const LONGEST_QUEUE_NS: u64 = SECOND_NS / 10;
 /// Clients that come together are as many at a time as before.
 const MOST_OPERATIONS: u64 = 10_000;
 
+/// The values of a run with very large ones have about so many bytes together, for the same reason.
+const MOST_BYTES: u64 = 8 << 20;
+
 /// Slows clients down to a half of what the cluster can take, and to what a run is worth.
 pub(super) fn temper(
     traffic: &mut Traffic,
@@ -33,10 +36,14 @@ pub(super) fn temper(
     network: &NetworkSettings,
 ) {
     let in_flight = traffic.clients * traffic.depth.max(1);
-    let write_ns = write_ns(limits, disk, network, mean_bytes(&traffic.values));
+    let large = mean_large_bytes(&traffic.values);
+    let write_ns = write_ns(limits, disk, network, mean_bytes(&traffic.values) + large);
     let all_ns = in_flight * write_ns;
-    let worth_ns = in_flight * duration_ns / MOST_OPERATIONS;
+    let operations = MOST_OPERATIONS.min(MOST_BYTES / large.max(1)).max(1);
+    let worth_ns = in_flight * duration_ns / operations;
     traffic.pace_ns = traffic.pace_ns.max(2 * all_ns).max(worth_ns);
+    // An open loop starts no more than a closed one would. Below one a second it becomes a closed one.
+    traffic.rate = traffic.rate.min(traffic.depth.max(1) * SECOND_NS / traffic.pace_ns.max(1));
     // The last of those who come together waits for all others.
     if all_ns > LONGEST_QUEUE_NS {
         traffic.together_ns = 0;
@@ -69,6 +76,11 @@ fn mean_ns(latency: Latency) -> u64 {
 fn mean_bytes(values: &Values) -> u64 {
     let octaves = u64::from(values.most.max(1).ilog2()) + 1;
     values.least.max(2 * values.most / octaves) + AROUND_VALUE
+}
+
+/// What very large values add to that: a third of a mebibyte each.
+fn mean_large_bytes(values: &Values) -> u64 {
+    values.large_permille * ((1 << 20) / 3) / 1000
 }
 
 #[cfg(test)]

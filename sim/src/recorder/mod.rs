@@ -25,6 +25,7 @@ use mettle_checker::history::{
 };
 use mettle_checker::service::Call;
 use mettle_reports::verdict::Operations;
+use mettle_scenarios::Plan;
 
 pub use counts::Count;
 pub use listener::Heard;
@@ -221,6 +222,14 @@ impl Recorder {
     /// Up to where the evidence watcher at `member` has delivered.
     pub fn delivered_by(&self, member: Member) -> i64 {
         self.state().steering.delivered_by(member)
+    }
+
+    /// Up to where clients may compact: what every evidence watcher has delivered, unless the plan lets them go on.
+    pub fn compactable(&self, plan: &Plan) -> i64 {
+        if !plan.traffic.evidence || plan.traffic.compact_ahead {
+            return self.revision();
+        }
+        Member::all(plan.members).map(|member| self.delivered_by(member)).min().unwrap_or(0)
     }
 
     /// The last revision above `after` and up to `to` that is known to delete something.

@@ -127,13 +127,7 @@ pub(super) fn compact_revision(
 ) -> Option<i64> {
     let compacted = recorder.compacted();
     let newest = recorder.revision();
-    let traffic = &plan.traffic;
-    let allowed = if traffic.evidence && !traffic.compact_ahead {
-        Member::all(plan.members).map(|member| recorder.delivered_by(member)).min().unwrap_or(0)
-    } else {
-        newest
-    };
-    let room = (allowed - compacted).max(0) as u64;
+    let room = (recorder.compactable(plan) - compacted).max(0) as u64;
     let kind = stream.below(20);
     let forward = 1 + stream.below(room.max(1)) as i64;
     match kind {

@@ -25,8 +25,7 @@ pub struct Mettle;
 
 impl System for Mettle {
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
-        let mut config = Config { joins: seat.joins, ..config(&seat.plan, seat.member) };
-        config.advertise_client_urls = vec![client_url(seat.member, seat.life)];
+        let mut config = Config { joins: seat.joins, ..config(&seat.plan, seat.member, seat.life) };
         if seat.has_moved {
             move_to(&mut config, MOVED_PEER_PORT);
         }
@@ -34,7 +33,7 @@ impl System for Mettle {
     }
 
     fn id(&self, seat: &Seat) -> u64 {
-        let identity = config(&seat.plan, seat.member).identity();
+        let identity = config(&seat.plan, seat.member, seat.life).identity();
         identity.expect("a plan makes a right cluster").member_id
     }
 
@@ -134,8 +133,9 @@ fn move_to(config: &mut Config, port: u16) {
     config.listen_peer = vec![own.peer_addr];
 }
 
-/// The configuration of member `number`.
-pub fn config(plan: &Plan, number: Member) -> Config {
+/// The configuration of member `number` in one of its lives, counted from 1.
+pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
+    let drawn = plan.limits.in_life(life);
     let addr = |number: Member, port| SocketAddr::new(Host::Member(number).ip(), port);
     let client = addr(number, CLIENT_PORT);
     let peer = addr(number, PEER_PORT);
@@ -151,7 +151,7 @@ pub fn config(plan: &Plan, number: Member) -> Config {
         listen_client: vec![client],
         listen_peer: vec![peer],
         listen_metrics: vec![],
-        advertise_client_urls: vec![client_url(number, 1)],
+        advertise_client_urls: vec![client_url(number, life)],
         initial_cluster,
         joins: false,
         stands_alone: false,
@@ -170,11 +170,11 @@ pub fn config(plan: &Plan, number: Member) -> Config {
         slow_call: Duration::from_millis(300),
         retention: (plan.cluster.retention_s > 0)
             .then(|| Retention::Time(Duration::from_secs(plan.cluster.retention_s))),
-        wal_segment_bytes: plan.limits.wal_segment_bytes,
+        wal_segment_bytes: drawn.wal_segment_bytes,
         // An operator does not wait for long in a run of a minute.
         limits: Limits {
             healthy_after: Duration::from_millis(plan.cluster.election_ms),
-            ..limits(&plan.limits)
+            ..limits(&drawn)
         },
     }
 }
@@ -229,7 +229,7 @@ mod tests {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
         let plan = planner::plan(&scenario, 1, &[]);
-        let configs: Vec<Config> = Member::all(3).map(|member| config(&plan, member)).collect();
+        let configs: Vec<Config> = Member::all(3).map(|member| config(&plan, member, 1)).collect();
         for (member, config) in Member::all(3).zip(&configs) {
             assert_eq!(config.name, member.to_string());
             assert_eq!(config.initial_cluster.len(), 3);
@@ -246,12 +246,25 @@ mod tests {
     fn who_has_moved_listens_there_and_leaves_the_others_where_they_are() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let mut config = config(&planner::plan(&scenario, 1, &[]), Member::new(2));
+        let mut config = config(&planner::plan(&scenario, 1, &[]), Member::new(2), 1);
         move_to(&mut config, MOVED_PEER_PORT);
         let ports = config.initial_cluster.iter().map(|member| member.peer_addr.port());
         assert_eq!(ports.collect::<Vec<_>>(), [PEER_PORT, MOVED_PEER_PORT, PEER_PORT]);
         assert_eq!(config.listen_peer, [config.initial_cluster[1].peer_addr]);
         assert_eq!(config.own_peer_urls(), [crate::host::moved_peer_url(Member::new(2))]);
+    }
+
+    #[test]
+    fn a_restart_may_bring_other_limits() {
+        let turns = |alternate: u32| {
+            let text = format!(
+                "title = 't'\nwhy = 'w'\n[cluster]\n[limits]\nturn_events = 8\nalternate = {alternate}\n"
+            );
+            let scenario = mettle_scenarios::parse("x", "test/x", &text, NAMES).unwrap();
+            let plan = planner::plan(&scenario, 1, &[]);
+            [1, 2, 3].map(|life| config(&plan, Member::first(), life).limits.turn_events)
+        };
+        assert_eq!((turns(0), turns(1)), ([8, 8, 8], [8, 64, 8]));
     }
 
     #[test]

@@ -11,19 +11,19 @@ use crate::member::Member;
 const RULE: &str = "a saved snapshot is the store";
 
 /// Key, value, revision of its creation, revision of its last change, version, lease.
-type Held = (Blob, Blob, [i64; 4]);
+pub(super) type Held = (Blob, Blob, [i64; 4]);
 
 impl Operator<'_> {
-    /// Saves a snapshot of a member, and holds it against what the members say.
-    pub(super) async fn save(&mut self, from: Member) -> bool {
+    /// Saves a snapshot of a member, and holds it against what the members say. Answers the file, if it came whole.
+    pub(super) async fn save(&mut self, from: Member) -> Option<Vec<u8>> {
         let deadline_ns = self.run.plan.traffic.deadline_ns;
-        let Ok(pieces) = self.client.snapshot(from, deadline_ns).await else { return false };
-        let Ok(saved) = all(pieces).await else { return false };
-        let (revision, held) = match read(saved) {
+        let pieces = self.client.snapshot(from, deadline_ns).await.ok()?;
+        let saved = all(pieces).await.ok()?;
+        let (revision, held) = match read(saved.clone()) {
             Ok(read) => read,
             Err(why) => {
                 self.run.broken(RULE, format!("what {from} sent {why}"));
-                return true;
+                return Some(saved);
             }
         };
         let all = Blob::from(b"\0");
@@ -44,7 +44,7 @@ impl Operator<'_> {
                 self.run.broken(RULE, reason);
             }
         }
-        true
+        Some(saved)
     }
 }
 
@@ -58,7 +58,7 @@ async fn all(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status>
 }
 
 /// The newest revision, and the keys that are there, in their order.
-fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
+pub(super) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
     let bytes = saved.len() as u64;
     let reader =
         Reader::open(saved, bytes, Waived::default()).map_err(|error| error.to_string())?;

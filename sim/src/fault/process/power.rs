@@ -5,17 +5,15 @@ use std::time::Duration;
 use madsim::time::TimeHandle;
 use mettle_scenarios::fault::{Crash, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::settings::{Keep, TornFiles, Unsynced};
 
+use super::loss::Loss;
 use crate::clock;
-use crate::disk::{self, PowerLoss, PowerLossEffect};
 use crate::effects::Effect;
 use crate::fault::skip;
 use crate::fault::witness::missing_without_power;
 use crate::member::Member;
 use crate::observe::{Happening, Trap, Whom};
 use crate::run_context::RunContext;
-use crate::sabotage::sabotaged;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
@@ -28,10 +26,10 @@ pub(super) async fn power_loss(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    unsynced: Unsynced,
+    loss: Loss,
 ) {
     let patience_ends_ns = run.environment.now_ns() + PATIENCE_NS;
-    let has_unsynced = |member: &Member| run.environment.disk.has_unsynced(*member);
+    let has_unsynced = |member: &Member| (loss.is_ripe)(&run.environment.disk, *member);
     while !resolved.group.iter().any(has_unsynced) && run.environment.now_ns() < patience_ends_ns {
         clock::until(&TimeHandle::current(), run.environment.now_ns() + LOOK_NS).await;
     }
@@ -42,12 +40,11 @@ pub(super) async fn power_loss(
     }
     let mut dead = Vec::new();
     for member in &resolved.group {
-        let policy = policy(unsynced);
-        let Some(effect) = run.cluster.power_loss(FaultId(planned.id), *member, policy) else {
+        let Some(effect) = run.cluster.power_loss(FaultId(planned.id), *member, loss.policy) else {
             continue;
         };
         dead.push(*member);
-        if lost_something(effect) {
+        if (loss.counts)(effect) > 0 {
             run.ledger.effect(planned.id, Effect::Seen);
         }
     }
@@ -60,12 +57,6 @@ pub(super) async fn power_loss(
         run.cluster.release(*member, FaultId(planned.id));
     }
     run.fault_ends(planned, span);
-}
-
-/// Whether a disk holds something else than when the power failed.
-fn lost_something(effect: PowerLossEffect) -> bool {
-    let PowerLossEffect { sectors_lost, sectors_torn, sectors_garbage, names_lost, .. } = effect;
-    sectors_lost + sectors_torn + sectors_garbage + names_lost > 0
 }
 
 pub(super) fn crash_at(
@@ -86,7 +77,7 @@ pub(super) fn crash_at(
     };
     let strike = {
         let (run, planned) = (run.clone(), planned.clone());
-        let (id, policy) = (FaultId(planned.id), policy(run.plan.disk.unsynced));
+        let (id, policy) = (FaultId(planned.id), Loss::any(run.plan.disk.unsynced).policy);
         Box::new(move |member: Member| {
             if by == Crash::PowerLoss
                 && let Some(why) = missing_without_power(&run, &planned, member, down_ns)
@@ -109,26 +100,4 @@ pub(super) fn crash_at(
         })
     };
     run.observer.set_trap(Trap { probe: probe.to_owned(), whom, until_ns, strike });
-}
-
-fn policy(unsynced: Unsynced) -> PowerLoss {
-    PowerLoss {
-        keep: match unsynced.keep {
-            Keep::None => disk::Keep::Nothing,
-            Keep::All => disk::Keep::Everything,
-            _ if sabotaged!("a power loss keeps nothing") => disk::Keep::Nothing,
-            Keep::Prefix => disk::Keep::Prefix,
-            Keep::Subset => disk::Keep::Subset,
-        },
-        // Half of the torn sectors hold old bytes beside the new ones, half garbage.
-        tear_ppm: unsynced.torn_permille * 500,
-        garbage_ppm: unsynced.torn_permille * 500,
-        damage: match unsynced.torn_files {
-            TornFiles::Wal => disk::FileClass::Wal,
-            TornFiles::Any => disk::FileClass::Any,
-        },
-        region: unsynced.sector_bytes.into(),
-        // redb trusts the sector of its header to be written as a whole, as devices promise.
-        spares_header: true,
-    }
 }

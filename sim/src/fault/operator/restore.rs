@@ -1,0 +1,149 @@
+//! An operator tries a backup: restores it on a spare machine, and asks the server there what it holds.
+//!
+//! The spare machine is a cluster of its own, which the observer does not hear and no fault strikes. It loses power as
+//! soon as the restore has said that it is done.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::{RangeRequest, RangeResponse};
+use mettle_checker::history::Blob;
+use mettle_platform::transport::{Channel, Settings};
+use mettle_platform::{Platform, timeout};
+use mettle_scenarios::Plan;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_server::config::{Config, InitialMember};
+use mettle_server::etcd_file::{Reader, Waived};
+use mettle_server::server;
+use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
+
+use super::backup::{Held, read};
+use crate::disk::{Keep, PowerLoss};
+use crate::effects::Effect;
+use crate::host::{PEER_PORT, peer_url};
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+use crate::system::config;
+
+const REFUSED: &str = "a backup that has rotted is refused";
+const SERVED: &str = "a restored backup is served";
+
+/// Spare machines have the numbers from here on, one for each fault.
+const FIRST_SPARE: u32 = 50;
+const SPARES: u32 = 200;
+
+/// From the beginning of the restore to the end of the member.
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// The restored member is asked so often, a tenth of a second apart.
+const ATTEMPTS: u32 = 100;
+
+/// Tries a file that `Maintenance.Snapshot` has sent.
+pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) {
+    // A file that cannot be read has broken the rule of saving.
+    let Ok((revision, held)) = read(saved.to_vec()) else { return };
+    let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
+    let (mut rotted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
+    rotted[at] ^= 1 << stream.below(8);
+    if read(rotted).is_ok() {
+        run.broken(REFUSED, format!("a bit of byte {at} of {} flipped unnoticed", saved.len()));
+    }
+    let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
+    let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
+    let (config, before) = (alone(&run.plan, spare), run.environment.boot(spare));
+    let tried = timeout(&*before.clock, PATIENCE, async {
+        restore(&config, &before, saved).await?;
+        run.environment.power_loss(FaultId(planned.id), spare, PowerLoss::clean(Keep::Nothing));
+        serve(&config, run.environment.boot(spare), revision).await
+    });
+    let answer = tried.await.unwrap_or_else(|_| Err("nothing came of it in a minute".to_owned()));
+    run.environment.kill(spare);
+    run.environment.disk.discard(spare);
+    match answer {
+        Ok(answer) if keys(&answer).eq(held.iter().cloned()) => {}
+        Ok(answer) => {
+            let (held, told) = (held.len(), answer.kvs.len());
+            let reason = format!(
+                "the backup has {held} keys at revision {revision}, and the restored member {told}, or others"
+            );
+            run.broken(SERVED, reason);
+        }
+        Err(why) => return run.broken(SERVED, format!("the backup of revision {revision}: {why}")),
+    }
+    run.ledger.effect(planned.id, Effect::Seen);
+}
+
+/// A cluster of one on a spare machine, with the limits of the plan.
+fn alone(plan: &Plan, spare: Member) -> Config {
+    let config = config(plan, spare, 1);
+    let peer_addr = SocketAddr::new(config.listen_client[0].ip(), PEER_PORT);
+    let only =
+        InitialMember { name: config.name.clone(), peer_urls: vec![peer_url(spare)], peer_addr };
+    Config { initial_cluster: vec![only], retention: None, ..config }
+}
+
+/// What `mettled snapshot restore` does.
+async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(), String> {
+    let say = |error: &dyn std::fmt::Display| format!("it is not restored: {error}");
+    let cluster_id = config.identity().map_err(|error| say(&error))?.cluster_id;
+    let reader = Reader::open(saved.to_vec(), saved.len() as u64, Waived::default());
+    let (sender, chunks) = mpsc::channel(saved.len());
+    let read = reader
+        .map_err(|error| say(&error))?
+        .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
+    read.map_err(|error| say(&error))?;
+    drop(sender);
+    server::restore(config, platform, chunks).await.map_err(|error| say(&error))
+}
+
+/// Starts the member, reads all keys of a revision there, and stops the member.
+async fn serve(
+    config: &Config,
+    platform: Platform,
+    revision: i64,
+) -> Result<RangeResponse, String> {
+    let (stop, stopped) = oneshot::channel::<()>();
+    let asked = async {
+        let answer = ask(&platform, config.listen_client[0], revision).await;
+        drop(stop);
+        answer
+    };
+    let member =
+        Box::pin(server::run(config.clone(), platform.clone(), async { drop(stopped.await) }));
+    let (ended, answer) = futures_util::future::join(member, asked).await;
+    ended.map_err(|fatal| format!("the restored member ended: {fatal}"))?;
+    answer.map_err(|status| format!("the restored member answers {:?}", status.message()))
+}
+
+/// Leases may have run out since the start, so the past is read.
+async fn ask(platform: &Platform, at: SocketAddr, revision: i64) -> Result<RangeResponse, Status> {
+    let channel = Channel::new(platform.net.clone(), platform.clock.clone(), at, Settings::peer());
+    let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
+    let all = RangeRequest {
+        key: vec![0].into(),
+        range_end: vec![0].into(),
+        revision,
+        ..RangeRequest::default()
+    };
+    let mut answer = Err(Status::unavailable("nobody was asked"));
+    for _ in 0..ATTEMPTS {
+        platform.clock.sleep(Duration::from_millis(100)).await;
+        let mut request = tonic::Request::new(all.clone());
+        request.set_timeout(Duration::from_secs(5));
+        answer = client.range(request).await;
+        if answer.is_ok() {
+            break;
+        }
+    }
+    answer.map(tonic::Response::into_inner)
+}
+
+fn keys(answer: &RangeResponse) -> impl Iterator<Item = Held> {
+    answer.kvs.iter().map(|kv| {
+        let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
+        (Blob::from(&kv.key[..]), Blob::from(&kv.value[..]), numbers)
+    })
+}
