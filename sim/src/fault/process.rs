@@ -40,7 +40,7 @@ pub(super) async fn run(
         }
         #[cfg(madsim)]
         ProcessFault::LostRename => {
-            power::power_loss(run, planned, resolved, Loss::of_names()).await
+            power::power_loss(run, planned, resolved, Loss::of_names()).await;
         }
         ProcessFault::CrashLoop { up_ns, down_ns } => {
             let times = lives::Loop { up_ns: *up_ns, down_ns: *down_ns };

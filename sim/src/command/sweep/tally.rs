@@ -162,8 +162,8 @@ impl Tally {
         self.unreached().missing(self.runs_of_everything, &self.probes, &self.seen)
     }
 
-    /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep that was stopped is unknown. So is one
-    /// that misses what had to occur.
+    /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep is unknown when it was stopped, or misses
+    /// what had to occur.
     pub(super) fn exit_code(&self) -> u8 {
         if self.word(Status::Broken) > 0 {
             Status::Broken.exit_code()
