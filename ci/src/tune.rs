@@ -1,7 +1,8 @@
 //! `cargo ci tune`: a simulator optimised for what it does, for long sweeps.
 //!
 //! The simulator is built so that it counts where its time goes, makes a few runs, and is built again with these
-//! figures (profile-guided optimisation). The runs stay the same, byte for byte.
+//! figures (profile-guided optimisation), as one piece and for this machine's processor. The runs stay the same, byte
+//! for byte. The program may not start on an older processor.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -39,10 +40,12 @@ pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
 
 /// Builds the simulator with one flag more.
 fn build(root: &Path, profile: &str, flag: &str) -> Result<PathBuf, String> {
-    let flags = format!("{},'{flag}']", SIMULATED_FLAGS.trim_end_matches(']'));
+    let usual = SIMULATED_FLAGS.trim_end_matches(']');
+    let flags = format!("{usual},'-Ctarget-cpu=native','{flag}']");
     let mut command = cargo(root);
     command.args(["build", "--profile", profile, "--package", "mettle-sim"]);
-    command.args(["--config", &flags, "--target-dir", FOLDER]);
+    command.args(["--config", &flags, "--config", "profile.sim-lto.lto='fat'"]);
+    command.args(["--target-dir", FOLDER]);
     succeeds(&mut command, &format!("the build with {flag}"))?;
     Ok(root.join(FOLDER).join(profile).join("mettle-sim"))
 }
