@@ -153,7 +153,8 @@ fn live(
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let broken = own_rules(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
-    let judgement = mettle_checker::check(&history, &options(plan, args.steps));
+    let most = if outcome.violations.is_empty() { u64::MAX } else { STEPS_WHEN_BROKEN };
+    let judgement = mettle_checker::check(&history, &options(plan, args.steps.min(most)));
     let service = served::service_of(plan, &outcome, &history);
     let judged = judge::Judged {
         judgement: &judgement,
@@ -193,6 +194,10 @@ fn own_rules(plan: &Plan, custom: &Custom, records: &[Record], facts: &[Told]) -
 /// two seconds: where these do not do, an open question after forty seconds is worth more than an answer
 /// after an hour.
 const STEPS: u64 = 20_000_000;
+
+/// Steps for a run in which the observer has seen a rule broken. The verdict stands, and members that differ leave a
+/// history in which the search may spend all that it is given.
+const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 
 /// A history of ours is whole: nobody but its clients asks anything of the cluster. A member whose disk
 /// is full, or whose operator says so, refuses writes in the words of one that is over its quota. Where an operator raises
