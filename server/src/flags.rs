@@ -126,6 +126,11 @@ pub struct Flags {
     /// History that is kept: hours or a time such as 30m, or so many revisions; 0 for all
     #[arg(long, env = "ETCD_AUTO_COMPACTION_RETENTION", default_value = "0", value_name = "TIME")]
     auto_compaction_retention: String,
+    /// Read every write of the log back from the disk before it counts, for disks that lose writes (not in etcd)
+    #[arg(long, env = "ETCD_WAL_READ_BACK", action = ArgAction::Set, default_value = "false")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    wal_read_back: bool,
     /// Do not make anything durable: a power cut damages log and state; for tests
     #[arg(long, env = "ETCD_UNSAFE_NO_FSYNC", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]

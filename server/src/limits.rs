@@ -44,6 +44,8 @@ pub struct Limits {
     pub wal_batch_bytes: usize,
     /// Bytes of the log that are gathered before they are written.
     pub wal_buffer_bytes: usize,
+    /// Whether every sync of the log is read back from the medium before it counts.
+    pub wal_reads_back: bool,
     /// The scrubber rests for so long between two passes over state and log.
     pub scrub_after: Duration,
     /// The log waits for a member that is away for so long.
@@ -74,6 +76,7 @@ impl Default for Limits {
             client_streams: u32::MAX,
             answers_bytes: 256 << 20,
             ballast_bytes: 16 << 20,
+            wal_reads_back: false,
             wal_batch_bytes: 512 << 10,
             wal_buffer_bytes: 1 << 20,
             scrub_after: Duration::from_mins(10),

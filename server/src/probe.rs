@@ -145,6 +145,7 @@ pub const NAMES: &[&str] = &[
     "wal torn tail cut",
     "wal unfinished copy found",
     "wal write failed",
+    "wal write not kept",
     "wal written, not yet synced",
     "watch progress asked without watchers",
     "watch progress held back",

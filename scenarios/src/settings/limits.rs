@@ -45,6 +45,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub wal_batch_bytes: T::Number,
     /// Bytes of the log that are gathered before they are written.
     pub wal_buffer_bytes: T::Number,
+    /// 1: every sync of the log is read back from the medium; 0: only those with a new term or vote.
+    pub wal_read_back: T::Number,
     /// Most records that a compaction removes at a time.
     pub compaction_step: T::Number,
     /// Most bytes of one chunk of a snapshot.
@@ -74,6 +76,7 @@ pub struct LimitSettings<T: Value = u64> {
 impl LimitSettings<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<LimitSettings<Draw>, LoadError> {
         let journal = keys.choice("journal", 0..=1, 0, Spread::Wide)?;
+        let wal_read_back = keys.choice("wal_read_back", 0..=1, 0, Spread::Wide)?;
         let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
             keys.choice(key, least..=usual.max(1 << 30), usual, Spread::Wide)
@@ -90,6 +93,7 @@ impl LimitSettings<Draw> {
             wal_segment_bytes: limit("wal_segment_bytes", 8 << 10, 64 << 10)?,
             wal_batch_bytes: limit("wal_batch_bytes", 1, 512 << 10)?,
             wal_buffer_bytes: limit("wal_buffer_bytes", 1, 1 << 20)?,
+            wal_read_back,
             compaction_step: limit("compaction_step", 1, 500)?,
             chunk_bytes: limit("chunk_bytes", 64, 256 << 10)?,
             values_bytes: limit("values_bytes", 0, 64 << 20)?,
@@ -119,6 +123,7 @@ impl LimitSettings<Draw> {
             wal_segment_bytes: self.wal_segment_bytes.draw("wal_segment_bytes", keyed),
             wal_batch_bytes: self.wal_batch_bytes.draw("wal_batch_bytes", keyed),
             wal_buffer_bytes: self.wal_buffer_bytes.draw("wal_buffer_bytes", keyed),
+            wal_read_back: self.wal_read_back.draw("wal_read_back", keyed),
             compaction_step: self.compaction_step.draw("compaction_step", keyed),
             chunk_bytes: self.chunk_bytes.draw("chunk_bytes", keyed),
             values_bytes: self.values_bytes.draw("values_bytes", keyed),

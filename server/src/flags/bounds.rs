@@ -93,6 +93,7 @@ fn of_the_member(limits: &Limits) -> Vec<Row> {
         ballast_bytes,
         wal_batch_bytes,
         wal_buffer_bytes,
+        wal_reads_back: _,
         scrub_after: _,
         absence_max: _,
         healthy_after: _,

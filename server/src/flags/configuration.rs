@@ -56,6 +56,7 @@ impl Flags {
             wal_segment_bytes: 16 << 20,
             limits: Limits {
                 client_streams: self.max_concurrent_streams,
+                wal_reads_back: self.wal_read_back,
                 store: StoreLimits { is_journal: self.state_journal, ..StoreLimits::default() },
                 ..Limits::default()
             },

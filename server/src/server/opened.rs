@@ -150,6 +150,7 @@ pub(super) async fn open_log(
         segment_bytes: config.wal_segment_bytes,
         batch_bytes: config.limits.wal_batch_bytes,
         buffer_bytes: config.limits.wal_buffer_bytes,
+        reads_back: config.limits.wal_reads_back,
     };
     Ok(Wal::open(platform.disk.clone(), wal::DIR, identity, options).await?)
 }

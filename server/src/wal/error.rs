@@ -110,6 +110,17 @@ pub enum Damage {
         /// The batch that should be here.
         sequence: u64,
     },
+    /// The medium does not hold what was just written and synced.
+    #[error(
+        "the disk did not keep a write: bytes of CRC {written:#010x} were written and synced, \
+         and bytes of CRC {read:#010x} are there"
+    )]
+    NotKept {
+        /// CRC-32C of what was written.
+        written: u32,
+        /// CRC-32C of what was read back.
+        read: u32,
+    },
     /// A batch verifies and its body does not decode.
     #[error("batch {sequence} verifies but does not decode")]
     Body {

@@ -2,6 +2,7 @@
 
 mod open;
 mod pages;
+mod read_back;
 mod segments;
 
 use std::io;
@@ -25,12 +26,19 @@ pub struct Options {
     pub batch_bytes: usize,
     /// Appended this much without a sync: written out, so that memory stays bounded.
     pub buffer_bytes: usize,
+    /// Whether every sync is read back from the medium. One with a new term or vote always is.
+    pub reads_back: bool,
 }
 
 impl Default for Options {
     /// 16 MiB: room for 4,096 syncs; recovery reads one segment into memory at a time.
     fn default() -> Options {
-        Options { segment_bytes: 16 << 20, batch_bytes: 512 << 10, buffer_bytes: 1 << 20 }
+        Options {
+            segment_bytes: 16 << 20,
+            batch_bytes: 512 << 10,
+            buffer_bytes: 1 << 20,
+            reads_back: false,
+        }
     }
 }
 
@@ -57,6 +65,10 @@ pub struct Wal {
     durable: u64,
     /// Whether a batch that says something was written since the last seal.
     unsealed: bool,
+    /// Whether a batch that is not durable yet has a new term or vote.
+    holds_vote: bool,
+    /// The writes since the last sync that may have to be read back.
+    writes: Vec<read_back::Write>,
     hard_state: HardState,
     life: Life,
     start: SnapshotMark,
@@ -116,7 +128,8 @@ impl Wal {
             active.highest = active.highest.max(last.index);
         }
         if let Some(hard_state) = batch.hard_state {
-            self.hard_state = hard_state;
+            let before = std::mem::replace(&mut self.hard_state, hard_state);
+            self.holds_vote |= (before.term, before.vote) != (hard_state.term, hard_state.vote);
         }
         let (commit, last) = (self.hard_state.commit, self.last_index);
         assert!(commit <= last, "commit index {commit} in a log that ends at {last}");
@@ -157,7 +170,7 @@ impl Wal {
         let synced = if self.buffer.is_empty() {
             self.file.sync_data().await
         } else {
-            let (offset, bytes) = self.take_buffer();
+            let (offset, bytes) = self.take_buffer(self.must_read_back());
             let written = || probe!("wal written, not yet synced");
             let done = self.file.write_and_sync(offset, bytes, written).await;
             self.written_to_active(done)?
@@ -170,6 +183,7 @@ impl Wal {
             }
         }
         assert!(self.buffer.is_empty(), "{} bytes not written are synced", self.buffer.len());
+        self.read_back().await?;
         self.durable = self.sequence;
         probe!("wal synced");
         Ok(())

@@ -16,6 +16,7 @@
 //! many pages of zeros behind it, for the next ones: a sync need not write the file's length then. A full segment is synced
 //! before the next one is created, and the next one begins with a batch that repeats hard state,
 //! snapshot mark and life, so [`Wal::cut`] may remove whole old segments and loses none of them.
+//! A sync that holds a new term or vote is read back from the medium before it returns.
 //!
 //! # Recovery
 //! `durable_to` says how far the log was known synced when a batch was written. At the first batch

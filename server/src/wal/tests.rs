@@ -2,6 +2,7 @@
 
 mod asserted;
 mod memory;
+mod read_back;
 #[cfg(not(madsim))]
 mod real_disk;
 

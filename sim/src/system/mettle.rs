@@ -194,6 +194,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
         ballast_bytes: 128 << 10,
         wal_batch_bytes: count(drawn.wal_batch_bytes),
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
+        wal_reads_back: drawn.wal_read_back == 1,
         scrub_after: Duration::from_secs(10),
         // Short, since whoever comes back later needs a snapshot.
         absence_max: Duration::from_secs(2),

@@ -59,6 +59,8 @@ impl Wal {
             crc,
             durable: sequence,
             unsealed: true,
+            holds_vote: false,
+            writes: Vec::new(),
             hard_state,
             life,
             start: recovered.snapshot.clone(),

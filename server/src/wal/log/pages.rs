@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Wal;
+use super::read_back::Write;
 use crate::planted;
 use crate::wal::error::WalError;
 use crate::wal::layout::{PAGE, fill_page, next_page};
@@ -12,16 +13,20 @@ const AHEAD: u64 = 32;
 
 impl Wal {
     pub(super) async fn write_out(&mut self) -> Result<(), WalError> {
-        let (offset, bytes) = self.take_buffer();
+        // A vote may follow before the next sync.
+        let (offset, bytes) = self.take_buffer(true);
         let done = self.file.write_at(offset, bytes).await;
         self.written_to_active(done)
     }
 
     /// What is gathered, and where it is to be written. No use of the log follows if that fails.
-    pub(super) fn take_buffer(&mut self) -> (u64, Bytes) {
+    pub(super) fn take_buffer(&mut self, may_be_read_back: bool) -> (u64, Bytes) {
         let mut bytes = std::mem::take(&mut self.buffer);
         let offset = if planted!("M07") { self.written } else { next_page(self.written) };
         self.written = offset + bytes.len() as u64;
+        if may_be_read_back {
+            self.writes.push(Write::new(offset, &bytes));
+        }
         fill_page(&mut bytes);
         let end = offset + bytes.len() as u64;
         if end > self.filled {

@@ -24,6 +24,8 @@ struct State {
     files: Vec<Contents>,
     /// The next syncs that fail, leaving the pages clean.
     failing_syncs: u32,
+    /// The next syncs that succeed and write no page.
+    empty_syncs: u32,
     /// The power goes in the middle of the next sync.
     interrupted: bool,
     /// No more room for growing files.
@@ -129,6 +131,11 @@ impl MemoryDisk {
     /// The next `count` syncs fail and leave the pages clean, as Linux does.
     pub(crate) fn fail_syncs(&self, count: u32) {
         self.state().failing_syncs = count;
+    }
+
+    /// The next `count` syncs succeed, and the medium keeps none of their pages.
+    pub(crate) fn swallow_syncs(&self, count: u32) {
+        self.state().empty_syncs = count;
     }
 
     /// From now on (or no longer) a sync changes nothing and fails: the power goes while it runs.
@@ -279,7 +286,7 @@ impl File for MemoryFile {
         if state.interrupted {
             return ready(Err(io::ErrorKind::Interrupted.into()));
         }
-        let failing = state.failing_syncs > 0;
+        let (failing, empty) = (state.failing_syncs > 0, state.empty_syncs > 0);
         let file = &mut state.files[self.file];
         if failing {
             file.dirty.clear();
@@ -287,11 +294,19 @@ impl File for MemoryFile {
             state.failing_syncs -= 1;
             return ready(Err(io::Error::other("input/output error")));
         }
+        if empty {
+            file.dirty.clear();
+        }
         file.sync();
+        state.empty_syncs -= u32::from(empty);
         ready(Ok(()))
     }
 
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {
-        unreachable!("the log reads what is cached, and writes it again")
+        let file = &mut self.disk.state().files[self.file];
+        if file.dirty.is_empty() && !file.len_dirty {
+            file.cache = file.durable.clone();
+        }
+        ready(Ok(()))
     }
 }
