@@ -19,6 +19,7 @@ use super::backlog::Backlog;
 use super::cutting::Cutting;
 use super::event::Event;
 use super::handle::Shared;
+use super::held::Held;
 use super::intake::Intake;
 use super::promoter::Promoter;
 use super::proposals::Proposals;
@@ -27,8 +28,8 @@ use super::stopping::Stopping;
 use super::{Fatal, applier, writer};
 use crate::command::ProposalId;
 use crate::consensus::Core;
-use crate::consensus::types::{Index, Message, Role};
-use crate::peer::{Allowance, Peers, Share};
+use crate::consensus::types::{Index, Role};
+use crate::peer::{Allowance, Peers};
 use crate::{planted, probe};
 use members::Changes;
 use snapshots::Beside;
@@ -59,8 +60,8 @@ pub struct EventLoop {
     applied: Index,
     cutting: Cutting,
     beside: Beside,
-    /// Proposals of peers that came while leadership is being handed over.
-    held: Vec<(Message, Share)>,
+    /// Proposals of peers that wait for the end of a handover, or for their turn to change members.
+    held: Held,
     stopping: Stopping,
     changes: Changes,
     promoter: Promoter,
@@ -106,7 +107,7 @@ impl EventLoop {
             applied,
             cutting,
             beside: Beside::default(),
-            held: Vec::new(),
+            held: Held::default(),
             stopping: Stopping::default(),
             changes: Changes::default(),
             promoter: Promoter::default(),

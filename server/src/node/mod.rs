@@ -36,6 +36,7 @@ mod cutting;
 pub mod declared;
 mod fatal;
 mod gathered;
+mod held;
 mod intake;
 
 pub mod event;

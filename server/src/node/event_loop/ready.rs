@@ -9,7 +9,7 @@ impl EventLoop {
     /// Hands out what the core wants done until it wants nothing more.
     pub(super) fn process_all(&mut self) -> Result<(), Fatal> {
         if !self.core.hands_over() {
-            for (message, share) in std::mem::take(&mut self.held) {
+            for (message, share) in self.held.take() {
                 self.on_proposal(message, share);
             }
             self.begin_defragmentation();

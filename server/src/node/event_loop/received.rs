@@ -90,7 +90,12 @@ impl EventLoop {
     pub(super) fn on_proposal(&mut self, message: Message, share: Share) {
         let MessageBody::Propose { command } = &message.body else { return };
         if self.core.hands_over() || self.leads() && self.must_wait(command) {
-            self.held.push((message, share));
+            if Command::member_change(command).is_some() {
+                let bytes = command.len();
+                self.held.push_change(message, share, bytes);
+            } else {
+                self.held.push(message, share);
+            }
             return;
         }
         let id = Command::id(command);
