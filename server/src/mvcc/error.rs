@@ -1,6 +1,7 @@
 //! Why the store cannot go on. Every one of these stops the member.
 
 use std::io::{self, ErrorKind};
+use std::sync::OnceLock;
 
 use crate::command::Rejected;
 use crate::identity::Identity;
@@ -127,5 +128,46 @@ impl StoreError {
             }
             other => other,
         }
+    }
+}
+
+/// The first error of a store, after which the store does nothing more.
+///
+/// Any task that meets the failed store may be the one that ends the member. So each of them hears of a corruption:
+/// the next process mends the state only if the member ended for that reason.
+#[derive(Default)]
+pub(super) struct Failure {
+    /// Set by the first error, with its reason if the file is corrupt.
+    corruption: OnceLock<Option<String>>,
+}
+
+impl Failure {
+    pub(super) fn note(&self, error: &StoreError) {
+        self.corruption.get_or_init(|| match error {
+            StoreError::Corrupt(reason) => Some(reason.clone()),
+            _ => None,
+        });
+    }
+
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        match self.corruption.get() {
+            None => Ok(()),
+            Some(Some(reason)) => Err(StoreError::Corrupt(reason.clone())),
+            Some(None) => Err(StoreError::Failed),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whoever_comes_after_a_corruption_hears_of_it() {
+        let failure = Failure::default();
+        failure.check().unwrap();
+        failure.note(&StoreError::Corrupt("a page".to_owned()));
+        failure.note(&StoreError::Failed);
+        assert!(matches!(failure.check(), Err(StoreError::Corrupt(reason)) if reason == "a page"));
     }
 }

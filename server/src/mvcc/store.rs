@@ -1,11 +1,11 @@
 //! The store itself: opening, reading, the one writer, and making durable.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
+use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
 use super::readable::{Readable, Shown};
@@ -26,7 +26,7 @@ pub struct Store {
     /// What is read, as of the last batch.
     shown: Shown,
     /// An error left memory and file apart.
-    failed: AtomicBool,
+    failure: Failure,
     /// Held by whoever writes to the storage, and taken before `memory`.
     storing: Mutex<()>,
     /// Closed after all that reads it.
@@ -62,7 +62,7 @@ impl Store {
             limits,
             shown: Shown::new(&mut memory),
             memory: RwLock::new(memory),
-            failed: AtomicBool::new(false),
+            failure: Failure::default(),
             storing: Mutex::new(()),
             storage,
         }
@@ -261,12 +261,11 @@ impl Store {
 
     /// An error leaves the store failed: memory and file may be apart.
     fn or_fail<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
-        self.failed.fetch_or(done.is_err(), Ordering::Relaxed);
-        done
+        done.inspect_err(|error| self.failure.note(error))
     }
 
     pub(super) fn check_whole(&self) -> Result<(), StoreError> {
-        if self.failed.load(Ordering::Relaxed) { Err(StoreError::Failed) } else { Ok(()) }
+        self.failure.check()
     }
 
     /// Runs `work` on what is applied.
