@@ -223,6 +223,23 @@ fn a_slow_leader_makes_all_slow() {
     assert_eq!(slow(2), [ANSWERED], "m1 leads and has m3");
 }
 
+/// m2 still hears the slow leader m1, and so gives m3 no vote.
+#[test]
+fn a_slow_leader_stays_while_cuts_leave_it_a_quorum() {
+    let cut = |group: &[u64], rest: &[u64]| {
+        let mut told = calm();
+        told.fault("slow link", &[1], &[2, 3], 20_000..40_000);
+        told.fault("cut", group, rest, 21_000..40_000);
+        told.lost(2, 30_000, 32_000);
+        told.broken()
+    };
+    assert_eq!(cut(&[3], &[1]), [""; 0], "m1 has m2");
+    assert_eq!(cut(&[1], &[3]), [""; 0], "m1 has m2");
+    assert_eq!(cut(&[2, 3], &[1]), [ANSWERED], "m1 hears nobody");
+    assert_eq!(cut(&[1], &[1, 2, 3]), [ANSWERED], "m1 is isolated");
+    assert_eq!(cut(&[1], &[]), [ANSWERED], "m1 is down");
+}
+
 #[test]
 fn without_one_largest_quorum_nobody_has_to_serve() {
     let mut told = calm();

@@ -172,7 +172,23 @@ fn led_from_outside(
     };
     let on = |side: &[u64]| side.contains(&leader);
     let struck = |span: &&&FaultSpan| on(&span.group) || on(&span.rest);
-    holding.iter().filter(struck).all(|span| span.degrades)
+    let degrading: Vec<bool> = holding.iter().filter(struck).map(|span| span.degrades).collect();
+    // A cut that leaves a slow leader a quorum does not take the lead either.
+    !degrading.contains(&false)
+        || degrading.contains(&true) && reaches_quorum(run.members, leader, holding)
+}
+
+/// Whether a leader and the members that can talk with the leader both ways, however badly, are a quorum.
+fn reaches_quorum(members: u64, leader: u64, holding: &[&FaultSpan]) -> bool {
+    let parts = |span: &FaultSpan, other: u64| {
+        if span.rest.is_empty() {
+            return span.group.contains(&leader) || span.group.contains(&other);
+        }
+        let cuts = |from: u64, to: u64| span.group.contains(&from) && span.rest.contains(&to);
+        other != leader && (cuts(leader, other) || cuts(other, leader))
+    };
+    let is_reached = |other: &u64| holding.iter().all(|span| span.degrades || !parts(span, *other));
+    (1..=members).filter(is_reached).count() as u64 > members / 2
 }
 
 fn bit(member: u64) -> Option<Members> {
