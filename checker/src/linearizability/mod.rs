@@ -38,7 +38,8 @@
 //! ranks all writes that were called in time. `feasibility` tells whether the remaining holes
 //! suffice for the writes that must still fill one. After a contradiction `conflict_set` names the
 //! choice points that the contradiction depends on, and the search jumps back to the latest of
-//! them.
+//! them. If the search jumps back often although watchers tell what the holes changed, `matching`
+//! shares the writes out among the holes, or proves that there are too few.
 //!
 //! Answers bind. Watch events and answers from one member's own store may be wrong: if no order
 //! fits them, `order` tries again without them.

@@ -4,6 +4,7 @@ mod ambiguous_writes;
 mod branch_not_taken;
 mod brute_force_leases;
 mod brute_force_order;
+mod contested_writers;
 mod follow;
 mod forgetful_store;
 mod initial_store;

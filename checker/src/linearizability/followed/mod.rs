@@ -8,7 +8,7 @@
 pub(crate) mod ambiguity;
 mod claims;
 pub(super) mod reservations;
-mod writers;
+pub(super) mod writers;
 
 use ambiguity::Attribution;
 

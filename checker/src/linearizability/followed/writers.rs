@@ -20,7 +20,7 @@ use crate::linearizability::replay::Replay;
 use crate::model::Version;
 
 /// Every change of a write, in order.
-type Effect = Vec<(Blob, Version)>;
+pub(in crate::linearizability) type Effect = Vec<(Blob, Version)>;
 
 /// How a candidate compares with the chosen write.
 enum Alternative {
@@ -160,7 +160,7 @@ impl Replay<'_, '_> {
     }
 
     /// Applies a write and returns its changes. None if it makes no revision.
-    fn effect(&mut self, number: u32, hole: i64) -> Option<Effect> {
+    pub(in crate::linearizability) fn effect(&mut self, number: u32, hole: i64) -> Option<Effect> {
         self.steps += 1;
         let done = self.store.execute(&self.indeterminate.writes[number as usize].record.request);
         if done.is_err() || self.store.revision() != hole {
@@ -171,7 +171,7 @@ impl Replay<'_, '_> {
     }
 
     /// The lease that a write ends.
-    fn ends(&self, number: u32) -> Option<i64> {
+    pub(in crate::linearizability) fn ends(&self, number: u32) -> Option<i64> {
         match &self.indeterminate.writes[number as usize].record.request {
             Request::LeaseRevoke(lease) => Some(lease.id),
             _ => None,

@@ -35,12 +35,14 @@ struct Gathered {
 impl Replay<'_, '_> {
     /// Opens a choice point for a hole.
     pub(super) fn open_choice_point(&mut self, hole: i64) {
-        let in_time = self.in_time(hole);
-        let point = if let Some(mut pool) = self.evidence(hole) {
-            pool.retain(|number| *number < in_time && self.could_make(*number, hole));
+        let point = if let Some(mut pool) = self.named_candidates(hole) {
+            let matched = self.survey.as_ref().and_then(|survey| survey.writers.get(&hole));
+            if let Some(place) = matched.and_then(|own| pool.iter().position(|one| one == own)) {
+                pool[..=place].rotate_right(1);
+            }
             ChoicePoint::new(hole, pool, true)
         } else {
-            let mut gathered = self.gather(hole, in_time);
+            let mut gathered = self.gather(hole, self.in_time(hole));
             gathered
                 .ranked
                 .sort_unstable_by_key(|(fit, seen, number)| (*fit, *seen, Reverse(*number)));
@@ -53,6 +55,14 @@ impl Replay<'_, '_> {
             point
         };
         self.push_point(point);
+    }
+
+    /// The writes that evidence names for a hole, and that can have made it. None without evidence.
+    pub(super) fn named_candidates(&self, hole: i64) -> Option<Vec<u32>> {
+        let in_time = self.in_time(hole);
+        let mut pool = self.evidence(hole)?;
+        pool.retain(|number| *number < in_time && self.could_make(*number, hole));
+        Some(pool)
     }
 
     /// The candidates that evidence names for a hole. None without evidence.

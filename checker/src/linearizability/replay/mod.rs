@@ -13,6 +13,7 @@ mod fits;
 mod interchangeable;
 mod invariants;
 mod later_needs;
+mod matching;
 mod outcome;
 mod search;
 
@@ -29,6 +30,7 @@ use crate::model::Store;
 
 pub(in crate::linearizability) use choice_point::ChoicePoint;
 use demand::Demand;
+use matching::Survey;
 pub(crate) use outcome::{Cause, Ending, Failure, Placement};
 
 /// So many looks at a choice point take as long as a step of the replay. A contradiction over many keys after
@@ -82,6 +84,10 @@ pub(crate) struct Replay<'a, 'b> {
     looks: Cell<u64>,
     /// How many candidates were given up so far.
     contradictions: u64,
+    /// How often the search jumped back.
+    backjumps: u64,
+    /// Made once, if the search jumps back often.
+    survey: Option<Survey>,
     deepest: Option<Failure>,
     /// Revisions applied and taken back, as far as invariants are checked.
     applied: u64,
@@ -110,6 +116,8 @@ impl<'a, 'b> Replay<'a, 'b> {
             steps: 0,
             looks: Cell::new(0),
             contradictions: 0,
+            backjumps: 0,
+            survey: None,
             deepest: None,
             applied: 0,
         };
@@ -148,11 +156,15 @@ impl<'a, 'b> Replay<'a, 'b> {
                 self.open_choice_point(revision);
                 self.try_next()
             };
-            if let Err(conflicts) = done
-                && !self.backjump(conflicts)
-            {
-                let failure = self.last_failure();
-                return self.refuted(failure);
+            if let Err(conflicts) = done {
+                if !conflicts.is_empty() && self.survey_pays() {
+                    self.start_again();
+                    continue;
+                }
+                if self.has_dead_end() || !self.backjump(conflicts) {
+                    let failure = self.last_failure();
+                    return self.refuted(failure);
+                }
             }
             if self.exhausted() {
                 let revision = self.store.revision() + 1;

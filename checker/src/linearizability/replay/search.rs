@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use super::{Cause, ChoicePoint, Replay};
 use crate::model::Span;
 
+/// After so many jumps back, a survey of all candidates is likely cheaper than the search.
+const FEW_BACKJUMPS: u64 = 32;
+
 impl Replay<'_, '_> {
     /// Tries the remaining candidates of the last choice point, until one agrees with the evidence.
     /// If none does, removes the choice point and returns its conflict set.
@@ -106,11 +109,9 @@ impl Replay<'_, '_> {
     /// Jumps back to the latest choice in a conflict set, and tries its next candidate. Returns
     /// false if no choice is left.
     pub(super) fn backjump(&mut self, mut conflicts: BTreeSet<usize>) -> bool {
+        self.backjumps += 1;
         while let Some(target) = conflicts.pop_last() {
-            while self.choice_points.len() > target + 1 {
-                self.release(self.choice_points.len() - 1);
-                self.drop_point();
-            }
+            self.keep_points(target + 1);
             self.release(target);
             self.store.undo_to(self.choice_points[target].hole - 1);
             self.add_conflicts(target, conflicts);
@@ -120,6 +121,38 @@ impl Replay<'_, '_> {
             }
         }
         false
+    }
+
+    /// Whether it is time for the survey of `matching`.
+    pub(super) fn survey_pays(&self) -> bool {
+        self.watch_evidence.is_some() && self.survey.is_none() && self.backjumps >= FEW_BACKJUMPS
+    }
+
+    /// Takes back every choice, and surveys the holes for the next try.
+    pub(super) fn start_again(&mut self) {
+        self.keep_points(0);
+        self.store.undo_to(self.first_hole - 1);
+        (self.demand, self.contradictions) = (None, 0);
+        self.survey = Some(self.survey());
+    }
+
+    /// Whether the survey proved that no order exists. Notes a hole that is left without a writer.
+    pub(super) fn has_dead_end(&mut self) -> bool {
+        let Some(revision) = self.survey.as_ref().and_then(|survey| survey.dead_end) else {
+            return false;
+        };
+        if self.ops.mutator(revision).is_none() {
+            self.deepen(revision, Cause::NoWriter);
+        }
+        true
+    }
+
+    /// Removes all choice points but the first `count`.
+    fn keep_points(&mut self, count: usize) {
+        while self.choice_points.len() > count {
+            self.release(self.choice_points.len() - 1);
+            self.drop_point();
+        }
     }
 
     pub(super) fn exhausted(&self) -> bool {
