@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts};
 use super::{Fault, Group};
 use crate::settings::{Random, Value};
@@ -45,6 +46,7 @@ static SLOW_WATCHER: Kind = Kind {
     effect: "bytes stayed unread",
     lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
     read: |_| Ok(ClientFault::SlowWatcher.into()),
+    hinders: Hinders::Streams,
     ..Kind::USUAL
 };
 
@@ -58,6 +60,7 @@ static ABANDON: Kind = Kind {
         let period_ns = keys.draw_above_zero("period", Draw::between(SECOND / 20, SECOND / 2))?;
         Ok(ClientFault::Abandon { period_ns }.into())
     },
+    hinders: Hinders::Calls,
     ..Kind::USUAL
 };
 
@@ -67,6 +70,7 @@ static RECONNECT_ELSEWHERE: Kind = Kind {
     effect: "a watching client left",
     lasts: Lasts::Instant,
     read: |_| Ok(ClientFault::ReconnectElsewhere.into()),
+    hinders: Hinders::Streams,
     ..Kind::USUAL
 };
 
@@ -80,6 +84,7 @@ static OVERLOAD: Kind = Kind {
         let rate = keys.count("rate", 1..=10_000, 500)?;
         Ok(ClientFault::Overload { rate, bytes: keys.count("bytes", 1..=1 << 20, 4096)? }.into())
     },
+    hinders: Hinders::EverybodySlowed,
     ..Kind::USUAL
 };
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts};
 use super::{Fault, Group};
 use crate::error::LoadError;
@@ -103,6 +104,8 @@ pub(super) static FAMILY: Family = Family {
 const USUAL: Kind = Kind {
     effect: "the clock was off by more than a heartbeat while the member ran",
     lasts: Lasts::Usually(Draw::between(2 * SECOND, 15 * SECOND)),
+    hinders: Hinders::GroupSlowed,
+    only_simulated: Some("the clock is the machine's own"),
     ..Kind::USUAL
 };
 
@@ -172,6 +175,7 @@ static CLOCK_OF_CLIENT: Kind = Kind {
         let ppm = ppm(keys, 500_000)?;
         Ok(ClockFault::ClockOfClient { ppm, way: Way::read(keys)? }.into())
     },
+    hinders: Hinders::AllCalls,
     ..USUAL
 };
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts, Targets};
 use super::{Fault, Group};
 use crate::settings::{Random, Value};
@@ -39,6 +40,7 @@ const USUAL: Kind = Kind {
     effect: "bytes held back",
     targets: Targets { needs_members: 3, ..Targets::RUNNING },
     lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
+    hinders: Hinders::Everybody,
     ..Kind::USUAL
 };
 
@@ -48,6 +50,7 @@ static ISOLATE_CLIENT: Kind = Kind {
     effect: "bytes of clients held back",
     targets: Targets::RUNNING,
     read: |_| Ok(CutFault::IsolateClient.into()),
+    hinders: Hinders::Clients,
     ..USUAL
 };
 
@@ -77,6 +80,7 @@ static FLAP: Kind = Kind {
         let usual = Draw::between(100 * MILLISECOND, SECOND);
         Ok(CutFault::Flap { cut_ns, open_ns: keys.draw_above_zero("open", usual)? }.into())
     },
+    hinders: Hinders::AcrossSlowed,
     ..USUAL
 };
 

@@ -44,6 +44,7 @@ const USUAL: Kind = Kind {
     damages: true,
     meanwhile: Meanwhile::Down,
     lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("the disk is the machine's own"),
     ..Kind::USUAL
 };
 

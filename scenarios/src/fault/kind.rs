@@ -1,6 +1,6 @@
 //! The table of faults, by row: word, sentence, target rule, usual times, keys, effect on members.
 
-use super::{Fault, Group};
+use super::{Fault, Group, Hinders};
 use crate::error::LoadError;
 use crate::reader::{Asked, Form, Keys};
 use crate::time::Draw;
@@ -33,6 +33,10 @@ pub struct Kind {
     pub damages: bool,
     /// What members it has struck do meanwhile.
     pub meanwhile: Meanwhile,
+    /// Whom it keeps from serving, or from being served.
+    pub hinders: Hinders,
+    /// Why no machine can do it to real processes; nothing where a machine can.
+    pub only_simulated: Option<&'static str>,
     /// How long it lasts when `for` is absent.
     pub(crate) lasts: Lasts,
     /// Reads its parameters; the keys it asks for are those that the fault has.
@@ -64,6 +68,8 @@ impl Kind {
         usual_target: Group::Any,
         damages: false,
         meanwhile: Meanwhile::Running,
+        hinders: Hinders::Group,
+        only_simulated: None,
         lasts: Lasts::Instant,
         read: |_| unreachable!("a row names how its keys are read"),
     };

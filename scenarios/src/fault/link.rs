@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts, Targets};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
@@ -124,6 +125,7 @@ pub(super) static FAMILY: Family = Family {
 const USUAL: Kind = Kind {
     targets: Targets { takes_links: true, ..Targets::RUNNING },
     lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
+    hinders: Hinders::LinksSlowed,
     ..Kind::USUAL
 };
 
@@ -137,6 +139,7 @@ static CLOG: Kind = Kind {
     about: "Bytes wait; then all that waited flows at once.",
     effect: "bytes held back",
     read: |keys| Ok(LinkFault::Clog { between: Between::read(keys)? }.into()),
+    hinders: Hinders::Links,
     ..USUAL
 };
 
@@ -170,6 +173,7 @@ static CORRUPT_BYTES: Kind = Kind {
         let permille = permille(keys, 10)?;
         Ok(LinkFault::CorruptBytes { permille, between: Between::read(keys)? }.into())
     },
+    only_simulated: Some("the kernel's checksums let none through"),
     ..USUAL
 };
 
@@ -179,6 +183,7 @@ static DUPLICATE: Kind = Kind {
     effect: "a message was delivered twice",
     targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
     read: |keys| Ok(LinkFault::Duplicate { permille: permille(keys, 100)? }.into()),
+    only_simulated: Some("a proxy sees bytes, not messages"),
     ..USUAL
 };
 
@@ -188,6 +193,7 @@ static REORDER: Kind = Kind {
     effect: "a message was overtaken",
     targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
     read: |keys| Ok(LinkFault::Reorder { permille: permille(keys, 100)? }.into()),
+    only_simulated: Some("a proxy sees bytes, not messages"),
     ..USUAL
 };
 

@@ -1,9 +1,10 @@
 //! The table of faults: what can be injected, where it is aimed, and the words that name it.
 //!
 //! Each family is one file: an enum of its faults, and for each fault a [`Kind`]: its word, its keys,
-//! whom it may be aimed at, how long it usually lasts. [`FAMILIES`] is the list of them, and
+//! whom it may be aimed at, how long it usually lasts, what it hinders. [`FAMILIES`] is the list of them, and
 //! everything that goes by a fault's word goes by that list. What a fault does stands in the file
 //! of the same name in the simulator, which matches on the family's enum without a wildcard.
+//! So a new fault touches these two files and a scenario; a new family adds a line to [`FAMILIES`].
 //!
 //! A [`Fault<Draw>`](Fault) stands in a scenario, its times still to be drawn; a [`Fault`] stands in
 //! a plan. Its times stand beside it in its [`FaultRule`] or
@@ -13,6 +14,7 @@ mod client;
 mod clock;
 mod cut;
 mod disk;
+mod hinders;
 mod image;
 mod kind;
 mod link;
@@ -30,6 +32,7 @@ pub use client::ClientFault;
 pub use clock::{ClockFault, Way};
 pub use cut::CutFault;
 pub use disk::{DiskFault, FailedSync, FileClass};
+pub use hinders::Hinders;
 pub use image::ImageFault;
 pub use kind::{Family, Kind, Meanwhile, Targets};
 pub use link::{Between, LinkFault};

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts, Targets};
 use crate::number::Number;
 use crate::settings::{Keyed, Latency, Random, Value};
@@ -78,6 +79,7 @@ static PARTITION: Kind = Kind {
     targets: PARTITIONED,
     lasts: USUALLY,
     read: |_| Ok(NetworkFault::Partition.into()),
+    hinders: Hinders::Across,
     ..Kind::USUAL
 };
 
@@ -88,6 +90,7 @@ static PARTITION_ONE_WAY: Kind = Kind {
     targets: PARTITIONED,
     lasts: USUALLY,
     read: |_| Ok(NetworkFault::PartitionOneWay.into()),
+    hinders: Hinders::Across,
     ..Kind::USUAL
 };
 
@@ -98,6 +101,7 @@ static ISOLATE: Kind = Kind {
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     lasts: USUALLY,
     read: |_| Ok(NetworkFault::Isolate.into()),
+    hinders: Hinders::Links,
     ..Kind::USUAL
 };
 
@@ -117,6 +121,7 @@ static SLOW_LINK: Kind = Kind {
         };
         Ok(NetworkFault::SlowLink { latency: Latency::read(keys, &usual)? }.into())
     },
+    hinders: Hinders::AcrossSlowed,
     ..Kind::USUAL
 };
 
@@ -131,6 +136,7 @@ static RESET: Kind = Kind {
             [("both", Reset::Both), ("half_open", Reset::HalfOpen), ("silent", Reset::Silent)];
         Ok(NetworkFault::Reset { how: keys.word("how", &words, Reset::Both)? }.into())
     },
+    hinders: Hinders::Connections,
     ..Kind::USUAL
 };
 

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
 use super::{Fault, Group};
 use crate::settings::Value;
@@ -60,6 +61,7 @@ static MOVE_LEADER: Kind = Kind {
     usual_target: Group::Leader,
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::MoveLeader.into()),
+    hinders: Hinders::GroupSlowed,
     ..Kind::USUAL
 };
 
@@ -69,6 +71,7 @@ static COMPACT: Kind = Kind {
     effect: "the member said that it had done so",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::Compact.into()),
+    hinders: Hinders::Nothing,
     ..Kind::USUAL
 };
 
@@ -78,6 +81,7 @@ static DEFRAGMENT: Kind = Kind {
     effect: "a member said that it had done so",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::Defragment.into()),
+    hinders: Hinders::EachInTurn,
     ..Kind::USUAL
 };
 
@@ -85,6 +89,7 @@ static DEFRAGMENT: Kind = Kind {
 const ALARM: Kind = Kind {
     effect: "the alarm was raised",
     lasts: Lasts::Usually(Draw::between(200 * MILLISECOND, 3 * SECOND)),
+    hinders: Hinders::Everybody,
     ..Kind::USUAL
 };
 
@@ -108,6 +113,7 @@ static SNAPSHOT_SAVE: Kind = Kind {
     effect: "a whole snapshot came",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::SnapshotSave.into()),
+    hinders: Hinders::GroupSlowed,
     ..Kind::USUAL
 };
 
@@ -118,6 +124,8 @@ static SNAPSHOT_RESTORE: Kind = Kind {
     effect: "the spare machine answered",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::SnapshotRestore.into()),
+    hinders: Hinders::GroupSlowed,
+    only_simulated: Some("the disk is the machine's own"),
     ..Kind::USUAL
 };
 
@@ -128,6 +136,7 @@ const SUCCESSION: Kind = Kind {
     damages: true,
     meanwhile: Meanwhile::Down,
     lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("the disk is the machine's own"),
     ..Kind::USUAL
 };
 
@@ -153,6 +162,7 @@ static MOVE_MEMBER: Kind = Kind {
     meanwhile: Meanwhile::Down,
     lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |_| Ok(OperatorAct::MoveMember.into()),
+    only_simulated: Some("a proxy stands at the member's port"),
     ..Kind::USUAL
 };
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Hinders;
 use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
 use super::{Fault, Group};
 use crate::number::Spread;
@@ -116,6 +117,7 @@ const POWER: Kind = Kind {
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     meanwhile: Meanwhile::Down,
     lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("the machine keeps its power, and what was not synced"),
     ..Kind::USUAL
 };
 
@@ -193,6 +195,7 @@ static SLOW_CPU: Kind = Kind {
         let period_ns = keys.draw_above_zero("period", usual)?;
         Ok(ProcessFault::SlowCpu { share_permille, period_ns }.into())
     },
+    hinders: Hinders::GroupSlowed,
     ..Kind::USUAL
 };
 
@@ -221,6 +224,7 @@ static CRASH_AT: Kind = Kind {
         }
         .into())
     },
+    only_simulated: Some("real processes tell nobody of their probes"),
     ..Kind::USUAL
 };
 

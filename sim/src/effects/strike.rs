@@ -1,10 +1,7 @@
 //! Whom a fault keeps from serving, and from being served: what the judge of the service is told.
 
 use mettle_checker::service::{FaultSpan, Strikes};
-use mettle_scenarios::fault::{
-    Between, ClientFault, ClockFault, CutFault, DiskFault, Fault, LinkFault, NetworkFault,
-    OperatorAct, ProcessFault, Reset,
-};
+use mettle_scenarios::fault::{Between, Fault, Hinders, NetworkFault, Reset};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::member::Member;
@@ -74,28 +71,20 @@ fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
     // All links of the group, also those between its members.
     let around = Strike { rest: everybody.clone(), ..at_group(Strikes::Members) };
     let all = || Strike { group: everybody.clone(), ..Strike::default() };
-    match fault {
-        Fault::Network(NetworkFault::Isolate) => vec![around],
-        // A leader that is cut off now and then may stay leader, as a slow one may.
-        Fault::Network(NetworkFault::SlowLink { .. }) | Fault::Cut(CutFault::Flap { .. }) => {
-            vec![Strike { degrades: true, ..across }]
-        }
-        Fault::Network(NetworkFault::Reset { how }) => {
-            let mut struck = vec![Strike { breaks: *how == Reset::Both, ..across }];
-            if !resolved.link {
-                struck.push(at_group(Strikes::Clients));
-            }
-            struck
-        }
-        Fault::Network(_) => vec![across],
-        Fault::Cut(CutFault::IsolateClient) => vec![at_group(Strikes::Clients)],
-        Fault::Cut(CutFault::PartitionBridge | CutFault::PartitionRing | CutFault::Swizzle) => {
-            vec![all()]
-        }
-        Fault::Link(fault) => {
-            let links = if resolved.link { across } else { around };
-            let degrades = !matches!(fault, LinkFault::Clog { .. });
-            let members = Strike { degrades, ..links };
+    let slowed = |strike| Strike { degrades: true, ..strike };
+    match fault.kind().hinders {
+        Hinders::Nothing => Vec::new(),
+        Hinders::Group => vec![at_group(Strikes::Members)],
+        Hinders::GroupSlowed => vec![slowed(at_group(Strikes::Members))],
+        Hinders::EachInTurn => group.into_iter().map(hands_over).collect(),
+        Hinders::Everybody => vec![all()],
+        Hinders::EverybodySlowed => vec![slowed(all())],
+        Hinders::Across => vec![across],
+        Hinders::AcrossSlowed => vec![slowed(across)],
+        hinders @ (Hinders::Links | Hinders::LinksSlowed) => {
+            let degrades = hinders == Hinders::LinksSlowed;
+            let Fault::Link(fault) = fault else { return vec![Strike { degrades, ..around }] };
+            let members = Strike { degrades, ..if resolved.link { across } else { around } };
             match fault.between() {
                 _ if resolved.link => vec![members],
                 Between::Peers => vec![members],
@@ -103,41 +92,25 @@ fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
                 Between::All => vec![members, at_group(Strikes::Clients)],
             }
         }
-        Fault::Client(ClientFault::SlowWatcher | ClientFault::ReconnectElsewhere) => {
-            vec![at_group(Strikes::Streams)]
+        Hinders::Connections => {
+            let breaks = matches!(fault, Fault::Network(NetworkFault::Reset { how: Reset::Both }));
+            let mut struck = vec![Strike { breaks, ..across }];
+            if !resolved.link {
+                struck.push(at_group(Strikes::Clients));
+            }
+            struck
         }
-        Fault::Client(ClientFault::Abandon { .. }) => vec![at_group(Strikes::Calls)],
-        // What one member cannot take, the leader has to.
-        Fault::Client(ClientFault::Overload { .. }) => vec![Strike { degrades: true, ..all() }],
-        Fault::Clock(ClockFault::ClockOfClient { .. }) => {
-            vec![Strike { strikes: Strikes::Calls, ..all() }]
-        }
-        Fault::Clock(_)
-        | Fault::Process(ProcessFault::SlowCpu { .. })
-        | Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. })
-        | Fault::Operator(
-            OperatorAct::MoveLeader | OperatorAct::SnapshotSave | OperatorAct::SnapshotRestore,
-        ) => {
-            vec![Strike { degrades: true, ..at_group(Strikes::Members) }]
-        }
-        // A compaction excuses nothing.
-        Fault::Operator(OperatorAct::Compact) => Vec::new(),
-        // One after the other.
-        Fault::Operator(OperatorAct::Defragment) => group.into_iter().map(hands_over).collect(),
-        Fault::Operator(OperatorAct::AlarmNospace | OperatorAct::AlarmCorrupt) => vec![all()],
-        Fault::Process(_)
-        | Fault::Disk(_)
-        | Fault::Image(_)
-        | Fault::Operator(
-            OperatorAct::ReplaceMember | OperatorAct::RetireMember | OperatorAct::MoveMember,
-        ) => {
-            vec![at_group(Strikes::Members)]
-        }
+        Hinders::Clients => vec![at_group(Strikes::Clients)],
+        Hinders::Streams => vec![at_group(Strikes::Streams)],
+        Hinders::Calls => vec![at_group(Strikes::Calls)],
+        Hinders::AllCalls => vec![Strike { strikes: Strikes::Calls, ..all() }],
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use mettle_scenarios::fault::{ClientFault, CutFault, LinkFault, OperatorAct};
+
     use super::*;
 
     /// What a fault of m2 in a cluster of three strikes: group, rest, kind, and whether it degrades.

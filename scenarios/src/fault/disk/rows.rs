@@ -2,6 +2,7 @@
 
 use super::{DiskFault, FailedSync, FileClass};
 use crate::error::LoadError;
+use crate::fault::Hinders;
 use crate::fault::kind::{Kind, Lasts};
 use crate::number::{Number, Spread};
 use crate::reader::Keys;
@@ -10,16 +11,18 @@ use crate::time::{Draw, SECOND};
 /// How long a disk is usually ill.
 const USUALLY: Lasts = Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND));
 
+const ON_DISK: Kind = Kind { only_simulated: Some("the disk is the machine's own"), ..Kind::USUAL };
+
 /// A disk that returns errors.
 const ERRORS: Kind =
-    Kind { effect: "an operation returned the error", lasts: Lasts::UntilNext, ..Kind::USUAL };
+    Kind { effect: "an operation returned the error", lasts: Lasts::UntilNext, ..ON_DISK };
 
 /// A disk that holds something else than was written.
 const DAMAGE: Kind =
-    Kind { effect: "a damaged sector was read", damages: true, lasts: USUALLY, ..Kind::USUAL };
+    Kind { effect: "a damaged sector was read", damages: true, lasts: USUALLY, ..ON_DISK };
 
 /// A disk that takes its time.
-const SLOW: Kind = Kind { effect: "an operation took longer", lasts: USUALLY, ..Kind::USUAL };
+const SLOW: Kind = Kind { effect: "an operation took longer", lasts: USUALLY, ..ON_DISK };
 
 fn sticky(keys: &mut Keys<'_>) -> Result<bool, LoadError> {
     keys.flag("sticky", false)
@@ -124,6 +127,7 @@ pub(super) static SLOW_DISK: Kind = Kind {
     word: "slow_disk",
     about: "Every operation takes so many times as long.",
     read: |keys| Ok(DiskFault::SlowDisk { factor: factor(keys, 20)? }.into()),
+    hinders: Hinders::GroupSlowed,
     ..SLOW
 };
 
@@ -131,6 +135,7 @@ pub(super) static SLOW_SYNC: Kind = Kind {
     word: "slow_sync",
     about: "Every sync takes so many times as long.",
     read: |keys| Ok(DiskFault::SlowSync { factor: factor(keys, 50)? }.into()),
+    hinders: Hinders::GroupSlowed,
     ..SLOW
 };
 
