@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
+use tonic::Status;
 
 use crate::atlas::Atlas;
 use crate::client::{self, Client, Place};
@@ -29,6 +30,9 @@ use crate::stream::FaultId;
 use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
 use crate::traffic::Taping;
+
+/// The rule about the answer to an order to hand over.
+pub const HANDED_OVER: &str = "a leader that says yes has handed over";
 
 /// The run's parts; clones are handles to the same ones.
 #[derive(Clone)]
@@ -85,6 +89,25 @@ impl RunContext {
     /// A rule is broken now, in words.
     pub fn broken(&self, rule: &'static str, reason: String) {
         self.recorder.broken(Breach { rule, reason, at_ns: self.environment.now_ns() });
+    }
+
+    /// Waits for the answer to an order to hand over. After a yes the heir must have been elected.
+    pub async fn judge_handover(
+        &self,
+        leader: Member,
+        heir: Member,
+        order: impl Future<Output = Result<(), Status>>,
+    ) -> Result<(), Status> {
+        // Of real members the observer hears late, and not of every term.
+        let is_judged = cfg!(madsim) && self.observer.leader() == Some(leader);
+        let before = self.observer.leader_changes();
+        order.await?;
+        // After two elections the heir may have come and gone.
+        let elections = self.observer.leader_changes() - before;
+        if is_judged && elections < 2 && self.observer.leader() != Some(heir) {
+            self.broken(HANDED_OVER, format!("{leader} said yes, and {heir} has not been elected"));
+        }
+        Ok(())
     }
 
     /// Leaves a line in the trace.

@@ -283,6 +283,7 @@ impl Core {
         let shortest = self.config.election_timeout_ticks;
         let spread = if planted!("M02") { 1 } else { shortest };
         self.randomized_timeout_ticks = shortest + self.random.below(spread);
+        fact(Fact::Waits { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
     }
 
     /// Everyone but this member, in rising order.

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::log::EntryId;
-use super::types::{Broken, Message, MessageBody, NodeId};
+use super::types::{Broken, Index, Message, MessageBody, NodeId};
 use crate::probe;
+use crate::probe::{Fact, fact};
 
 impl Core {
     /// Takes a message from another member.
@@ -18,6 +19,9 @@ impl Core {
     pub(super) fn on_message(&mut self, message: Message) {
         if message.to != self.config.id || self.outbox.broken.is_some() {
             return;
+        }
+        if let Some(index) = vouched(&message.body) {
+            fact(Fact::Vouched { index });
         }
         if let MessageBody::Snapshot { mark } = message.body {
             return self.install(message.from, message.term, mark);
@@ -141,5 +145,18 @@ impl Core {
         }
         self.election_elapsed_ticks = 0;
         true
+    }
+}
+
+/// How far a message can move the commit index of a follower. Only the observer is told.
+fn vouched(body: &MessageBody) -> Option<Index> {
+    match body {
+        MessageBody::Append { prev_index, entries, commit, .. } => {
+            Some(prev_index.saturating_add(entries.len() as Index).min(*commit))
+        }
+        MessageBody::Committed { last_index, commit, .. } => Some((*last_index).min(*commit)),
+        MessageBody::Heartbeat { commit, .. } => Some(*commit),
+        MessageBody::Snapshot { mark } => Some(mark.index),
+        _ => None,
     }
 }

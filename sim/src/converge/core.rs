@@ -59,7 +59,8 @@ impl Core {
         let deadline_ns = run.plan.traffic.deadline_ns;
         for member in &self.members {
             // Only the leader tries; it says no after some time.
-            let _ = client.hand_over(*member, self.rest[0], deadline_ns).await;
+            let order = client.hand_over(*member, self.rest[0], deadline_ns);
+            let _ = run.judge_handover(*member, self.rest[0], order).await;
         }
     }
 

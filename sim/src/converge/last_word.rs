@@ -1,14 +1,15 @@
 //! The last word of a write is lost: a write is answered, and the connections between the leader and the others break
 //! before these hear that the write is committed.
 //!
-//! Nobody writes afterwards. The others hear of it all the same, so a read at each of them is answered.
+//! Nobody writes afterwards. The others hear of it all the same, so a read at each of them is answered. Before any
+//! connection breaks, the word has to come at once (`promptly`).
 
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 
-use super::{MILLISECOND_NS, put};
+use super::{MILLISECOND_NS, promptly, put};
 use crate::client::Client;
 use crate::host::Host;
 use crate::member::Member;
@@ -39,6 +40,7 @@ pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) 
         return;
     }
     let from_ns = run.environment.now_ns();
+    promptly::hear(run, client, members).await;
     for number in 0..WRITES {
         let Some(leader) = run.observer.leader() else { break };
         let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();

@@ -36,14 +36,24 @@ mod at_rest;
 #[cfg(madsim)]
 mod broken_off;
 mod core;
+#[cfg(madsim)]
+mod deposed;
 mod given_up;
 mod hashes;
 #[cfg(madsim)]
 mod last_word;
 mod leases;
 #[cfg(madsim)]
+mod long_read;
+#[cfg(madsim)]
+mod lost_answers;
+#[cfg(madsim)]
 mod moments;
 mod notices;
+#[cfg(madsim)]
+mod overwritten;
+#[cfg(madsim)]
+mod promptly;
 mod reads;
 #[cfg(madsim)]
 mod there_and_back;

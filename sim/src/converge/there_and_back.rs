@@ -75,6 +75,7 @@ pub(super) async fn go(run: &RunContext, client: &mut Client, members: &[Member]
 async fn hand_over(run: &RunContext, client: &Client, from: Member, to: Member) {
     let began_ns = run.environment.now_ns();
     // Another may lead by now; then there is less to see.
-    let _ = client.hand_over(from, to, run.plan.traffic.deadline_ns).await;
+    let order = client.hand_over(from, to, run.plan.traffic.deadline_ns);
+    let _ = run.judge_handover(from, to, order).await;
     run.ledger.asked("handover", from, began_ns, run.environment.now_ns());
 }

@@ -84,7 +84,8 @@ impl Attempt<'_> {
         let Some(&heir) = members.iter().find(|member| **member != leader) else { return Ok(()) };
         loop {
             let from_ns = self.run.environment.now_ns();
-            let told = client.hand_over(leader, heir, self.call_ns()).await;
+            let order = client.hand_over(leader, heir, self.call_ns());
+            let told = self.run.judge_handover(leader, heir, order).await;
             let now_ns = self.run.environment.now_ns();
             self.run.ledger.asked("handover", leader, from_ns, now_ns);
             let took_ms = (now_ns - from_ns) / MILLISECOND_NS;

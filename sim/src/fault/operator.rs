@@ -30,12 +30,10 @@ use crate::client::Client;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::run_context::RunContext;
+use crate::run_context::{HANDED_OVER, RunContext};
 use crate::target::ResolvedTarget;
 
 const SECOND_NS: u64 = 1_000_000_000;
-
-const HANDED_OVER: &str = "a leader that says yes has handed over";
 
 /// Acts, and waits for the answers.
 pub(super) async fn run(
@@ -112,7 +110,8 @@ impl Operator<'_> {
         let deadline_ns = self.run.plan.traffic.deadline_ns;
         let heir_id = self.client.listed_id(leader, heir, SECOND_NS).await?;
         let before = self.client.status(leader, deadline_ns).await?;
-        self.client.move_leader(leader, heir_id, deadline_ns).await?;
+        let order = self.client.move_leader(leader, heir_id, deadline_ns);
+        self.run.judge_handover(leader, heir, order).await?;
         let after = self.client.status(leader, deadline_ns).await?;
         // A member tells the term that is on its disk, and the leader that it knows.
         if after.raft_term <= before.raft_term && after.leader == before.leader {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use mettle_server::probe::Fact;
 
+use super::timeouts::{TIMEOUTS_DIFFER, TIMEOUTS_IN_RANGE};
+use super::vouched::COMMITS_COMPARED;
 use super::{
     ACKNOWLEDGED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, APPLIED_EQUAL, APPLIED_IN_ORDER,
     COMMITTED_DURABLE, COMMITTED_EQUAL, HASHES_EQUAL, LEADER_COMPLETE, LEADER_WRITES,
@@ -27,6 +29,8 @@ impl Examined {
     pub(super) fn hear(&mut self, fact: &Fact) {
         let rules: &[&'static str] = match fact {
             Fact::BecameLeader { .. } => &[ONE_LEADER, LOG_UP_TO_DATE, LEADER_COMPLETE],
+            Fact::Waits { .. } => &[TIMEOUTS_DIFFER, TIMEOUTS_IN_RANGE],
+            Fact::Vouched { .. } => &[COMMITS_COMPARED],
             Fact::Voted { .. } => &[ONE_VOTE, VOTE_DURABLE],
             Fact::Committed { .. } => &[COMMITTED_EQUAL, COMMITTED_DURABLE, LEADER_WRITES],
             Fact::Applied { .. } => {

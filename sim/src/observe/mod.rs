@@ -24,6 +24,8 @@ mod rules;
 #[cfg(madsim)]
 mod simulated_media;
 mod standings;
+mod timeouts;
+mod vouched;
 mod wait;
 
 pub use disk_log::{Media, Segment};

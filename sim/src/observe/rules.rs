@@ -23,6 +23,8 @@ use super::length::Length;
 use super::office::Office;
 use super::promises::Promises;
 use super::raft::Raft;
+use super::timeouts::Timeouts;
+use super::vouched::Vouched;
 use crate::member::Member;
 use crate::outcome::Violation;
 use crate::system::LogReader;
@@ -44,6 +46,8 @@ pub struct Rules {
     raft: Raft,
     office: Office,
     length: Length,
+    timeouts: Timeouts,
+    vouched: Vouched,
     #[cfg(madsim)]
     idle: Idle,
     examined: Examined,
@@ -83,7 +87,11 @@ impl Rules {
                 self.hash(member, revision, compact_revision, hash)
             }
             Fact::Digested { index, digest } => self.digest(member, index, digest),
+            Fact::Waits { ticks, timeout_ticks } => {
+                self.timeouts.drawn(member, ticks, timeout_ticks)
+            }
             Fact::Acknowledged { .. }
+            | Fact::Vouched { .. }
             | Fact::Recovered { .. }
             | Fact::SteppedDown { .. }
             | Fact::BeginsNewLog
@@ -99,6 +107,8 @@ impl Rules {
             _ => None,
         };
         self.note(now_ns, broken);
+        let broken = self.vouched.hear(member, fact);
+        self.note(now_ns, broken);
         self.lead(now_ns, member, fact, media);
         self.promise(now_ns, member, fact, media);
     }
@@ -113,6 +123,7 @@ impl Rules {
     pub fn starts(&mut self, member: Member, media: &dyn Media) {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
+        self.vouched.starts(member);
         if let Some(survived) = self.durable.readable(media, member) {
             self.promises.starts(member, survived);
         }

@@ -47,6 +47,18 @@ pub enum Fact {
         /// The term.
         term: u64,
     },
+    /// The speaking member drew anew how long it waits for a leader before it campaigns.
+    Waits {
+        /// So many ticks.
+        ticks: u32,
+        /// The election timeout that is configured.
+        timeout_ticks: u32,
+    },
+    /// The speaking member is about to act on a message that can move its commit index.
+    Vouched {
+        /// The message shows entries up to here to be both committed and the sender's.
+        index: u64,
+    },
     /// The speaking member gave its vote (never a pre-vote).
     Voted {
         /// In this term.

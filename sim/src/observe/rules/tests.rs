@@ -66,6 +66,19 @@ fn committed_entries_differ() {
 }
 
 #[test]
+fn a_follower_commits_too_far_or_waits_too_briefly() {
+    use crate::observe::timeouts::TIMEOUTS_IN_RANGE;
+    use crate::observe::vouched::COMMITS_COMPARED;
+
+    let facts = [
+        (2, Fact::Vouched { index: 3 }),
+        (2, Fact::Committed { index: 4, term: 1, crc: 7 }),
+        (2, Fact::Waits { ticks: 9, timeout_ticks: 10 }),
+    ];
+    assert_eq!(broken(&facts), [COMMITS_COMPARED, TIMEOUTS_IN_RANGE]);
+}
+
+#[test]
 fn applied_ahead_or_apart() {
     let facts = [
         (1, Fact::Applied { index: 1, revision: 2 }),

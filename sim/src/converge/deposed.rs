@@ -1,0 +1,109 @@
+//! A leader is deposed and does not know: the largest minority, with the leader, hears nothing of the others.
+//!
+//! The leader is told to hand over to a member that it cannot reach, and then to the only one that still hears it. The
+//! heir wins and writes. Every member of the minority is then asked for that write, in every form of a linearizable
+//! read. The trial has no rule of its own: the history shows a stale answer.
+
+use std::time::Duration;
+
+use futures_util::future::{join_all, join3};
+use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, TxnRequest};
+
+use super::{MILLISECOND_NS, put};
+use crate::client::Client;
+use crate::host::Host;
+use crate::member::Member;
+use crate::net::LinkFault;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+
+/// One run in so many has this trial.
+const ONE_IN: u64 = 3;
+
+/// Names what is done to the links; no fault of a plan has it.
+const PARTS: FaultId = FaultId(u32::MAX - 16);
+
+/// The key that the heir writes.
+const KEY: &str = "converge.deposed";
+
+/// Time for a few messages, and short beside an election timeout.
+const STEP: Duration = Duration::from_millis(20);
+
+/// Deposes the leader in some runs. Gives back the members that were cut off.
+pub(super) async fn depose(run: &RunContext, client: &Client, members: &[Member]) -> Vec<Member> {
+    let mut stream = run.environment.streams_now().open("converge deposed", 0, 0);
+    let is_whole = members.len() >= 3 && members.len() == run.plan.members as usize;
+    // Only in a larger cluster has the leader a follower on its side, so every such cluster has the trial.
+    let is_drawn = stream.below(ONE_IN) == 0 || members.len() >= 5;
+    if !is_drawn || !is_whole || !run.custom.system.has_hashes() {
+        return Vec::new();
+    }
+    let Some(leader) = run.observer.leader() else { return Vec::new() };
+    let mut majority: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
+    let mut minority = vec![leader];
+    while majority.len() > members.len() / 2 + 1 {
+        minority.push(majority.remove(stream.below(majority.len() as u64) as usize));
+    }
+    let (heir, unreached) = (majority[0], majority[1]);
+    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
+    // The heir has to hold the whole log, and the leader has to know that.
+    client.beside().call(heir, put(KEY, "deposed.before".to_owned()), election_ns).await;
+    run.sleep(STEP).await;
+    for few in &minority {
+        for many in &majority {
+            net.inject(PARTS, Host::Member(*many), Host::Member(*few), LinkFault::Clog);
+            if (*few, *many) != (leader, heir) {
+                net.inject(PARTS, Host::Member(*few), Host::Member(*many), LinkFault::Clog);
+            }
+        }
+    }
+    let hand_over =
+        |to: Member| run.judge_handover(leader, to, client.hand_over(leader, to, 3 * election_ns));
+    let to_the_heir = async {
+        run.sleep(STEP).await;
+        hand_over(heir).await
+    };
+    let asks = write_and_read(run, client, heir, &minority);
+    // The leader hears of no heir, so both orders fail.
+    let _ = Box::pin(join3(hand_over(unreached), to_the_heir, asks)).await;
+    net.heal(PARTS);
+    run.ledger.froze(members, from_ns, run.environment.now_ns());
+    minority
+}
+
+/// Writes at the heir as soon as the heir leads, and reads at every member of the minority.
+async fn write_and_read(run: &RunContext, client: &Client, heir: Member, minority: &[Member]) {
+    let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
+    let until_ns = run.environment.now_ns() + election_ns;
+    while run.observer.leader() != Some(heir) && run.environment.now_ns() < until_ns {
+        run.sleep(STEP).await;
+    }
+    client.beside().call(heir, put(KEY, "deposed.after".to_owned()), election_ns).await;
+    let asked = minority.iter().flat_map(|member| reads().map(|read| (*member, read)));
+    let calls: Vec<_> =
+        asked.map(|(at, read)| ask(client.beside(), at, read, election_ns)).collect();
+    join_all(calls).await;
+}
+
+async fn ask(mut client: Client, at: Member, read: Request, deadline_ns: u64) {
+    client.call(at, read, deadline_ns).await;
+}
+
+/// Every form of a read that no member may answer by itself.
+fn reads() -> [Request; 7] {
+    let get = RangeRequest { key: Blob::from(KEY), ..RangeRequest::default() };
+    let range = RangeRequest { range_end: Blob::from(format!("{KEY}~")), ..get.clone() };
+    let op = |serializable| RequestOp::Range(RangeRequest { serializable, ..get.clone() });
+    let txn = |success, failure| Request::Txn(TxnRequest { compare: Vec::new(), success, failure });
+    [
+        Request::Range(get.clone()),
+        // The client asks for one of two ranges in a row in pieces.
+        Request::Range(range.clone()),
+        Request::Range(range),
+        txn(vec![op(false)], Vec::new()),
+        txn(vec![op(true), op(false)], Vec::new()),
+        txn(vec![op(false), op(true)], Vec::new()),
+        txn(vec![op(false)], vec![op(true)]),
+    ]
+}
