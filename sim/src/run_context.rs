@@ -86,6 +86,13 @@ impl RunContext {
         self.plan.duration_ns + 4 * self.plan.converge_ns
     }
 
+    /// Whether a fault of the plan damages a disk that stays in use. A member that an operator replaces gets a new one.
+    #[cfg(madsim)]
+    pub fn plan_damages_disks(&self) -> bool {
+        let mut faults = self.plan.faults.iter().map(|planned| &planned.fault);
+        faults.any(|fault| fault.kind().damages && !matches!(fault, Fault::Operator(_)))
+    }
+
     /// A rule is broken now, in words.
     pub fn broken(&self, rule: &'static str, reason: String) {
         self.recorder.broken(Breach { rule, reason, at_ns: self.environment.now_ns() });

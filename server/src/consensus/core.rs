@@ -10,11 +10,13 @@ use super::random::Random;
 use super::read_index::Reads;
 use super::ready::Outbox;
 use super::stall::Stall;
+use super::talk::said;
 use super::transfer::Transfer;
 use super::types::{
     Config, Index, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
 };
 use crate::planted;
+use crate::probe::{Talk, talk};
 
 /// Answers given in an election so far.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
@@ -153,6 +155,7 @@ impl Core {
 
     /// One tick of time has passed.
     pub fn tick(&mut self) {
+        talk(|| Talk::Tick(self.own()));
         self.election_elapsed_ticks += 1;
         self.age_forwarded_reads();
         self.watch_storage();
@@ -191,12 +194,12 @@ impl Core {
 
     /// Sends at once, in a term other than this member's (pre-votes).
     pub(super) fn send_in_term(&mut self, to: NodeId, term: Term, body: MessageBody) {
-        self.outbox.messages.push(Message { from: self.config.id, to, term, body });
+        self.outbox.messages.push(said(Message { from: self.config.id, to, term, body }));
     }
 
     /// Sends a message once all that this member knows now is durable.
     pub(super) fn send_when_durable(&mut self, to: NodeId, body: MessageBody) {
-        let message = Message { from: self.config.id, to, term: self.term, body };
+        let message = said(Message { from: self.config.id, to, term: self.term, body });
         let forgets_vote =
             planted!("C1") && matches!(message.body, MessageBody::VoteResponse { .. });
         let forgets_entries =

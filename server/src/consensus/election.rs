@@ -284,6 +284,7 @@ impl Core {
         let spread = if planted!("M02") { 1 } else { shortest };
         self.randomized_timeout_ticks = shortest + self.random.below(spread);
         fact(Fact::Waits { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
+        self.tell_members();
     }
 
     /// Everyone but this member, in rising order.

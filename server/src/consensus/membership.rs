@@ -67,6 +67,12 @@ impl Membership {
         }
     }
 
+    /// CRC32C of voters and learners.
+    pub(super) fn checksum(&self) -> u32 {
+        let ids = self.voters.iter().chain(&[0]).chain(&self.learners);
+        ids.fold(0, |crc, id| crc32c::crc32c_append(crc, &id.to_le_bytes()))
+    }
+
     /// Voters that only one of the two memberships has.
     fn voters_apart(&self, other: &Membership) -> usize {
         let apart = |a: &Membership, b: &Membership| {
@@ -116,6 +122,14 @@ impl Core {
         }
         self.check_after_event();
         Ok(())
+    }
+
+    /// Tells whoever listens by which members this one goes.
+    pub(super) fn tell_members(&self) {
+        if probe::is_heard() {
+            let (commit, members) = (self.log.commit(), self.membership.checksum());
+            probe::fact(probe::Fact::GoesBy { commit, members });
+        }
     }
 
     /// A member that joins goes by the first membership that has it.

@@ -67,6 +67,7 @@ pub mod types;
 
 mod message;
 mod stored;
+mod talk;
 
 mod core;
 mod step;

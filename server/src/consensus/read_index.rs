@@ -16,6 +16,7 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::types::{Index, MessageBody, NodeId, ReadState};
+use crate::probe::{Talk, talk};
 use crate::{planted, probe};
 
 /// Who asked, and the name of the question.
@@ -100,6 +101,7 @@ impl Core {
 
     /// A read arrived, from here or from a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
+        talk(|| Talk::Asked(self.own(), (from, &context[..])));
         let commit = self.log.commit();
         // The follower's question comes late: this member stepped down in the same term. The
         // follower asks again when it knows another leader, or after an election timeout.
@@ -163,6 +165,7 @@ impl Core {
     }
 
     fn answer_read(&mut self, to: NodeId, context: Bytes, index: Index) {
+        talk(|| Talk::Confirms(self.own(), (to, &context[..]), index));
         if to == self.config.id {
             self.outbox.reads.push(ReadState { context, index });
         } else {

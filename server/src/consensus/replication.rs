@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::core::{Core, ProposeError, RoleState};
 use super::log::EntryId;
 use super::progress::ProgressState;
+use super::talk::said;
 use super::types::{Broken, Entry, Index, Message, MessageBody, NodeId, Payload};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -180,7 +181,8 @@ impl Core {
             }
             let commit = if planted!("M63") { 0 } else { follower.matched.min(committed) };
             let body = MessageBody::Heartbeat { commit, context: context.clone() };
-            self.outbox.messages.push(Message { from: self.config.id, to, term: self.term, body });
+            let message = Message { from: self.config.id, to, term: self.term, body };
+            self.outbox.messages.push(said(message));
         }
     }
 
@@ -228,7 +230,8 @@ impl Core {
             } else {
                 MessageBody::Committed { last_index: prev_index, last_term: prev_term, commit }
             };
-            self.outbox.messages.push(Message { from: self.config.id, to, term: self.term, body });
+            let message = Message { from: self.config.id, to, term: self.term, body };
+            self.outbox.messages.push(said(message));
         }
     }
 
@@ -261,6 +264,7 @@ impl Core {
             let crc = entry.payload.crc();
             fact(Fact::Committed { index: entry.index, term: entry.term, crc });
             if let Payload::Membership { membership, .. } = &entry.payload {
+                fact(Fact::ChangesMembers { index: entry.index, members: membership.checksum() });
                 changed = Some((entry.index, membership.clone()));
             }
         }

@@ -95,6 +95,7 @@ impl Core {
             self.membership = mark.membership.clone();
             self.outbox.snapshot = Some(mark);
         }
+        self.tell_members();
         let index = self.log.commit();
         self.send_when_durable(from, MessageBody::AppendAccepted { index });
     }

@@ -4,14 +4,22 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::log::EntryId;
+use super::talk::note;
 use super::types::{Broken, Index, Message, MessageBody, NodeId};
 use crate::probe;
-use crate::probe::{Fact, fact};
+use crate::probe::{Fact, Talk, fact, talk};
 
 impl Core {
     /// Takes a message from another member.
     pub fn step(&mut self, message: Message) {
+        let is_heard = message.to == self.config.id && self.outbox.broken.is_none();
+        if is_heard {
+            talk(|| Talk::Hears(self.own(), note(message.from, &message)));
+        }
         self.on_message(message);
+        if is_heard && self.outbox.broken.is_none() {
+            talk(|| Talk::Acted(self.term));
+        }
         self.check_after_event();
     }
 

@@ -14,6 +14,8 @@ mod pieces;
 #[cfg(test)]
 mod tests;
 mod to_wire;
+#[cfg(madsim)]
+mod unusual;
 mod watch;
 mod watching;
 

@@ -57,6 +57,12 @@ pub enum Act {
     Cancel(usize),
     /// Takes nothing from the stream for so long (ns).
     StopReading(u64),
+    /// Sends an empty request, and cancels a watcher that never was. The history has no record of either.
+    #[cfg(madsim)]
+    Nonsense,
+    /// Closes the client's half of the stream: nothing more is sent.
+    #[cfg(madsim)]
+    Close,
 }
 
 impl Client {
@@ -70,7 +76,7 @@ impl Client {
             client: self,
             member,
             stream: self.recorder.stream(),
-            asks,
+            asks: Some(asks),
             watching,
             needs_leader,
         };
@@ -132,7 +138,8 @@ struct Line<'a> {
     client: &'a Client,
     member: Member,
     stream: u64,
-    asks: mpsc::Sender<pb::WatchRequest>,
+    /// `None` when the client has closed its half.
+    asks: Option<mpsc::Sender<pb::WatchRequest>>,
     watching: Watching,
     needs_leader: bool,
 }
@@ -159,9 +166,14 @@ impl Line<'_> {
         WatchStream { process: client.process, member: *member, stream: *stream }
     }
 
-    /// Sends a request, unless too many wait to be sent already.
+    /// Sends a message, unless too many wait to be sent already.
+    fn send(&self, message: pb::WatchRequest) -> bool {
+        self.asks.as_ref().is_some_and(|asks| asks.try_send(message).is_ok())
+    }
+
+    /// Sends a request, and records what was sent.
     fn ask(&self, message: pb::WatchRequest, request: Request) -> bool {
-        let sent = self.asks.try_send(message).is_ok();
+        let sent = self.send(message);
         if sent {
             self.client.recorder.sent(self.on(), self.now_ns(), request);
         }
@@ -205,6 +217,13 @@ impl Line<'_> {
                 let left_ns = until_ns.saturating_sub(self.now_ns());
                 self.client.pause(for_ns.min(left_ns)).await;
             }
+            #[cfg(madsim)]
+            Act::Nonsense => {
+                self.send(pb::WatchRequest::default());
+                self.send(to_wire::watch_cancel(i64::MAX));
+            }
+            #[cfg(madsim)]
+            Act::Close => self.asks = None,
         }
     }
 

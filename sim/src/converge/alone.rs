@@ -1,14 +1,17 @@
 //! A minority alone: everybody else stands still, and it knows that nobody leads.
 //!
-//! A client that asked for a leader is told so: its watch ends. And the member says that it does not serve. Faults of
+//! A client that asked for a leader is told so: its watch and its stream of renewals end, and its read is refused.
+//! And the member says that it does not serve. Faults of
 //! the plan seldom last so long, so a part of the runs does this at the end.
 
 use std::time::Duration;
 
+use mettle_api::etcdserverpb::LeaseKeepAliveResponse;
 use mettle_api::health::health_check_response::ServingStatus;
 use mettle_checker::history::{Blob, WatchCreateRequest};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tonic::Streaming;
 
 use super::MILLISECOND_NS;
 use super::core::FREEZE;
@@ -74,6 +77,7 @@ impl Alone {
         let given_up_ns = run.environment.now_ns() + run.plan.converge_ns;
         let mut listens = Some(listens);
         while run.environment.now_ns() < given_up_ns {
+            let renewals = client.idle_renewals(self.member, run.plan.traffic.deadline_ns).await;
             let until_ns = run.environment.now_ns() + Alone::patience_ns(run);
             let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
             let listen = Listen {
@@ -95,7 +99,8 @@ impl Alone {
             });
             let is_over = heard.await.first().is_some_and(|heard| heard.over != WatchOver::Left);
             if listens.is_none() {
-                return self.judge(run, client, is_over, until_ns).await;
+                self.judge(run, client, is_over, until_ns).await;
+                return self.judge_others(run, client, renewals).await;
             }
             run.sleep(Duration::from_millis(100)).await;
         }
@@ -121,6 +126,32 @@ impl Alone {
             let reason =
                 format!("{member} serves nobody, and does not tell whoever follows its health");
             run.broken(RULE, reason);
+        }
+    }
+
+    /// Other calls that ask for a leader fare like the watch.
+    async fn judge_others(
+        &self,
+        run: &RunContext,
+        client: &Client,
+        renewals: Option<Streaming<LeaseKeepAliveResponse>>,
+    ) {
+        let member = self.member;
+        let knows = async || client.status(member, SECOND_NS).await.is_ok_and(|it| it.leader == 0);
+        if !knows().await {
+            return;
+        }
+        if client.reads_with_leader(member, SECOND_NS).await && knows().await {
+            run.broken(RULE, format!("{member} answered a read that asked for a leader"));
+        }
+        let Some(mut renewals) = renewals else { return };
+        let goes_on = tokio::select! {
+            biased;
+            _ = renewals.message() => false,
+            () = run.sleep(Duration::from_nanos(Alone::patience_ns(run))) => true,
+        };
+        if goes_on && knows().await {
+            run.broken(RULE, format!("{member} went on with renewals that asked for a leader"));
         }
     }
 

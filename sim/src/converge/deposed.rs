@@ -80,6 +80,8 @@ async fn write_and_read(run: &RunContext, client: &Client, heir: Member, minorit
         run.sleep(STEP).await;
     }
     client.beside().call(heir, put(KEY, "deposed.after".to_owned()), election_ns).await;
+    // A read that begins in the very instant of the answer counts as concurrent, and may miss the write.
+    run.sleep(Duration::from_millis(1)).await;
     let asked = minority.iter().flat_map(|member| reads().map(|read| (*member, read)));
     let calls: Vec<_> =
         asked.map(|(at, read)| ask(client.beside(), at, read, election_ns)).collect();

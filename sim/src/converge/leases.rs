@@ -50,6 +50,8 @@ impl Attempt<'_> {
         if cfg!(madsim) {
             self.lease_is_told_as_it_is(client).await?;
         }
+        #[cfg(madsim)]
+        Box::pin(super::last_moment::renew(self.run, client, &self.members())).await;
         self.leases_are_over(client).await
     }
 

@@ -39,7 +39,13 @@ mod core;
 #[cfg(madsim)]
 mod deposed;
 mod given_up;
+#[cfg(madsim)]
+mod hanging;
 mod hashes;
+#[cfg(madsim)]
+mod held_back;
+#[cfg(madsim)]
+mod last_moment;
 #[cfg(madsim)]
 mod last_word;
 mod leases;
@@ -48,6 +54,8 @@ mod long_read;
 #[cfg(madsim)]
 mod lost_answers;
 #[cfg(madsim)]
+mod manners;
+#[cfg(madsim)]
 mod moments;
 mod notices;
 #[cfg(madsim)]
@@ -55,6 +63,10 @@ mod overwritten;
 #[cfg(madsim)]
 mod promptly;
 mod reads;
+#[cfg(madsim)]
+mod refused_changes;
+#[cfg(madsim)]
+mod stepping_down;
 #[cfg(madsim)]
 mod there_and_back;
 #[cfg(madsim)]

@@ -4,6 +4,8 @@
 mod alarm;
 mod backup;
 #[cfg(madsim)]
+mod farewell;
+#[cfg(madsim)]
 mod listed;
 #[cfg(madsim)]
 mod relocate;

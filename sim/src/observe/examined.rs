@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_server::probe::Fact;
 
+use super::goes_by::MEMBERS_COMMITTED;
 use super::timeouts::{TIMEOUTS_DIFFER, TIMEOUTS_IN_RANGE};
 use super::vouched::COMMITS_COMPARED;
 use super::{
@@ -40,7 +41,9 @@ impl Examined {
             Fact::Recovered { .. } => &[RECOVERY_WHOLE],
             Fact::Hashed { .. } => &[HASHES_EQUAL],
             Fact::Digested { .. } => &[STATES_EQUAL],
+            Fact::GoesBy { .. } => &[MEMBERS_COMMITTED],
             Fact::SteppedDown { .. }
+            | Fact::ChangesMembers { .. }
             | Fact::BeginsNewLog
             | Fact::StandsAt { .. }
             | Fact::Other { .. } => &[],

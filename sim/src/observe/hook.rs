@@ -10,7 +10,7 @@ use madsim::task::NodeId;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::planted::Plant;
-use mettle_server::probe::{self, Fact, Hook, Said, Standing};
+use mettle_server::probe::{self, Fact, Hook, Said, Standing, Talk};
 
 use super::messages::{Link, Messages};
 use super::wait::{self, Waits};
@@ -180,6 +180,12 @@ impl Hook for Observer {
             state.waits.due(|waited| wait::is_fact(waited, &fact))
         };
         wait::tell(due);
+    }
+
+    fn talk(&self, talk: &Talk<'_>) {
+        let Some(member) = self.speaker() else { return };
+        let now_ns = self.0.environment.now_ns();
+        self.state().rules.talk(now_ns, member, talk);
     }
 
     fn planted(&self, bug: &'static str) -> bool {

@@ -8,6 +8,7 @@
 mod disk_log;
 mod durable;
 mod examined;
+mod goes_by;
 #[cfg(madsim)]
 mod hook;
 #[cfg(any(madsim, test))]
@@ -24,6 +25,7 @@ mod rules;
 #[cfg(madsim)]
 mod simulated_media;
 mod standings;
+mod talks;
 mod timeouts;
 mod vouched;
 mod wait;

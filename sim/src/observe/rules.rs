@@ -12,17 +12,19 @@ use std::collections::BTreeMap;
 
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::Plan;
-use mettle_server::probe::Fact;
+use mettle_server::probe::{Fact, Talk};
 
 use super::disk_log::{EntryId, Media};
 use super::durable::{Broken, Damage, Durable};
 use super::examined::Examined;
+use super::goes_by::GoesBy;
 #[cfg(madsim)]
 use super::idle::{self, IDLE_SEALED, Idle};
 use super::length::Length;
 use super::office::Office;
 use super::promises::Promises;
 use super::raft::Raft;
+use super::talks::Talks;
 use super::timeouts::Timeouts;
 use super::vouched::Vouched;
 use crate::member::Member;
@@ -46,8 +48,10 @@ pub struct Rules {
     raft: Raft,
     office: Office,
     length: Length,
+    talks: Talks,
     timeouts: Timeouts,
     vouched: Vouched,
+    goes_by: GoesBy,
     #[cfg(madsim)]
     idle: Idle,
     examined: Examined,
@@ -92,6 +96,8 @@ impl Rules {
             }
             Fact::Acknowledged { .. }
             | Fact::Vouched { .. }
+            | Fact::ChangesMembers { .. }
+            | Fact::GoesBy { .. }
             | Fact::Recovered { .. }
             | Fact::SteppedDown { .. }
             | Fact::BeginsNewLog
@@ -107,10 +113,18 @@ impl Rules {
             _ => None,
         };
         self.note(now_ns, broken);
+        let broken = self.goes_by.hear(member, fact);
+        self.note(now_ns, broken);
         let broken = self.vouched.hear(member, fact);
         self.note(now_ns, broken);
         self.lead(now_ns, member, fact, media);
         self.promise(now_ns, member, fact, media);
+    }
+
+    /// Takes in what happens in the consensus of `member` at `now_ns`.
+    pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) {
+        let broken = self.talks.hear(member, talk);
+        self.note(now_ns, broken);
     }
 
     /// Whether a member's log holds an entry durably, or stands after some.
@@ -124,6 +138,7 @@ impl Rules {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
         self.vouched.starts(member);
+        self.talks.starts(member);
         if let Some(survived) = self.durable.readable(media, member) {
             self.promises.starts(member, survived);
         }

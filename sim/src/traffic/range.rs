@@ -38,7 +38,9 @@ impl Draw<'_> {
             range.sort_order = orders[self.stream.below(3) as usize];
             range.sort_target = targets[self.stream.below(5) as usize];
         }
-        if self.percent(10) {
+        // Some ranges have several bounds.
+        let bounds = if self.percent(10) { 1 + self.stream.below(3) } else { 0 };
+        for _ in 0..bounds {
             let bound = self.seen.a_revision(&mut self.stream);
             match self.stream.below(4) {
                 0 => range.min_mod_revision = bound,

@@ -43,7 +43,7 @@ impl Draw<'_> {
         let delete = DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() };
         let of = |success| Request::Txn(TxnRequest { success, ..TxnRequest::default() });
         let get = RequestOp::Range(RangeRequest { key: key.clone(), ..RangeRequest::default() });
-        match self.stream.below(13) {
+        match self.stream.below(18) {
             0 => Request::Range(RangeRequest::default()),
             1 => Request::Put(PutRequest { key: Blob::default(), ..put }),
             2 => Request::Put(PutRequest { ignore_value: true, ..put }),
@@ -74,7 +74,37 @@ impl Draw<'_> {
                 });
                 of(vec![inside, RequestOp::Put(put)])
             }
+            12 => {
+                let (range_end, operand) = (Blob::default(), Operand::Version(0));
+                let one = Compare { key, range_end, result: CompareResult::Equal, operand };
+                let compare = vec![one; MOST_OPERATIONS as usize + 1];
+                Request::Txn(TxnRequest { compare, ..TxnRequest::default() })
+            }
+            13..=16 => of(self.overlapping(put)),
             _ => Request::Put(PutRequest { value: Blob::from(vec![b'x'; TOO_LARGE]), ..put }),
+        }
+    }
+
+    /// A put of a key that a range deletes as well, or that another transaction inside puts.
+    fn overlapping(&mut self, put: PutRequest) -> Vec<RequestOp> {
+        let named = |tail: &str| Blob::from([put.key.as_slice(), tail.as_bytes()].concat());
+        let delete = |from, to| {
+            let (key, range_end) = (named(from), named(to));
+            RequestOp::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
+        };
+        // The narrow range begins nearer to the key, and ends before the key.
+        let (first, wide, narrow) = (delete("5", "6"), delete("1", "9"), delete("2", "3"));
+        let put = RequestOp::Put(PutRequest { key: named("5"), ..put });
+        let then = |op| RequestOp::Txn(TxnRequest { success: vec![op], ..TxnRequest::default() });
+        let or = |op| RequestOp::Txn(TxnRequest { failure: vec![op], ..TxnRequest::default() });
+        match self.stream.below(7) {
+            0 => vec![put, first],
+            1 => vec![wide, narrow, put],
+            2 => vec![narrow, wide, put],
+            3 => vec![then(wide), put],
+            4 => vec![or(wide), put],
+            5 => vec![then(put), wide],
+            _ => vec![then(put.clone()), or(put)],
         }
     }
 

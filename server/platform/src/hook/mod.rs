@@ -4,10 +4,12 @@
 //! planted bug is a constant `false` (and not even compiled without `cfg(planted)`).
 
 mod standing;
+mod talk;
 
 use std::sync::OnceLock;
 
 pub use standing::{Follower, Said, Standing, is_watched, said, stands};
+pub use talk::{Note, Own, Talk, Word, talk};
 
 /// What the simulator hears.
 pub trait Hook: Send + Sync {
@@ -30,6 +32,8 @@ pub trait Hook: Send + Sync {
     }
     /// The speaking member sends a message of consensus, or gets one.
     fn said(&self, _said: &Said<'_>) {}
+    /// Something happens in the consensus of the speaking member.
+    fn talk(&self, _talk: &Talk<'_>) {}
     /// The speaking member stands here.
     fn stands(&self, _standing: Standing) {}
 }
@@ -74,6 +78,20 @@ pub enum Fact {
         term: u64,
         /// CRC32C of its payload.
         crc: u32,
+    },
+    /// The speaking member holds an entry to be committed that changes voters or learners.
+    ChangesMembers {
+        /// The entry's place.
+        index: u64,
+        /// CRC32C of voters and learners from then on.
+        members: u32,
+    },
+    /// By which voters and learners the speaking member goes.
+    GoesBy {
+        /// The member knows entries up to here to be committed.
+        commit: u64,
+        /// CRC32C of voters and learners.
+        members: u32,
     },
     /// The speaking member applied an entry.
     Applied {

@@ -17,6 +17,8 @@ use crate::trace::Kind;
 const NO_SPACE: &str = "who has no space takes no put";
 const DAMAGED: &str = "nobody writes while a state is said to be damaged";
 const ONE_ALARM: &str = "who disarms one alarm disarms no other";
+#[cfg(madsim)]
+const TOLD: &str = "an alarm is told as what it is";
 
 /// An alarm that nobody answered for may still be raised so long after the call.
 const LINGERS_NS: u64 = 10 * SECOND_NS;
@@ -110,7 +112,37 @@ impl Operator<'_> {
             );
             self.run.broken(ONE_ALARM, reason);
         }
+        #[cfg(madsim)]
+        self.is_told(at, alarm).await;
         self.takes_no_write(at, alarm).await;
+    }
+
+    /// An alarm that stays raised is among all alarms and among the errors of a status, and is of no other kind.
+    #[cfg(madsim)]
+    async fn is_told(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
+        let (run, life) = (self.run, self.run.cluster.life(at));
+        let other =
+            if kind == AlarmType::Nospace { AlarmType::Corrupt } else { AlarmType::Nospace };
+        for asked in [other, AlarmType::None] {
+            let answer = self.client.alarm(at, AlarmAction::Get, asked, 0, SECOND_NS).await;
+            let Ok(answer) = answer else { return };
+            let own = answer.alarms.iter().filter(|alarm| alarm.member_id == id);
+            let kinds: Vec<AlarmType> = own.map(|alarm| alarm.alarm()).collect();
+            if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
+                let reason =
+                    format!("{id:x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
+                run.broken(TOLD, reason);
+            }
+        }
+        let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
+        let words = format!("memberID:{id} alarm:{}", kind.as_str_name());
+        // Who started meanwhile may know less.
+        if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&words)) {
+            run.broken(
+                TOLD,
+                format!("{id:x} has {kind:?}, and the status of {at} does not say so"),
+            );
+        }
     }
 
     /// Whether a member lists an alarm, if it answers.

@@ -75,8 +75,11 @@ impl Operator<'_> {
         if !cluster.retire(member, id) {
             return false;
         }
+        let killed_ns = self.lets_miss(member, id).await;
         let is_removed = self.change(&mut place, Goal::Removed).await;
-        if is_removed {
+        if is_removed && let Some(since_ns) = killed_ns {
+            self.comes_back(member, id, since_ns).await;
+        } else if is_removed {
             let until_ns = self.run.environment.now_ns() + FAREWELL_NS;
             while cluster.running().contains(&member) && self.run.environment.now_ns() < until_ns {
                 self.client.pause(SECOND_NS / 10).await;

@@ -1,0 +1,63 @@
+//! Calls in forms that the traffic does not use. The history has no record of them.
+
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::lease_client::LeaseClient;
+use mettle_platform::timeout;
+use tonic::metadata::MetadataValue;
+use tonic::{Status, Streaming};
+
+use super::{Client, timed};
+use crate::member::Member;
+
+impl Client {
+    /// Renews leases on one stream. Answers the id and the time of each answer, up to the end of the stream.
+    pub async fn renew_each(
+        &self,
+        member: Member,
+        ids: &[i64],
+        deadline_ns: u64,
+    ) -> Result<Vec<(i64, i64)>, Status> {
+        let asked: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
+        let mut leases = LeaseClient::new(self.channel(member));
+        let renewing = async {
+            let answers = leases.lease_keep_alive(tokio_stream::iter(asked)).await?;
+            let (mut answers, mut told) = (answers.into_inner(), Vec::new());
+            while let Some(answer) = answers.message().await? {
+                told.push((answer.id, answer.ttl));
+            }
+            Ok(told)
+        };
+        let told =
+            timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), Box::pin(renewing));
+        told.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the stream did not end")))
+    }
+
+    /// Opens a stream for renewals that asks for a leader, and renews nothing.
+    pub async fn idle_renewals(
+        &self,
+        member: Member,
+        deadline_ns: u64,
+    ) -> Option<Streaming<pb::LeaseKeepAliveResponse>> {
+        let asked = tonic::Request::new(tokio_stream::pending::<pb::LeaseKeepAliveRequest>());
+        let mut leases = LeaseClient::new(self.channel(member));
+        let opening = Box::pin(leases.lease_keep_alive(with_leader(asked)));
+        let opened = timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), opening).await;
+        Some(opened.ok()?.ok()?.into_inner())
+    }
+
+    /// Whether a member answers a read of its own store that asks for a leader.
+    pub async fn reads_with_leader(&self, member: Member, deadline_ns: u64) -> bool {
+        let get =
+            pb::RangeRequest { key: "converge".into(), serializable: true, ..Default::default() };
+        let asked = with_leader(timed(get, Duration::from_nanos(deadline_ns)));
+        KvClient::new(self.channel(member)).range(asked).await.is_ok()
+    }
+}
+
+fn with_leader<T>(mut request: tonic::Request<T>) -> tonic::Request<T> {
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request
+}

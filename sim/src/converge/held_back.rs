@@ -1,0 +1,164 @@
+//! Writes are held back, and the leader stays in office: its log is behind, the way to the leader is full, or a handover
+//! comes to nothing. Small writes overtake large ones meanwhile.
+//!
+//! No election and no broken connection makes a member hand the writes out anew. Each write is answered all the same.
+
+use std::time::Duration;
+
+use futures_util::future::{join, join_all, join3};
+
+use super::{MILLISECOND_NS, put};
+use crate::client::Client;
+use crate::disk::DiskFault;
+use crate::host::Host;
+use crate::member::Member;
+use crate::net::LinkFault;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+
+/// One run in so many has each of the three obstacles.
+const ONE_IN: u64 = 10;
+
+/// The rule.
+const RULE: &str = "a write that was held back is answered";
+
+/// Names the obstacle; no fault of a plan has it.
+const HOLDS: FaultId = FaultId(u32::MAX - 51);
+
+/// A log is behind when it has done nothing for so many heartbeats.
+const BEHIND_BEATS: u32 = 6;
+
+/// A log that is behind takes one write of this size, and not two.
+const LARGE_BYTES: usize = 34 << 10;
+
+/// Time for a few messages, and short beside an election timeout.
+const STEP: Duration = Duration::from_millis(20);
+
+/// Holds writes back in some runs. Gives back the members that have to make progress again.
+pub(super) async fn hold(run: &RunContext, client: &Client, members: &[Member]) -> Vec<Member> {
+    let mut stream = run.environment.streams_now().open("converge held back", 0, 0);
+    let is_whole = members.len() == run.plan.members as usize;
+    let leader = run.observer.leader().filter(|_| is_whole && run.custom.system.has_hashes());
+    let Some(leader) = leader else { return Vec::new() };
+    let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
+    let (trial, from_ns) = (Trial { run, client, leader }, run.environment.now_ns());
+    match (stream.below(ONE_IN), &others[..]) {
+        (0, _) => trial.log_is_behind(members).await,
+        (1, [follower, ..]) if run.plan.limits.outbox_bytes < LARGE_BYTES as u64 => {
+            trial.way_is_full(*follower).await;
+        }
+        (2, [heir, follower, ..]) => trial.handover_fails(*heir, *follower).await,
+        _ => return Vec::new(),
+    }
+    run.ledger.froze(members, from_ns, run.environment.now_ns());
+    members.to_vec()
+}
+
+struct Trial<'a> {
+    run: &'a RunContext,
+    client: &'a Client,
+    leader: Member,
+}
+
+/// How a write ended, and when.
+struct Ended {
+    is_answered: bool,
+    at_ns: u64,
+}
+
+impl Trial<'_> {
+    /// All disks hang for a moment, so nobody could do better than the leader.
+    async fn log_is_behind(&self, members: &[Member]) {
+        let Trial { run, leader, .. } = *self;
+        let beat = Duration::from_millis(run.plan.cluster.heartbeat_ms);
+        for member in members {
+            run.environment.disk.inject(HOLDS, *member, DiskFault::Stall);
+        }
+        let behind = BEHIND_BEATS * beat;
+        let writes = [
+            (Duration::ZERO, 0),
+            (behind, LARGE_BYTES),
+            (behind + STEP, LARGE_BYTES),
+            (behind + 2 * STEP, 0),
+        ];
+        let goes_on = async {
+            run.sleep(behind + 3 * STEP + beat).await;
+            run.environment.disk.heal(HOLDS);
+        };
+        self.judge(leader, &writes, goes_on, "the log was behind").await;
+    }
+
+    /// A follower stands still for a moment, and then finds more writes than its outbox takes.
+    async fn way_is_full(&self, follower: Member) {
+        let run = self.run;
+        let bytes = run.plan.limits.outbox_bytes as usize / 2;
+        let writes = [bytes, bytes, bytes, 0].map(|bytes| (Duration::ZERO, bytes));
+        // Client and follower connect for the first write.
+        self.write(follower, "first".to_owned(), 0).await;
+        run.cluster.pause(follower, HOLDS);
+        let goes_on = async {
+            run.sleep(2 * STEP).await;
+            run.cluster.resume(follower, HOLDS);
+        };
+        self.judge(follower, &writes, goes_on, "the way to the leader was full").await;
+    }
+
+    /// The leader is told to hand over to a member that does not hear the leader, and gives up after a while.
+    async fn handover_fails(&self, heir: Member, follower: Member) {
+        let Trial { run, client, leader } = *self;
+        let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
+        let net = &run.environment.net;
+        net.inject(HOLDS, Host::Member(leader), Host::Member(heir), LinkFault::Clog);
+        // The heir lacks this entry, so no order to campaign waits on the link.
+        self.write(follower, "first".to_owned(), 0).await;
+        let writes = [(3 * STEP, 0)];
+        let given_up = || run.sleep(Duration::from_nanos(election_ns) + 4 * STEP);
+        let at = |member| self.judge(member, &writes, given_up(), "a handover came to nothing");
+        let order = client.hand_over(leader, heir, election_ns);
+        let _ = Box::pin(join3(order, at(leader), at(follower))).await;
+        net.heal(HOLDS);
+    }
+
+    /// Writes so many bytes after each of the times, and once more when the obstacle is gone.
+    async fn judge(
+        &self,
+        at: Member,
+        writes: &[(Duration, usize)],
+        goes_on: impl Future<Output = ()>,
+        why: &str,
+    ) {
+        let run = self.run;
+        let held = writes.iter().enumerate().map(|(number, (after, bytes))| async move {
+            run.sleep(*after).await;
+            self.write(at, number.to_string(), *bytes).await
+        });
+        let later = async {
+            goes_on.await;
+            run.sleep(STEP).await;
+            self.write(at, "later".to_owned(), 0).await
+        };
+        let (held, later) = Box::pin(join(join_all(held), later)).await;
+        // A write may fail for many reasons. No reason keeps it waiting while the same member serves a later one.
+        let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
+        let is_lost = |write: &&Ended| !write.is_answered && write.at_ns > later.at_ns + owed_ns;
+        if let Some(lost) = held.iter().find(is_lost).filter(|_| later.is_answered) {
+            let waited_ms = (lost.at_ns - later.at_ns) / MILLISECOND_NS;
+            let reason = format!(
+                "{why} under a write at {at}; the write has no answer {waited_ms} ms after {at} \
+                 answered a later one"
+            );
+            run.broken(RULE, reason);
+        }
+    }
+
+    /// Puts a value of at least so many bytes, and waits until the cluster has to serve again.
+    async fn write(&self, at: Member, name: String, bytes: usize) -> Ended {
+        let plan = &self.run.plan;
+        let election_ns = plan.cluster.election_ms * MILLISECOND_NS;
+        let owed_ns = plan.service.recovery * election_ns + plan.service.pending_ns;
+        let value = format!("held_back.{at}.{name}{}", ".".repeat(bytes));
+        let mut writer = self.client.beside();
+        let called = writer.call(at, put("converge.held_back", value), owed_ns).await;
+        Ended { is_answered: called.response().is_some(), at_ns: self.run.environment.now_ns() }
+    }
+}

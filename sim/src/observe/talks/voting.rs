@@ -1,0 +1,83 @@
+//! When a member may ask for votes, and when it may give one (Raft's dissertation, sections 3.10, 4.2.3 and 9.6).
+
+use mettle_server::probe::{Note, Own, Word};
+
+use super::{Broken, Step, is_of_a_leader};
+
+/// Who has heard a leader within the election timeout neither campaigns nor helps another to.
+pub(super) const LEADER_KEPT: &str = "a leader that is heard is kept";
+/// A pre-vote changes no term, and no vote of either kind goes to a shorter log.
+pub(super) const VOTES_EARNED: &str = "a vote is earned";
+/// The heir of a leader, and nobody else, asks for votes at once and in the leader's name.
+pub(super) const HEIR_KNOWN: &str = "an heir says that the leader wishes the election";
+
+/// What one member knows of elections.
+#[derive(Debug, Default)]
+pub(super) struct Voting {
+    /// For so many more ticks the leader that was heard last counts as alive.
+    trust_ticks: u32,
+    /// The term that the member began because a leader handed over.
+    heir_in: Option<u64>,
+}
+
+impl Voting {
+    pub(super) fn tick(&mut self, own: &Own<'_>) {
+        let leads = own.leader == own.id;
+        self.trust_ticks = if leads { 0 } else { self.trust_ticks.saturating_sub(1) };
+    }
+
+    pub(super) fn hears(&mut self, own: &Own<'_>, heard: Note) {
+        if is_of_a_leader(heard.word) && heard.term >= own.term {
+            self.trust_ticks = own.election_ticks;
+        } else if own.leader == own.id {
+            self.trust_ticks = 0;
+        }
+    }
+
+    pub(super) fn says(&mut self, step: Option<&Step>, note: Note) -> Broken {
+        let Note { term, word, .. } = note;
+        match word {
+            Word::PreVote(_) if self.trust_ticks > 0 => {
+                let early = self.trust_ticks;
+                let reason = format!("campaigns {early} ticks before the election timeout is over");
+                Some((LEADER_KEPT, reason))
+            }
+            Word::Vote { transfer, .. } => {
+                if step.is_some_and(|step| step.heard.word == Word::TimeoutNow) {
+                    self.heir_in = Some(term);
+                }
+                let is_heir = self.heir_in == Some(term);
+                let who = if is_heir { "the heir" } else { "no heir" };
+                (transfer != is_heir)
+                    .then(|| (HEIR_KNOWN, format!("is {who} in term {term}, and says {word:?}")))
+            }
+            _ => None,
+        }
+    }
+
+    /// The member has said this in a step, and is in the term `after`.
+    pub(super) fn acted(&self, step: &Step, said: &[Note], after: u64) -> Broken {
+        let Step { heard: Note { peer, term, word }, own, .. } = *step;
+        let (log, transfer) = match word {
+            Word::PreVote(log) => (log, false),
+            Word::Vote { log, transfer } => (log, transfer),
+            _ => return None,
+        };
+        let grants =
+            said.iter().any(|note| matches!(note.word, Word::PreVoteGranted | Word::VoteGranted));
+        // A leader that asks for votes leads no more.
+        let is_led =
+            own.leader == own.id || self.trust_ticks > 0 && own.leader != 0 && own.leader != peer;
+        let (rule, wrong) =
+            if is_led && !transfer && term > own.term && (grants || after > own.term) {
+                (LEADER_KEPT, "goes along, though the leader is alive")
+            } else if grants && log < (own.last_term, own.last) {
+                (VOTES_EARNED, "agrees, though the asker's log is behind")
+            } else if matches!(word, Word::PreVote(_)) && after != own.term {
+                (VOTES_EARNED, "enters another term")
+            } else {
+                return None;
+            };
+        Some((rule, format!("hears {word:?} for term {term} in term {}, and {wrong}", own.term)))
+    }
+}
