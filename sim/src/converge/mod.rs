@@ -28,51 +28,21 @@
 //! missing at the deadline is a missed convergence.
 
 #[cfg(madsim)]
-mod again;
-#[cfg(madsim)]
 mod alone;
 #[cfg(madsim)]
 mod at_rest;
-#[cfg(madsim)]
-mod broken_off;
 mod core;
-#[cfg(madsim)]
-mod deposed;
 mod given_up;
-#[cfg(madsim)]
-mod hanging;
 mod hashes;
 #[cfg(madsim)]
-mod held_back;
-#[cfg(madsim)]
 mod last_moment;
-#[cfg(madsim)]
-mod last_word;
 mod leases;
-#[cfg(madsim)]
-mod long_read;
-#[cfg(madsim)]
-mod lost_answers;
-#[cfg(madsim)]
-mod manners;
 #[cfg(madsim)]
 mod moments;
 mod notices;
-#[cfg(madsim)]
-mod overwritten;
-#[cfg(madsim)]
-mod promptly;
 mod reads;
 #[cfg(madsim)]
-mod refused_changes;
-#[cfg(madsim)]
-mod stepping_down;
-#[cfg(madsim)]
-mod there_and_back;
-#[cfg(madsim)]
 mod trials;
-#[cfg(madsim)]
-mod turning;
 mod upkeep;
 
 #[cfg(madsim)]

@@ -1,9 +1,24 @@
 //! Trials of a whole cluster: situations that the faults of a plan seldom bring about.
+//!
+//! A *trial* is a short story that the run itself plays after the last fault has healed. Each file below is one.
 
-use super::{
-    Attempt, again, broken_off, deposed, hanging, held_back, last_word, long_read, lost_answers,
-    manners, there_and_back, turning,
-};
+mod again;
+mod broken_off;
+mod deposed;
+mod hanging;
+mod held_back;
+mod last_word;
+mod long_read;
+mod lost_answers;
+mod manners;
+mod overwritten;
+mod promptly;
+mod refused_changes;
+mod stepping_down;
+mod there_and_back;
+mod turning;
+
+use super::Attempt;
 use crate::client::Client;
 use crate::member::Member;
 
@@ -19,16 +34,10 @@ impl Attempt<'_> {
         lost_answers::lose(run, client, &self.members()).await;
         self.overwrite(client).await?;
         let behind = broken_off::send(run, client, &self.members()).await;
-        self.deadline_ns = run.environment.now_ns() + run.plan.converge_ns;
-        if let Some(behind) = behind {
-            self.progress(client, behind).await?;
-        }
+        self.recover(client, Vec::from_iter(behind)).await?;
         long_read::read(run, client, &self.members()).await;
         let cut_off = deposed::depose(run, client, &self.members()).await;
-        self.deadline_ns = run.environment.now_ns() + run.plan.converge_ns;
-        for member in cut_off {
-            self.progress(client, member).await?;
-        }
+        self.recover(client, cut_off).await?;
         self.refused_changes(client).await?;
         let held = held_back::hold(run, client, &self.members()).await;
         self.recover(client, held).await?;
@@ -38,11 +47,7 @@ impl Attempt<'_> {
     }
 
     /// The time to converge begins anew, and a put through each of these members succeeds.
-    pub(super) async fn recover(
-        &mut self,
-        client: &mut Client,
-        members: Vec<Member>,
-    ) -> Result<(), String> {
+    async fn recover(&mut self, client: &mut Client, members: Vec<Member>) -> Result<(), String> {
         self.deadline_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
         for member in members {
             self.progress(client, member).await?;

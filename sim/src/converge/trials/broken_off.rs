@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use mettle_scenarios::fault::Trigger;
 
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::observe::Happening;
 use crate::run_context::RunContext;

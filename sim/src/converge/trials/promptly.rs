@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{Blob, RangeRequest, Request};
 
-use super::core::FREEZE;
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::core::FREEZE;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use super::{Attempt, MILLISECOND_NS};
 use crate::client::Client;
+use crate::converge::{Attempt, MILLISECOND_NS};
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
-use super::{Attempt, RETRY_NS, put};
 use crate::client::Client;
+use crate::converge::{Attempt, RETRY_NS, put};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::{LinkFault, Reset};

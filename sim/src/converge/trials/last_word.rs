@@ -9,8 +9,9 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 
-use super::{MILLISECOND_NS, promptly, put};
+use super::promptly;
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::Reset;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::future::join;
 use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, Request, Response};
 
-use super::MILLISECOND_NS;
 use crate::client::Client;
+use crate::converge::MILLISECOND_NS;
 use crate::member::Member;
 use crate::run_context::RunContext;
 

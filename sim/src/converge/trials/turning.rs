@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use mettle_api::health::health_check_response::ServingStatus;
 
-use super::{MILLISECOND_NS, RETRY_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, RETRY_NS, put};
 use crate::disk::DiskFault;
 use crate::member::Member;
 use crate::run_context::RunContext;

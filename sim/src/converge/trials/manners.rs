@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join3;
 use mettle_checker::history::{Blob, Response, WatchCreateRequest};
 
-use super::{MILLISECOND_NS, put};
 use crate::client::{Act, Client, Listen, TimedAct, WatchOver};
+use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 

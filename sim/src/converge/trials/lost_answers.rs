@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::{LinkFault, Reset};

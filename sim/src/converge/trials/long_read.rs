@@ -6,8 +6,8 @@
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{Blob, DeleteRangeRequest, RangeRequest, Request};
 
-use super::put;
 use crate::client::Client;
+use crate::converge::put;
 use crate::member::Member;
 use crate::run_context::RunContext;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::disk::DiskFault;
 use crate::host::Host;
 use crate::member::Member;

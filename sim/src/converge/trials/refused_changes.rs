@@ -8,8 +8,8 @@ use std::time::Duration;
 use mettle_api::etcdserverpb::Member as Listed;
 use tonic::{Code, Status};
 
-use super::{Attempt, MILLISECOND_NS, RETRY_NS};
 use crate::client::Client;
+use crate::converge::{Attempt, MILLISECOND_NS, RETRY_NS};
 use crate::host::Host;
 use crate::member::Member;
 use crate::run_context::RunContext;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::future::{join_all, join3};
 use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, TxnRequest};
 
-use super::{MILLISECOND_NS, put};
 use crate::client::Client;
+use crate::converge::{MILLISECOND_NS, put};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::LinkFault;
