@@ -189,7 +189,9 @@ impl Hook for Observer {
     }
 
     fn planted(&self, bug: &'static str) -> bool {
-        if self.0.plants.is_empty() {
+        // A run has one thread. So whoever holds the state is the observer itself, which reads a log with the
+        // server's reader: no bug is planted in that reading.
+        if self.0.plants.is_empty() || self.0.state.try_lock().is_err() {
             return false;
         }
         let member = self.member_on(madsim::plugin::node());
