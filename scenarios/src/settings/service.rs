@@ -25,6 +25,8 @@ pub struct ServiceSettings {
     pub changes_per_fault: u64,
     /// While faults hold, one more change of leader is granted for each such time (ns).
     pub change_every_ns: u64,
+    /// Whether a run may put the cluster to further trials after the last fault, such as a handover that fails.
+    pub trials: bool,
 }
 
 impl ServiceSettings {
@@ -36,6 +38,7 @@ impl ServiceSettings {
             pending_ns: keys.time_above_zero("pending", SECOND)?,
             changes_per_fault: keys.number("changes_per_fault", 1..=100, 2)?,
             change_every_ns: keys.time_above_zero("change_every", 2 * SECOND)?,
+            trials: keys.flag("trials", true)?,
         };
         match keys.written() {
             Some(section) if service.pending_ns > MOST_PENDING_NS => Err(section

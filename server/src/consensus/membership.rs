@@ -124,7 +124,7 @@ impl Core {
         Ok(())
     }
 
-    /// Tells whoever listens by which members this one goes.
+    /// Tells the observer which members are in force here.
     pub(super) fn tell_members(&self) {
         if probe::is_heard() {
             let (commit, members) = (self.log.commit(), self.membership.checksum());

@@ -36,7 +36,7 @@ pub(super) struct Stall {
     /// The state machine had applied up to here at the last tick.
     applied: Index,
     /// Ticks without a step of the state machine, while it had something to apply.
-    idle_ticks: u32,
+    pub(super) idle_ticks: u32,
     /// To whom this member tried to hand over when it last stepped aside.
     pub(super) asked: NodeId,
     /// Ticks until it may step aside again.
@@ -85,7 +85,7 @@ impl Core {
     /// that is committed is worth it, and one attempt in three election timeouts: the others may do no better.
     pub fn step_aside(&mut self) {
         let is_in_step = |to: &NodeId| self.matched(*to) >= Some(self.log.commit());
-        let Some(to) = self.successor().filter(is_in_step) else { return };
+        let Some(to) = self.heir().filter(is_in_step) else { return };
         if self.stall.rest_ticks == 0 && !self.hands_over() && self.transfer(to).is_ok() {
             probe!("consensus leader that applies nothing hands over");
             self.stall.asked = to;

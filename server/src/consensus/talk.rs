@@ -16,10 +16,17 @@ impl Core {
             last_term: self.log.last_term(),
             durable: self.log.stable(),
             commit: self.log.commit(),
+            applied: self.log.applied_index(),
+            idle_ticks: self.stall.idle_ticks,
             voters: &self.membership.voters,
             election_ticks: self.config.election_timeout_ticks,
             heartbeat_ticks: self.config.heartbeat_ticks,
         }
+    }
+
+    /// The [`successor`](Core::successor), for a leader that is about to hand over.
+    pub fn heir(&self) -> Option<NodeId> {
+        self.successor().inspect(|heir| talk(|| Talk::Chooses(self.own(), *heir)))
     }
 }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::event::ReadWaiter;
 use crate::consensus::types::{Index, NodeId};
+use crate::probe::{Talk, talk};
 use crate::{planted, probe};
 
 /// Reads waiting for a round, in a round, or for the applier.
@@ -70,6 +71,10 @@ impl Reads {
             _ => {}
         }
         let context = self.fresh_context();
+        if self.round.is_none() {
+            talk(|| Talk::BeginsReads);
+        }
+        talk(|| Talk::Seeks(&context[..]));
         let first = self.retry_ticks;
         let round = self.round.get_or_insert_with(|| Round {
             contexts: vec![],
@@ -91,6 +96,7 @@ impl Reads {
                 probe!("read index answered for an earlier attempt");
             }
             self.confirmed.push((index, round.waiters));
+            talk(|| Talk::Finds(&context[..]));
         }
     }
 

@@ -24,7 +24,7 @@ impl Stopping {
         if !matches!(self, Stopping::No) {
             return;
         }
-        let hands_over = core.successor().is_some_and(|to| core.transfer(to).is_ok());
+        let hands_over = core.heir().is_some_and(|to| core.transfer(to).is_ok());
         let ticks_left = if hands_over { patience_ticks } else { 0 };
         *self = Stopping::HandsOver { ticks_left };
     }

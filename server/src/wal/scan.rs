@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::layout::{LogEnd, SEGMENT_HEADER_LEN, SegmentHeader, next_batch, witness};
+use super::layout::{LogEnd, PAGE, SEGMENT_HEADER_LEN, SegmentHeader, next_batch, witness};
 use super::record::Record;
 use crate::consensus::types::{HardState, Index, Term};
 use crate::identity::Identity;
@@ -20,6 +20,8 @@ pub struct Scan {
     told: u64,
     /// Up to here the last batch knew the log to be durable.
     durable_to: u64,
+    /// The first batch that calls a batch of its own write durable.
+    premature: Option<u64>,
     hard_state: HardState,
     start: Index,
     entries: BTreeMap<Index, (Term, u32)>,
@@ -40,6 +42,11 @@ impl Scan {
             && let end = (LogEnd { segment: number, sequence, crc })
             && let Some((start, batch)) = next_batch(bytes, at, identity, end)
         {
+            // Every write begins on a page of its own, or with the header of a segment.
+            let shares_write = start != SEGMENT_HEADER_LEN && !start.is_multiple_of(PAGE);
+            if shares_write && batch.header.durable_to >= sequence {
+                self.premature.get_or_insert(batch.header.sequence);
+            }
             at = start + batch.len();
             self.last = Some((batch.header.sequence, batch.crc));
             self.durable_to = batch.header.durable_to;
@@ -77,6 +84,12 @@ impl Scan {
     /// pass for the torn tail of a crash. An idle log is sealed so ([`Wal::seal`](super::Wal::seal)).
     pub fn is_sealed(&self) -> bool {
         self.durable_to >= self.told
+    }
+
+    /// The first batch that calls a batch of its own write durable. A power loss could tear that write, and the
+    /// tear would pass for damage.
+    pub fn premature(&self) -> Option<u64> {
+        self.premature
     }
 
     fn add(&mut self, record: &Record) {

@@ -7,6 +7,8 @@ use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 #[cfg(madsim)]
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
+#[cfg(madsim)]
+use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 use tonic::{Status, Streaming};
@@ -125,7 +127,7 @@ impl Client {
         Ok(cluster.member_add(asked).await?.into_inner())
     }
 
-    /// Tells the cluster where the member with this id is reached from now on.
+    /// Tells the cluster where the member with this id is reached from now on. Gives back the members of the answer.
     #[cfg(madsim)]
     pub async fn member_update(
         &self,
@@ -133,24 +135,24 @@ impl Client {
         id: u64,
         url: &str,
         deadline_ns: u64,
-    ) -> Result<(), Status> {
+    ) -> Result<Vec<pb::Member>, Status> {
         let mut cluster = ClusterClient::new(self.channel(at));
         let updated = pb::MemberUpdateRequest { id, peer_urls: vec![url.to_owned()] };
         let asked = timed(updated, Duration::from_nanos(deadline_ns));
-        cluster.member_update(asked).await.map(drop)
+        Ok(cluster.member_update(asked).await?.into_inner().members)
     }
 
-    /// Has the learner with this id vote.
+    /// Has the learner with this id vote. Gives back the members of the answer.
     #[cfg(madsim)]
     pub async fn member_promote(
         &self,
         at: Member,
         id: u64,
         deadline_ns: u64,
-    ) -> Result<(), Status> {
+    ) -> Result<Vec<pb::Member>, Status> {
         let mut cluster = ClusterClient::new(self.channel(at));
         let asked = timed(pb::MemberPromoteRequest { id }, Duration::from_nanos(deadline_ns));
-        cluster.member_promote(asked).await.map(drop)
+        Ok(cluster.member_promote(asked).await?.into_inner().members)
     }
 
     /// Tells a leader to hand its office to the member with this id.
@@ -196,6 +198,16 @@ impl Client {
         let mut maintenance = MaintenanceClient::new(self.channel(at));
         let asked = timed(request, Duration::from_nanos(deadline_ns));
         Ok(maintenance.alarm(asked).await?.into_inner())
+    }
+
+    /// Asks for a put that needs room and changes nothing: the put is in a branch that is never taken.
+    #[cfg(madsim)]
+    pub async fn put_in_vain(&self, at: Member, deadline_ns: u64) -> Result<(), Status> {
+        let put = pb::PutRequest { key: "in vain".into(), ..pb::PutRequest::default() };
+        let put = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
+        let txn = pb::TxnRequest { failure: vec![put], ..pb::TxnRequest::default() };
+        let mut kv = KvClient::new(self.channel(at));
+        kv.txn(timed(txn, Duration::from_nanos(deadline_ns))).await.map(drop)
     }
 
     /// Asks a member whether it serves.

@@ -85,6 +85,8 @@ struct MemberProcess {
     joins: bool,
     /// It listens for its peers elsewhere than it began.
     has_moved: bool,
+    /// The quota of its next life in bytes; `None` for no quota.
+    quota_bytes: Option<u64>,
     /// The fault by which it is being removed: its process may end by itself.
     retired_by: Option<FaultId>,
 }
@@ -96,6 +98,7 @@ struct Life {
     stop: oneshot::Receiver<()>,
     joins: bool,
     has_moved: bool,
+    quota_bytes: Option<u64>,
 }
 
 impl Cluster {
@@ -118,7 +121,14 @@ impl Cluster {
         }));
         for number in Member::all(plan.members) {
             let (plan, life) = (plan.clone(), 0);
-            let seat = Seat { member: number, plan, joins: false, has_moved: false, life };
+            let seat = Seat {
+                member: number,
+                plan,
+                joins: false,
+                has_moved: false,
+                quota_bytes: None,
+                life,
+            };
             let id = system.id(&seat);
             let member = cluster.make(system.clone(), seat);
             observer.introduce(member.node, number, id);
@@ -141,10 +151,13 @@ impl Cluster {
             let (events, environment) = (events.clone(), environment.clone());
             async move {
                 // Nothing to run: this is the node's making, not a start.
-                let Some(Life { number: life, platform, stop, joins, has_moved }) = taken else {
+                let Some(Life { number: life, platform, stop, joins, has_moved, quota_bytes }) =
+                    taken
+                else {
                     return;
                 };
                 (seat.joins, seat.has_moved, seat.life) = (joins, has_moved, life);
+                seat.quota_bytes = quota_bytes;
                 let stop = async move {
                     if stop.await.is_err() {
                         std::future::pending::<()>().await;
@@ -169,6 +182,7 @@ impl Cluster {
             told_to_stop: None,
             joins: false,
             has_moved: false,
+            quota_bytes: None,
             retired_by: None,
         }
     }
@@ -199,9 +213,9 @@ impl Cluster {
         let platform = self.0.environment.boot(number);
         let (stop, told) = oneshot::channel();
         member.stop = Some(stop);
-        let (joins, has_moved) = (member.joins, member.has_moved);
+        let (joins, has_moved, quota_bytes) = (member.joins, member.has_moved, member.quota_bytes);
         *member.next.lock().expect("no holder panics") =
-            Some(Life { number: member.life, platform, stop: told, joins, has_moved });
+            Some(Life { number: member.life, platform, stop: told, joins, has_moved, quota_bytes });
         self.note(number, format_args!("starts (life {})", member.life));
         self.0.handle.restart(member.node);
     }
@@ -227,6 +241,11 @@ impl Cluster {
     /// From its next start on, a member listens for its peers on another port.
     pub fn moves(&self, number: Member) {
         self.members().get_mut(&number).expect("a member of the plan").has_moved = true;
+    }
+
+    /// From its next start on, a member has this quota, or none.
+    pub fn set_quota(&self, number: Member, bytes: Option<u64>) {
+        self.members().get_mut(&number).expect("a member of the plan").quota_bytes = bytes;
     }
 
     /// The cluster knows a member by another id from now on.

@@ -11,9 +11,12 @@ mod last_word;
 mod long_read;
 mod lost_answers;
 mod manners;
+mod over_quota;
 mod overwritten;
 mod promptly;
 mod refused_changes;
+mod room_again;
+mod rotten_end;
 mod stepping_down;
 mod there_and_back;
 mod turning;
@@ -26,6 +29,10 @@ impl Attempt<'_> {
     /// Each trial draws whether the run has that trial. The time to converge begins anew afterwards.
     pub(super) async fn trials(&mut self, client: &mut Client) -> Result<(), String> {
         let run = self.run;
+        if !run.plan.service.trials {
+            return Ok(());
+        }
+        self.rot_the_end(client).await?;
         manners::watch(run, client, &self.members()).await;
         turning::hold(run, client, &self.members()).await;
         again::lead(run, client, &self.members()).await;
@@ -39,10 +46,12 @@ impl Attempt<'_> {
         let cut_off = deposed::depose(run, client, &self.members()).await;
         self.recover(client, cut_off).await?;
         self.refused_changes(client).await?;
+        self.over_quota(client).await?;
         let held = held_back::hold(run, client, &self.members()).await;
         self.recover(client, held).await?;
         let stalled = hanging::stall(run, client, &self.members()).await;
         self.recover(client, stalled).await?;
+        self.make_room_again(client).await?;
         self.stop_the_leader(client).await
     }
 

@@ -160,6 +160,15 @@ impl Volume {
         Landing::Right
     }
 
+    /// Flips a bit of one byte at rest.
+    #[cfg(madsim)]
+    pub(crate) fn rot_at(&mut self, now_ns: u64, id: FaultId, file: FileId, at: u64) {
+        let (member, sector) = (self.member, at / SECTOR);
+        self.flip(file, sector, at % SECTOR * 8, id);
+        let line = format_args!("bit rot {} {member} file {} sector {sector}", id.0, file.0);
+        self.trace.record(now_ns, Some(member), Kind::Fault, line);
+    }
+
     /// Flips bits at rest, one in each of up to `count` sectors of the files of a class. Most of them hold
     /// something: files are laid out ahead, and a flip where nothing was written seldom meets anybody.
     pub fn rot(&mut self, now_ns: u64, id: FaultId, class: FileClass, count: u64) {

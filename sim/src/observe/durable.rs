@@ -18,6 +18,8 @@ use crate::system::LogReader;
 pub const COMMITTED_DURABLE: &str = "committed on a durable quorum";
 /// A member applies only what is on its own durable bytes.
 pub const APPLIED_DURABLE: &str = "applied never ahead of durable";
+/// A log calls durable only what was synced before.
+const CALLED_DURABLE: &str = "a log calls durable only what was synced";
 
 /// How a fault damages a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,8 +144,19 @@ impl Durable {
         self.committed.insert(index, (entry, quorum));
         self.look(media);
         let broken = self.lacks(index, entry, quorum).or_else(|| self.recall());
+        let broken = broken.or_else(|| self.premature());
         self.broken |= broken.is_some();
         broken
+    }
+
+    /// Whether a log calls a record durable that a power loss could still have torn.
+    fn premature(&self) -> Broken {
+        self.logs.iter().find_map(|(member, log)| {
+            let record = log.scan.premature()?;
+            let reason =
+                format!("record {record} in the log of {member} calls its own write durable");
+            Some((CALLED_DURABLE, reason))
+        })
     }
 
     /// Looks at all that was ever committed.

@@ -131,9 +131,11 @@ impl Hook for Observer {
     fn probe(&self, name: &'static str) {
         let Some(member) = self.speaker() else { return };
         self.tell(member, Topic::Probe, format_args!("{name}"));
+        let now_ns = self.0.environment.now_ns();
         let due = {
             let mut state = self.state();
             *state.probes.entry(name).or_default() += 1;
+            state.rules.reached(now_ns, member, name);
             state.waits.due(|waited| match waited {
                 Happening::Trigger(Trigger::Probe(probe)) => probe == name,
                 _ => false,

@@ -5,6 +5,8 @@
 //! speaks. A member that was fenced in the middle of a poll is not heard: nothing that its code
 //! still does reaches disk or network.
 
+#[cfg(any(madsim, test))]
+mod calm;
 mod disk_log;
 mod durable;
 mod examined;

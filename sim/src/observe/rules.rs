@@ -14,6 +14,8 @@ use mettle_reports::timeline::Leadership;
 use mettle_scenarios::Plan;
 use mettle_server::probe::{Fact, Talk};
 
+#[cfg(madsim)]
+use super::calm::Calm;
 use super::disk_log::{EntryId, Media};
 use super::durable::{Broken, Damage, Durable};
 use super::examined::Examined;
@@ -54,6 +56,8 @@ pub struct Rules {
     goes_by: GoesBy,
     #[cfg(madsim)]
     idle: Idle,
+    #[cfg(madsim)]
+    calm: Calm,
     examined: Examined,
     leaders: Vec<Leadership>,
     /// Who leads, in which term, and since when.
@@ -74,6 +78,8 @@ impl Rules {
         Rules {
             office: Office::of(plan),
             length: Length::of(plan),
+            #[cfg(madsim)]
+            calm: Calm::of(plan),
             ..Rules::new(plan.members, reader)
         }
     }
@@ -124,6 +130,13 @@ impl Rules {
     /// Takes in what happens in the consensus of `member` at `now_ns`.
     pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) {
         let broken = self.talks.hear(member, talk);
+        self.note(now_ns, broken);
+    }
+
+    /// Takes in that `member` has reached a probe at `now_ns`.
+    #[cfg(madsim)]
+    pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) {
+        let broken = self.calm.reached(now_ns, member, probe);
         self.note(now_ns, broken);
     }
 

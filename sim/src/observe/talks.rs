@@ -4,6 +4,7 @@
 //! mistake itself. They count a member's own ticks and compare no two members, so no fault excuses anything.
 
 mod leading;
+mod serving;
 #[cfg(test)]
 mod tests;
 mod voting;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use mettle_server::probe::{Note, Own, Talk, Word};
 
 use self::leading::Leading;
+use self::serving::Serving;
 use self::voting::Voting;
 use super::durable::Broken;
 use crate::member::Member;
@@ -37,6 +39,7 @@ struct Talker {
     said: Vec<Note>,
     voting: Voting,
     leading: Leading,
+    serving: Serving,
 }
 
 /// A message that a member acts on, and where the member stood before.
@@ -70,7 +73,7 @@ impl Talker {
         match *talk {
             Talk::Tick(own) => {
                 self.voting.tick(&own);
-                self.leading.tick(&own)
+                self.leading.tick(&own).or(self.serving.tick(&own))
             }
             Talk::Hears(own, heard) => {
                 self.voting.hears(&own, heard);
@@ -93,11 +96,21 @@ impl Talker {
                     .or_else(|| answers(&step, said))
                     .or_else(|| self.leading.acted(&step, said))
             }
-            Talk::Asked(own, question) => {
-                self.leading.asked(&own, question);
+            Talk::Asked(own, (by, name)) => {
+                self.leading.asked(&own, by, name);
                 None
             }
-            Talk::Confirms(own, question, index) => self.leading.confirms(&own, question, index),
+            Talk::Confirms(own, (by, name), index) => self.leading.confirms(&own, by, name, index),
+            Talk::BeginsReads => {
+                self.serving.begins_reads();
+                None
+            }
+            Talk::Seeks(name) => {
+                self.serving.seeks(name);
+                None
+            }
+            Talk::Finds(name) => self.serving.finds(name),
+            Talk::Chooses(own, heir) => self.leading.chooses(&own, heir),
         }
     }
 }
@@ -112,6 +125,8 @@ fn without_voters(own: &Own<'_>) -> Own<'static> {
         last_term: own.last_term,
         durable: own.durable,
         commit: own.commit,
+        applied: own.applied,
+        idle_ticks: own.idle_ticks,
         voters: &[],
         election_ticks: own.election_ticks,
         heartbeat_ticks: own.heartbeat_ticks,

@@ -26,6 +26,9 @@ pub struct Mettle;
 impl System for Mettle {
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
         let mut config = Config { joins: seat.joins, ..config(&seat.plan, seat.member, seat.life) };
+        if let Some(bytes) = seat.quota_bytes {
+            config.quota_backend_bytes = bytes;
+        }
         if seat.has_moved {
             move_to(&mut config, MOVED_PEER_PORT);
         }
@@ -74,6 +77,10 @@ impl DurableLog for Scan {
 
     fn is_damaged(&self, number: u64, bytes: &[u8]) -> bool {
         Scan::is_damaged(self, number, bytes)
+    }
+
+    fn premature(&self) -> Option<u64> {
+        Scan::premature(self)
     }
 
     fn is_sealed(&self) -> bool {

@@ -61,6 +61,8 @@ pub struct Seat {
     pub joins: bool,
     /// Its peers look for it on another port than the cluster was declared with.
     pub has_moved: bool,
+    /// Its store may grow to so many bytes; `None` for no quota.
+    pub quota_bytes: Option<u64>,
     /// Names this life of its process.
     pub life: u64,
 }
@@ -131,6 +133,11 @@ pub trait DurableLog: fmt::Debug + Send {
     /// a crash leaves no such thing, and rot does. Whoever cannot tell says no.
     fn is_damaged(&self, _number: u64, _bytes: &[u8]) -> bool {
         false
+    }
+    /// The number of a record that calls another durable, though both were written together. Whoever cannot tell
+    /// names none.
+    fn premature(&self) -> Option<u64> {
+        None
     }
     /// Whether damage to the last thing that the log says would be noticed: something later in the log shows that it
     /// had been durable. Whoever cannot tell says yes.

@@ -21,6 +21,10 @@ pub struct Own<'a> {
     pub durable: u64,
     /// The log is committed up to here.
     pub commit: u64,
+    /// The log is applied up to here.
+    pub applied: u64,
+    /// For so many ticks the member holds that its state machine has stood still.
+    pub idle_ticks: u32,
     /// The voters of the membership in force.
     pub voters: &'a [u64],
     /// The election timeout that is configured.
@@ -103,6 +107,14 @@ pub enum Talk<'a> {
     Asked(Own<'a>, (u64, &'a [u8])),
     /// The member answers such a question with an index.
     Confirms(Own<'a>, (u64, &'a [u8]), u64),
+    /// The reads that wait at the member begin a round.
+    BeginsReads,
+    /// The member asks for an index for the reads of the round: the name of the question.
+    Seeks(&'a [u8]),
+    /// The member serves the reads of the round by the answer to this question.
+    Finds(&'a [u8]),
+    /// The member chooses this one to hand over to. Nobody has told the member whom to choose.
+    Chooses(Own<'a>, u64),
 }
 
 /// Tells the hook, if there is one.

@@ -55,7 +55,7 @@ impl EventLoop {
             return false;
         }
         probe!("leader to be removed hands over first");
-        self.core.successor().is_some_and(|to| self.core.transfer(to).is_ok())
+        self.core.heir().is_some_and(|to| self.core.transfer(to).is_ok())
     }
 
     /// Whether every voter was heard since the change came, or had the time. One change is considered at a time.

@@ -79,7 +79,8 @@ pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) 
         };
         join(missed, heals).await.1
     };
-    let (lost, _, later) = join3(write(run, client, follower, "lost", 0), waiting, breaks).await;
+    let (lost, _, later) =
+        Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
     // A write may fail for many reasons. No reason keeps it waiting while the same member serves a later one.
     let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
     if later.is_answered && !lost.is_answered && lost.at_ns > later.at_ns + owed_ns {

@@ -105,13 +105,18 @@ impl Asker<'_> {
     /// The member lists these members, if the member answers.
     async fn lists(&self, expected: &[Listed]) {
         let Ok(listed) = self.client.member_list(self.at, true, PATIENCE_NS).await else { return };
+        self.compare(&listed.members, expected);
+    }
+
+    /// An answer of the member names these members.
+    fn compare(&self, listed: &[Listed], expected: &[Listed]) {
         let plain = |members: &[Listed]| {
             let plain = members.iter().map(|it| (it.id, it.peer_urls.clone(), it.is_learner));
             let mut plain: Vec<_> = plain.collect();
             plain.sort_unstable();
             plain
         };
-        let (listed, expected) = (plain(&listed.members), plain(expected));
+        let (listed, expected) = (plain(listed), plain(expected));
         if listed != expected {
             self.run.broken(LISTED, format!("{} lists {listed:x?}, not {expected:x?}", self.at));
         }
@@ -148,10 +153,12 @@ impl Asker<'_> {
             let answer = client.member_update(at, id, &before[0].peer_urls[0], PATIENCE_NS).await;
             self.refuses("move a member to the URL of another", Code::FailedPrecondition, answer);
             let url = self.nowhere(2);
-            if client.member_update(at, id, &url, PATIENCE_NS).await.is_ok() {
+            if let Ok(answered) = client.member_update(at, id, &url, PATIENCE_NS).await {
                 let moved =
                     Listed { id, peer_urls: vec![url], is_learner: true, ..Listed::default() };
-                self.lists(&[before, &[moved]].concat()).await;
+                let expected = [before, &[moved]].concat();
+                self.compare(&answered, &expected);
+                self.lists(&expected).await;
             }
             // The change is in the log, and seldom in the state's file yet.
             if run.cluster.kill(at, FREEZE) {

@@ -1,6 +1,7 @@
 //! The leader is told to stop. It hands over first, so that nobody waits for an election timeout.
 //!
-//! In some runs all others stand still meanwhile: the leader has to stop without an heir.
+//! In some runs all others stand still meanwhile: the leader has to stop without an heir. In others a minority has
+//! been silent for a while, and lacks no entry: the observer sees whether the leader chooses an heir that answers.
 
 use std::time::Duration;
 
@@ -15,6 +16,9 @@ const ONE_IN: u64 = 10;
 
 /// In one of so many trials no heir answers.
 const ALONE_ONE_IN: u64 = 3;
+
+/// One in so many of the other trials begins with a silent minority.
+const SILENT_ONE_IN: u64 = 2;
 
 /// The rule about the office.
 const HANDS_OVER: &str = "a leader that stops hands over first";
@@ -46,6 +50,11 @@ impl Attempt<'_> {
             return Ok(());
         }
         let is_alone = stream.below(ALONE_ONE_IN) == 0;
+        if !is_alone && stream.below(SILENT_ONE_IN) == 0 {
+            let members = self.members();
+            stop_beside_the_silent(run, &members).await;
+            self.recover(client, members).await?;
+        }
         for _ in 0..LEADERS {
             let members = self.members();
             let is_whole = run.cluster.running().len() == run.plan.members as usize;
@@ -70,6 +79,25 @@ impl Attempt<'_> {
         run.broken(HANDS_OVER, reason);
         Ok(())
     }
+}
+
+/// Freezes the largest minority, stops the leader when an election timeout is well over, and lets all go on.
+async fn stop_beside_the_silent(run: &RunContext, members: &[Member]) {
+    let is_whole = run.cluster.running().len() == run.plan.members as usize;
+    let Some(leader) = run.observer.leader().filter(|_| is_whole) else { return };
+    let from_ns = run.environment.now_ns();
+    let minority = members.len().saturating_sub(1) / 2;
+    let silent = || members.iter().filter(|it| **it != leader).take(minority);
+    for member in silent() {
+        run.cluster.pause(*member, TOLD);
+    }
+    run.sleep(Duration::from_millis(run.plan.cluster.election_ms * 3 / 2)).await;
+    stop(run, leader).await;
+    for member in silent() {
+        run.cluster.resume(*member, TOLD);
+    }
+    run.cluster.release(leader, TOLD);
+    run.ledger.froze(members, from_ns, run.environment.now_ns());
 }
 
 /// Stops the leader. Answers whether the leader ended with no heir elected, and without waiting for one.

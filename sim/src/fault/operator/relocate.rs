@@ -70,7 +70,7 @@ impl Operator<'_> {
                     if updated.is_ok() {
                         self.is_listed_everywhere(at, member, Changed::Moved(id, &url)).await;
                     }
-                    updated
+                    updated.map(drop)
                 }
                 Err(status) => Err(status),
             };

@@ -7,18 +7,27 @@ use crate::member::Member;
 /// The rule about learners that lead.
 const NO_VOTE: &str = "who has no vote does not lead";
 
+/// The rule about the answer to a promotion.
+const PROMOTED: &str = "who is promoted is listed as a voter";
+
+/// An operator who promotes by hand asks again after so long: the leader soon promotes by itself.
+const AGAIN_NS: u64 = SECOND_NS / 5;
+
 impl Operator<'_> {
     /// Waits until a quorum knows that the member votes, at most as long as the traffic lasts: until then the observer
     /// counts the member as absent, and the judge of the service counts a learner to no quorum.
     pub(super) async fn until_it_votes(&self, member: Member) {
         let (run, url) = (self.run, peer_url(member));
+        let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
+        let by_hand = stream.below(2) == 0;
         for attempt in 0.. {
             if run.environment.now_ns() >= run.plan.duration_ns {
                 return;
             }
             let asked_ns = run.environment.now_ns();
             let listed = self.member_at(self.helper(member, attempt), &url).await;
-            let is_learner = listed.ok().flatten().map(|listed| listed.is_learner);
+            let listed = listed.ok().flatten();
+            let is_learner = listed.as_ref().map(|listed| listed.is_learner);
             if is_learner == Some(false) {
                 run.observer.has_vote(member, true);
                 run.ledger.votes(member, run.environment.now_ns());
@@ -32,7 +41,27 @@ impl Operator<'_> {
             {
                 run.broken(NO_VOTE, format!("{member} leads term {term}, and is a learner"));
             }
-            self.client.pause(SECOND_NS).await;
+            match listed {
+                Some(learner) if by_hand => {
+                    self.promote(self.helper(member, attempt), learner.id).await;
+                }
+                _ => self.client.pause(SECOND_NS).await,
+            }
+        }
+    }
+
+    /// Asks for the promotion of a learner for about a second. A yes does not name the member as a learner.
+    async fn promote(&self, at: Member, id: u64) {
+        let until_ns = self.run.environment.now_ns() + SECOND_NS;
+        while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
+            if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
+                if members.iter().any(|member| member.id == id && member.is_learner) {
+                    let reason = format!("{at} promoted {id:x}, and answered with {members:?}");
+                    self.run.broken(PROMOTED, reason);
+                }
+                return;
+            }
+            self.client.pause(AGAIN_NS).await;
         }
     }
 }

@@ -14,6 +14,10 @@ pub(super) const CATCHES_UP: &str = "a leader loses no time with a follower";
 pub(super) const GOES_BY_ANSWERS: &str = "a leader goes by what was accepted";
 /// A leader speaks as often as is configured.
 pub(super) const BEATS: &str = "a leader sends heartbeats";
+/// A leader chooses a voter as heir that has answered within the election timeout.
+pub(super) const HEIR_ALIVE: &str = "a leader hands over to a voter that answers";
+/// A leader looks once in an election timeout whether a quorum of voters has answered.
+pub(super) const QUORUM_HEARD: &str = "a leader that hears no quorum steps down";
 
 /// What a member has heard and said in one term.
 #[derive(Debug, Default)]
@@ -26,6 +30,10 @@ pub(super) struct Leading {
     round: u64,
     /// Ticks since the last heartbeat.
     silent_ticks: u32,
+    /// Ticks in the term.
+    ticks: u64,
+    /// Ticks in a row at which the leader had not heard a quorum within the election timeout.
+    lonely_ticks: u32,
     /// The questions without an answer, by asker and name.
     questions: BTreeMap<(u64, Vec<u8>), Question>,
 }
@@ -40,6 +48,8 @@ struct Follower {
     sent: u64,
     /// Whether the message heard last accepts just that, and no message before has accepted more.
     is_idle: bool,
+    /// After how many ticks of the term the follower was heard last.
+    heard_at: Option<u64>,
 }
 
 /// Where the leader stood when a question first came.
@@ -60,6 +70,14 @@ impl Leading {
 
     pub(super) fn tick(&mut self, own: &Own<'_>) -> Broken {
         self.enter(own.term);
+        self.ticks += 1;
+        let heard = own.voters.iter().filter(|id| **id == own.id || self.answers(own, **id));
+        let is_lonely = own.leader == own.id && 2 * heard.count() <= own.voters.len();
+        self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
+        if self.lonely_ticks > own.election_ticks {
+            let reason = "leads, and has heard no quorum for two election timeouts".to_owned();
+            return Some((QUORUM_HEARD, reason));
+        }
         let is_due = own.leader == own.id && own.voters.iter().any(|id| *id != own.id);
         self.silent_ticks = if is_due { self.silent_ticks + 1 } else { 0 };
         (self.silent_ticks > own.heartbeat_ticks).then(|| {
@@ -73,6 +91,7 @@ impl Leading {
             return;
         }
         let follower = self.followers.entry(heard.peer).or_default();
+        follower.heard_at = Some(self.ticks);
         match heard.word {
             Word::Accepted(index) => {
                 follower.is_idle = index == follower.sent && index >= follower.accepted;
@@ -136,7 +155,7 @@ impl Leading {
         Some((CATCHES_UP, reason))
     }
 
-    pub(super) fn asked(&mut self, own: &Own<'_>, (by, name): (u64, &[u8])) {
+    pub(super) fn asked(&mut self, own: &Own<'_>, by: u64, name: &[u8]) {
         self.enter(own.term);
         if own.leader == own.id {
             let first = Question { round: self.round, commit: own.commit, copies: 0 };
@@ -144,15 +163,15 @@ impl Leading {
         }
     }
 
-    pub(super) fn confirms(&mut self, own: &Own<'_>, asked: (u64, &[u8]), index: u64) -> Broken {
-        let key = (asked.0, asked.1.to_vec());
+    pub(super) fn confirms(&mut self, own: &Own<'_>, by: u64, name: &[u8], index: u64) -> Broken {
+        let key = (by, name.to_vec());
         let question = self.questions.remove(&key)?;
         if question.copies > 1 {
             self.questions.insert(key, Question { copies: question.copies - 1, ..question });
         }
         // The question itself shows that the asker knew no later leader.
         let is_witness =
-            |id: u64| id == own.id || id == asked.0 || self.follower(id).round > question.round;
+            |id: u64| id == own.id || id == by || self.follower(id).round > question.round;
         let witnesses = own.voters.iter().filter(|id| is_witness(**id)).count();
         let (voters, commit) = (own.voters.len(), question.commit);
         (2 * witnesses <= voters || index < commit).then(|| {
@@ -162,6 +181,21 @@ impl Leading {
             );
             (READS_CONFIRMED, reason)
         })
+    }
+
+    pub(super) fn chooses(&mut self, own: &Own<'_>, heir: u64) -> Broken {
+        self.enter(own.term);
+        let is_fit = own.voters.contains(&heir) && self.answers(own, heir);
+        (!is_fit).then(|| {
+            let reason = format!("chooses {heir:x}: no voter, or silent for an election timeout");
+            (HEIR_ALIVE, reason)
+        })
+    }
+
+    /// Whether a follower was heard within the election timeout.
+    fn answers(&self, own: &Own<'_>, id: u64) -> bool {
+        let heard_at = self.follower(id).heard_at;
+        heard_at.is_some_and(|at| self.ticks - at <= u64::from(own.election_ticks))
     }
 
     fn follower(&self, id: u64) -> Follower {

@@ -8,6 +8,8 @@ use super::{Broken, Step, is_of_a_leader};
 pub(super) const LEADER_KEPT: &str = "a leader that is heard is kept";
 /// A pre-vote changes no term, and no vote of either kind goes to a shorter log.
 pub(super) const VOTES_EARNED: &str = "a vote is earned";
+/// A member that has voted in a term, or knows who leads the term, agrees to no other candidate for that term.
+pub(super) const TERM_TAKEN: &str = "a term that is taken is promised to nobody else";
 /// The heir of a leader, and nobody else, asks for votes at once and in the leader's name.
 pub(super) const HEIR_KNOWN: &str = "an heir says that the leader wishes the election";
 
@@ -18,6 +20,10 @@ pub(super) struct Voting {
     trust_ticks: u32,
     /// The term that the member began because a leader handed over.
     heir_in: Option<u64>,
+    /// The term in which the member heard its first message. A vote of that term may be older than the process.
+    first_term: Option<u64>,
+    /// Term and candidate of the first vote in the latest term with a vote.
+    voted: Option<(u64, u64)>,
 }
 
 impl Voting {
@@ -27,6 +33,7 @@ impl Voting {
     }
 
     pub(super) fn hears(&mut self, own: &Own<'_>, heard: Note) {
+        self.first_term.get_or_insert(own.term);
         if is_of_a_leader(heard.word) && heard.term >= own.term {
             self.trust_ticks = own.election_ticks;
         } else if own.leader == own.id {
@@ -51,8 +58,24 @@ impl Voting {
                 (transfer != is_heir)
                     .then(|| (HEIR_KNOWN, format!("is {who} in term {term}, and says {word:?}")))
             }
+            Word::VoteGranted | Word::PreVoteGranted => self.agrees(step, note),
             _ => None,
         }
+    }
+
+    /// The member gives a vote or a pre-vote.
+    fn agrees(&mut self, step: Option<&Step>, Note { peer, term, word }: Note) -> Broken {
+        let voted = self.voted.filter(|(voted_in, _)| *voted_in == term);
+        if word == Word::VoteGranted && voted.is_none() {
+            self.voted = Some((term, peer));
+        }
+        let is_led = step.is_some_and(|step| step.own.term == term && step.own.leader != 0);
+        let wrong = match voted {
+            Some((_, candidate)) if candidate != peer => "has voted for another",
+            None if is_led && self.first_term != Some(term) => "knows the leader",
+            _ => return None,
+        };
+        Some((TERM_TAKEN, format!("says {word:?} for term {term}, and {wrong} in that term")))
     }
 
     /// The member has said this in a step, and is in the term `after`.

@@ -14,7 +14,7 @@ mod tables;
 
 use std::fmt;
 use std::io::{self, ErrorKind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -45,6 +45,10 @@ const GROWTH_BYTES: u64 = 256 << 10;
 pub(super) struct Journal {
     file: Box<dyn StateFile>,
     size: AtomicU64,
+    /// Whether frames were written since the last sync.
+    has_unsynced_frames: AtomicBool,
+    /// Whether a mark was written since the last sync.
+    has_unsynced_mark: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -160,6 +164,16 @@ fn add_frame(frames: &mut Vec<u8>, last: u32, batch: &Batch<'_>) -> u32 {
 }
 
 impl Journal {
+    fn new(file: Box<dyn StateFile>, size: u64, state: State) -> Journal {
+        Journal {
+            file,
+            size: AtomicU64::new(size),
+            has_unsynced_frames: AtomicBool::new(false),
+            has_unsynced_mark: AtomicBool::new(false),
+            state: Mutex::new(state),
+        }
+    }
+
     /// Whether the file is a journal.
     pub(super) fn owns(file: &dyn StateFile) -> io::Result<bool> {
         Ok(Mark::newest(file)?.is_some())
@@ -169,7 +183,7 @@ impl Journal {
     pub(super) fn begin(file: Box<dyn StateFile>) -> Result<Journal, StoreError> {
         let mark = Mark { magic: MAGIC, number: 0, start: FRAMES, durable: salt(FRAMES) };
         let state = State::fresh(Arc::default(), mark);
-        let journal = Journal { file, size: AtomicU64::new(0), state: Mutex::new(state) };
+        let journal = Journal::new(file, 0, state);
         journal.grow(FRAMES)?;
         journal.put_mark(&mark)?;
         journal.sync()?;
@@ -196,7 +210,7 @@ impl Journal {
         }
         let Place { end, last } = place;
         let state = State { end, last, ..State::fresh(Arc::new(tables), mark) };
-        Ok(Journal { file, size: AtomicU64::new(size), state: Mutex::new(state) })
+        Ok(Journal::new(file, size, state))
     }
 
     /// Whether nothing was ever written.
@@ -209,7 +223,10 @@ impl Journal {
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        self.file.sync_data().map_err(StoreError::Storage)
+        self.file.sync_data().map_err(StoreError::Storage)?;
+        self.has_unsynced_frames.store(false, Ordering::Relaxed);
+        self.has_unsynced_mark.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     fn grow(&self, upto: u64) -> Result<(), StoreError> {
@@ -220,12 +237,17 @@ impl Journal {
     }
 
     fn set_len(&self, len: u64) -> Result<(), StoreError> {
+        let is_early = len < self.size() && self.has_unsynced_mark.load(Ordering::Relaxed);
+        assert!(!is_early, "a journal is cut to {len} bytes before its mark is durable");
         self.file.set_len(len).map_err(StoreError::Storage)?;
         self.size.store(len, Ordering::Relaxed);
         Ok(())
     }
 
     fn put_mark(&self, mark: &Mark) -> Result<(), StoreError> {
+        let is_early = self.has_unsynced_frames.load(Ordering::Relaxed);
+        assert!(!is_early, "mark {} is written before its frames are durable", mark.number);
+        self.has_unsynced_mark.store(true, Ordering::Relaxed);
         let sealed = record::seal(&[], mark);
         let len = u8::try_from(sealed.len()).expect("a mark has four numbers");
         let bytes = [&[len], &sealed[..]].concat();
@@ -236,6 +258,7 @@ impl Journal {
     fn put_waiting(&self, state: &mut State) -> Result<(), StoreError> {
         let end = state.end + state.waiting.len() as u64;
         self.grow(end)?;
+        self.has_unsynced_frames.store(true, Ordering::Relaxed);
         self.file.write(state.end, &state.waiting).map_err(StoreError::Storage)?;
         state.waiting.clear();
         state.end = end;

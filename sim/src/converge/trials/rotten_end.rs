@@ -1,0 +1,67 @@
+//! The last write that a member acknowledged rots while the member is down. Only the seal of the log shows that the
+//! write had been durable. The observer judges what the member makes of that log.
+//!
+//! Only in plans with rot in a log, and at a member whose copy counts as damaged already.
+
+use std::time::Duration;
+
+use mettle_scenarios::fault::{DiskFault, Fault, FileClass as Files};
+
+use crate::client::Client;
+use crate::converge::{Attempt, MILLISECOND_NS};
+use crate::disk::{FileClass, Volume};
+use crate::observe::Damage;
+use crate::stream::FaultId;
+
+/// Names what is done to the member; no fault of a plan has it.
+const ROTS: FaultId = FaultId(u32::MAX - 70);
+
+/// An idle log has sealed itself after so long.
+const SEALED_NS: u64 = 700 * MILLISECOND_NS;
+
+/// Every write of a log begins on a page of its own.
+const PAGE: usize = 4096;
+
+impl Attempt<'_> {
+    /// Kills a member, flips a bit near the end of its log, and waits until the member takes part again.
+    pub(super) async fn rot_the_end(&mut self, client: &mut Client) -> Result<(), String> {
+        let (run, members) = (self.run, self.members());
+        let rots = |fault: &Fault| {
+            matches!(fault, Fault::Disk(DiskFault::BitRot { files: Files::Wal | Files::Any, .. }))
+        };
+        let is_whole =
+            members.len() == run.plan.members as usize && !run.atlas.is_short(run.plan.members);
+        let has_rot = run.plan.faults.iter().any(|planned| rots(&planned.fault));
+        if !has_rot || !is_whole || !run.custom.system.has_hashes() {
+            return Ok(());
+        }
+        let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));
+        let Some(member) = damaged else { return Ok(()) };
+        run.sleep(Duration::from_nanos(SEALED_NS)).await;
+        let from_ns = run.environment.now_ns();
+        if !run.cluster.kill(member, ROTS) {
+            return Ok(());
+        }
+        run.observer.disk_damaged(member, Damage::FromNowOn);
+        run.environment.disk.with(member, rot);
+        run.cluster.disk_fault(member, ROTS, FileClass::Wal);
+        run.cluster.release(member, ROTS);
+        let mut recovered = self.recover(client, members.clone()).await;
+        if recovered.is_ok() {
+            recovered = self.all_vote(client).await;
+        }
+        run.ledger.froze(&members, from_ns, run.environment.now_ns());
+        recovered
+    }
+}
+
+/// Flips a bit in the last write but one of the last segment.
+fn rot(volume: &mut Volume, now_ns: u64) {
+    let files = volume.durable_files(now_ns, "wal");
+    let last = files.into_iter().rfind(|(name, ..)| name.strip_suffix(".wal").is_some());
+    let Some((_, file, bytes)) = last else { return };
+    let Some(page) = bytes.chunks(PAGE).rposition(|page| page.starts_with(b"MBAT")) else { return };
+    if let Some(at) = bytes[..page * PAGE].iter().rposition(|byte| *byte != 0) {
+        volume.rot_at(now_ns, ROTS, file, at as u64);
+    }
+}
