@@ -1,6 +1,5 @@
 //! Alarms: an operator raises one, and while it is raised the members take no write that it forbids.
 
-use mettle_api::etcdserverpb::AlarmMember;
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{
@@ -128,7 +127,8 @@ impl Operator<'_> {
             let answer = self.client.alarm(at, AlarmAction::Get, asked, 0, SECOND_NS).await;
             let Ok(answer) = answer else { return };
             let own = answer.alarms.iter().filter(|alarm| alarm.member_id == id);
-            let kinds: Vec<AlarmType> = own.map(AlarmMember::alarm).collect();
+            let kinds: Vec<AlarmType> =
+                own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
             if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
                 let reason =
                     format!("{id:x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
