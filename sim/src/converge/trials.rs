@@ -1,6 +1,7 @@
 //! Trials of a whole cluster: situations that the faults of a plan seldom bring about.
 //!
-//! A *trial* is a short story that the run itself plays after the last fault has healed. Each file below is one.
+//! A *trial* is a short story that the run itself plays after the last fault has healed. Each file below is one,
+//! but for `waiting`, which trials share.
 
 mod again;
 mod broken_off;
@@ -20,6 +21,7 @@ mod rotten_end;
 mod stepping_down;
 mod there_and_back;
 mod turning;
+mod waiting;
 
 use super::Attempt;
 use crate::client::Client;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 
+use super::waiting::{self, Ended};
 use crate::client::Client;
-use crate::converge::{MILLISECOND_NS, put};
+use crate::converge::MILLISECOND_NS;
 use crate::disk::DiskFault;
 use crate::host::Host;
 use crate::member::Member;
@@ -58,12 +59,6 @@ struct Trial<'a> {
     run: &'a RunContext,
     client: &'a Client,
     leader: Member,
-}
-
-/// How a write ended, and when.
-struct Ended {
-    is_answered: bool,
-    at_ns: u64,
 }
 
 impl Trial<'_> {
@@ -138,11 +133,7 @@ impl Trial<'_> {
             self.write(at, "later".to_owned(), 0).await
         };
         let (held, later) = Box::pin(join(join_all(held), later)).await;
-        // A write may fail for many reasons. No reason keeps it waiting while the same member serves a later one.
-        let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
-        let is_lost = |write: &&Ended| !write.is_answered && write.at_ns > later.at_ns + owed_ns;
-        if let Some(lost) = held.iter().find(is_lost).filter(|_| later.is_answered) {
-            let waited_ms = (lost.at_ns - later.at_ns) / MILLISECOND_NS;
+        if let Some(waited_ms) = held.iter().find_map(|write| write.left_waiting_ms(run, &later)) {
             let reason = format!(
                 "{why} under a write at {at}; the write has no answer {waited_ms} ms after {at} \
                  answered a later one"
@@ -153,12 +144,7 @@ impl Trial<'_> {
 
     /// Puts a value of at least so many bytes, and waits until the cluster has to serve again.
     async fn write(&self, at: Member, name: String, bytes: usize) -> Ended {
-        let plan = &self.run.plan;
-        let election_ns = plan.cluster.election_ms * MILLISECOND_NS;
-        let owed_ns = plan.service.recovery * election_ns + plan.service.pending_ns;
         let value = format!("held_back.{at}.{name}{}", ".".repeat(bytes));
-        let mut writer = self.client.beside();
-        let called = writer.call(at, put("converge.held_back", value), owed_ns).await;
-        Ended { is_answered: called.response().is_some(), at_ns: self.run.environment.now_ns() }
+        waiting::write(self.run, self.client, at, "converge.held_back", value).await
     }
 }

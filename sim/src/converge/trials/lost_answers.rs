@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 
+use super::waiting::{self, Ended};
 use crate::client::Client;
-use crate::converge::{MILLISECOND_NS, put};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::{LinkFault, Reset};
@@ -81,10 +81,7 @@ pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) 
     };
     let (lost, _, later) =
         Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
-    // A write may fail for many reasons. No reason keeps it waiting while the same member serves a later one.
-    let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
-    if later.is_answered && !lost.is_answered && lost.at_ns > later.at_ns + owed_ns {
-        let waited_ms = (lost.at_ns - later.at_ns) / MILLISECOND_NS;
+    if let Some(waited_ms) = lost.left_waiting_ms(run, &later) {
         let reason = format!(
             "the connections of {follower} to {leader} broke under a write; the write has no answer \
              {waited_ms} ms after {follower} answered a later one"
@@ -94,18 +91,8 @@ pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) 
     run.ledger.froze(members, from_ns, run.environment.now_ns());
 }
 
-/// How a write ended, and when.
-struct Ended {
-    is_answered: bool,
-    at_ns: u64,
-}
-
 /// Puts a value of at least so many bytes, and waits until the cluster has to serve again.
 async fn write(run: &RunContext, client: &Client, at: Member, name: &str, bytes: usize) -> Ended {
-    let (service, election_ns) = (&run.plan.service, run.plan.cluster.election_ms * MILLISECOND_NS);
-    let owed_ns = service.recovery * election_ns + service.pending_ns;
     let value = format!("lost_answers.{name}{}", ".".repeat(bytes));
-    let mut writer = client.beside();
-    let called = writer.call(at, put("converge.lost_answers", value), owed_ns).await;
-    Ended { is_answered: called.response().is_some(), at_ns: run.environment.now_ns() }
+    waiting::write(run, client, at, "converge.lost_answers", value).await
 }
