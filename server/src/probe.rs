@@ -87,6 +87,7 @@ pub const NAMES: &[&str] = &[
     "membership change refused for want of connections",
     "message of an earlier life refused",
     "peer asks to be taken in anew",
+    "peer looked for where it says that it is",
     "peer outbox full",
     "peer stream restarted",
     "peer stream silent",

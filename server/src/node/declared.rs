@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::command::MemberRecord;
-use crate::config::{Config, InitialMember, host, is_secure, peer_addr, place};
+use crate::config::{Config, InitialMember};
 use crate::consensus::types::{Membership, NodeId};
+use crate::peer::reach;
 use crate::platform::Net;
 
 /// The members with which the cluster began, by id.
@@ -26,20 +27,6 @@ pub fn founders(config: &Config) -> Vec<MemberRecord> {
 pub fn membership(members: &[MemberRecord]) -> Membership {
     let voters = members.iter().map(|member| member.id).collect();
     Membership { voters, ..Membership::default() }
-}
-
-/// Where a peer with these URLs is reached, from now on. A name is looked up at each connection; whoever has an https
-/// URL has to prove the name in it.
-pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
-    let url = urls.first()?;
-    let (addr, place) = (peer_addr(url).ok()?, place(url).ok()?);
-    if place.parse::<SocketAddr>().is_err() {
-        net.named(addr, place);
-    }
-    if is_secure(url) {
-        net.secure(addr, &host(url));
-    }
-    Some(addr)
 }
 
 /// Where these members are reached, but for `own`.

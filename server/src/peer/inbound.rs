@@ -97,16 +97,18 @@ impl<I: Inbox> PeerService<I> {
         Frames { stream, timer: Timer::new(&*self.clock) }
     }
 
-    /// Reads the head of a stream and refuses whoever does not mean this member, or is not who it was.
-    async fn welcome(&self, frames: &mut Frames<'_>) -> Result<Guest, Status> {
-        let Some(Frame { head: Some(head), .. }) = frames.next(self.patience).await? else {
+    /// Reads the head of a stream and refuses whoever does not mean this member, or is not who it was. Gives back
+    /// the guest, and the payload beside the head.
+    async fn welcome(&self, frames: &mut Frames<'_>) -> Result<(Guest, Bytes), Status> {
+        let Some(Frame { head: Some(head), payload, .. }) = frames.next(self.patience).await?
+        else {
             return Err(Status::invalid_argument("the first frame of a stream has a head"));
         };
         let speaker = accept(head, self.identity)?;
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
         let met = self.register.meet(member, speaker.beginning);
         met.map_err(|stranger| refuse(self.identity, speaker, &stranger))?;
-        Ok(Guest { member, life })
+        Ok((Guest { member, life }, payload))
     }
 
     /// Who asks a question; refuses one that is meant for another member, and a member that was removed.
@@ -166,9 +168,10 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<StreamEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
-        let from = self.welcome(&mut frames).await?;
+        let (from, said) = self.welcome(&mut frames).await?;
+        let own_urls = if said.is_empty() { Vec::new() } else { open(&said)? };
         let counts = self.traffic.with(from.member);
-        let _connected = counts.connects(self.clock.now());
+        let _connected = counts.connects(self.clock.now(), own_urls);
         loop {
             let frame = frames.next(self.patience * SILENT_TIMES).await?;
             counts.hears(self.clock.now());
@@ -201,7 +204,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<SnapshotEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
-        let from = self.welcome(&mut frames).await?;
+        let (from, _) = self.welcome(&mut frames).await?;
         let Some(first) = frames.next(SNAPSHOT_SILENCE_MAX).await? else {
             return Err(Status::invalid_argument("a snapshot without its message"));
         };

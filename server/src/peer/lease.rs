@@ -35,11 +35,12 @@ impl Peers {
         renews: bool,
     ) -> Result<Option<LeaseTime>, Status> {
         let link = self.0.links.get(to).ok_or_else(|| Status::not_found("no such member"))?;
-        let mut client = PeerClient::new(link.questions.clone());
+        let questions = link.questions(&self.0.platform);
+        let mut client = PeerClient::new(questions.clone());
         let head = Some(introduction(self.0.own, to));
         let mut request = Request::new(LeaseRequest { head, id, renews });
         request.set_timeout(ANSWER_WITHIN);
-        let answer = client.lease(request).await.inspect_err(|_| link.questions.renew());
+        let answer = client.lease(request).await.inspect_err(|_| questions.renew());
         let answer = answer?.into_inner();
         if answer.crc != crc_of_lease(&answer) {
             return Err(damaged("answer"));

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
+
+use bytes::Bytes;
 
 use super::head::Speaker;
 use super::outbound::{self, To, Way};
 use super::outbox::{self, Outbox};
+use super::seal::seal;
 use super::traffic::Counts;
+use super::whereabouts::Whereabouts;
 use super::{Inbox, WaySettings};
 use crate::consensus::types::NodeId;
 use crate::platform::{BoxFuture, Platform};
@@ -18,18 +22,30 @@ pub type Spawn = Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>;
 
 /// The streams to one peer. They end when nobody holds the link.
 pub(super) struct Link {
-    pub(super) addr: SocketAddr,
+    pub(super) place: Arc<Whereabouts>,
     /// One connection for all questions.
-    pub(super) questions: Channel,
+    questions: Mutex<Channel>,
     pub(super) appends: Outbox,
     pub(super) proposals: Outbox,
     pub(super) rest: Outbox,
     pub(super) counts: Arc<Counts>,
 }
 
+impl Link {
+    /// The connection for questions, to where the peer is looked for now.
+    pub(super) fn questions(&self, platform: &Platform) -> Channel {
+        let (mut channel, addr) =
+            (self.questions.lock().expect("no holder panics"), self.place.now());
+        if channel.to() != addr {
+            *channel = outbound::channel(platform, addr);
+        }
+        channel.clone()
+    }
+}
+
 /// The links to all peers.
 pub(super) struct Links {
-    begin: Box<dyn Fn(To) -> Link + Send + Sync>,
+    begin: Box<dyn Fn(NodeId, SocketAddr) -> Link + Send + Sync>,
     links: RwLock<BTreeMap<NodeId, Arc<Link>>>,
 }
 
@@ -42,20 +58,25 @@ impl Links {
         inbox: impl Inbox,
         spawn: Spawn,
     ) -> Links {
-        let WaySettings { outbox_messages, outbox_bytes, silence_max, traffic } = settings;
-        let begin = move |to: To| {
-            let counts = traffic.with(to.id);
+        let WaySettings { outbox_messages, outbox_bytes, silence_max, traffic, own_urls } =
+            settings;
+        let own_urls = Bytes::from(seal(&own_urls));
+        let begin = move |id: NodeId, addr: SocketAddr| {
+            let counts = traffic.with(id);
             counts.hears(platform.clock.now());
-            let way =
-                || Way::new(&platform, own, to, silence_max, inbox.clone(), Arc::clone(&counts));
+            let place = Arc::new(Whereabouts::new(addr, Arc::clone(&counts)));
+            let way = || {
+                let to = To { id, place: Arc::clone(&place), counts: Arc::clone(&counts) };
+                Way::new(&platform, own, own_urls.clone(), to, silence_max, inbox.clone())
+            };
             let (rest, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run(way(), emptier)));
             let (appends, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run_appends(way(), emptier)));
             let (proposals, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run_proposals(way(), emptier)));
-            let questions = outbound::channel(&platform, to.addr);
-            Link { addr: to.addr, questions, appends, proposals, rest, counts }
+            let questions = Mutex::new(outbound::channel(&platform, addr));
+            Link { place, questions, appends, proposals, rest, counts }
         };
         Links { begin: Box::new(begin), links: RwLock::default() }
     }
@@ -75,9 +96,9 @@ impl Links {
     /// These are the peers from now on.
     pub(super) fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
         let mut links = self.links.write().expect("no holder panics");
-        links.retain(|id, link| peers.get(id) == Some(&link.addr));
+        links.retain(|id, link| peers.get(id) == Some(&link.place.listed()));
         for (&id, &addr) in peers {
-            links.entry(id).or_insert_with(|| Arc::new((self.begin)(To { id, addr })));
+            links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));
         }
     }
 }

@@ -11,7 +11,7 @@
 //! stream that is meant for another member (etcd's bug X27: a member reborn at the same address took
 //! such a message). The head also says how the sender's life began, and a peer that comes with another
 //! disk than it had is refused ([`Register`]). A peer that is refused so is told, and ends; it believes
-//! nobody but the peer that it asked.
+//! nobody but the peer that it asked. Beside the head stands where the sender is reached (`whereabouts`).
 //!
 //! A member that has lost its log asks its peers to be taken in anew (`standing`), and one that has lost
 //! its state asks for theirs (`state`); what they do then is `server/repair`'s.
@@ -43,6 +43,7 @@ mod sending;
 mod standing;
 mod state;
 mod traffic;
+mod whereabouts;
 
 pub use allowance::{Allowance, Share};
 pub use head::{PEER_FORMAT_VERSION, Speaker};
@@ -56,6 +57,7 @@ pub use register::{Beginning, Register, Stranger};
 pub use standing::{Standing, ask as ask_standing};
 pub use state::ask as ask_state;
 pub use traffic::{Counts, Traffic};
+pub use whereabouts::reach;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -80,6 +82,8 @@ pub struct WaySettings {
     pub silence_max: Duration,
     /// Where is counted what goes over them.
     pub traffic: Traffic,
+    /// Where this member says that it is reached, by its flags.
+    pub own_urls: Vec<String>,
 }
 
 /// The ways to all peers.
@@ -156,6 +160,6 @@ impl Peers {
         let Some(link) = self.0.links.get(to) else { return false };
         let from = self.0.own.identity.member_id;
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
-        sending::snapshot(&self.0.platform, self.0.own, link.addr, message, chunks).await
+        sending::snapshot(&self.0.platform, self.0.own, link.place.now(), message, chunks).await
     }
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mettle_api::peer::{Frame, peer_client::PeerClient};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -14,6 +15,7 @@ use super::outbox::Emptier;
 use super::received::{Inbox, Received};
 use super::refusal::refused;
 use super::traffic::Counts;
+use super::whereabouts::Whereabouts;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::platform::{Elapsed, Platform, Timer};
@@ -28,9 +30,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const FRAMES_MAX: usize = 8;
 
 /// Works until the outbox is closed. What waits while the way is broken is thrown away: it is old,
-/// and the core says it anew when it matters.
+/// and the core says it anew when it matters. This way is always in use, so it finds out for all ways where the peer is.
 pub(super) async fn run<I: Inbox>(mut way: Way<I>, mut outbox: Emptier) {
     while !way.stream(&mut outbox).await {
+        way.place.missed(&*way.platform.net);
         way.lose(&mut outbox).await;
     }
 }
@@ -62,7 +65,10 @@ pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier
 pub(super) struct Way<I> {
     platform: Platform,
     own: Speaker,
+    /// The URLs of this member, sealed.
+    own_urls: Bytes,
     to: NodeId,
+    place: Arc<Whereabouts>,
     inbox: I,
     channel: Channel,
     /// After so long without a message the sender says that it is there.
@@ -73,10 +79,10 @@ pub(super) struct Way<I> {
 }
 
 /// A peer and where it is reached.
-#[derive(Clone, Copy)]
 pub(super) struct To {
     pub(super) id: NodeId,
-    pub(super) addr: SocketAddr,
+    pub(super) place: Arc<Whereabouts>,
+    pub(super) counts: Arc<Counts>,
 }
 
 impl<I: Inbox> Way<I> {
@@ -84,23 +90,19 @@ impl<I: Inbox> Way<I> {
     pub(super) fn new(
         platform: &Platform,
         own: Speaker,
-        to: To,
+        own_urls: Bytes,
+        To { id, place, counts }: To,
         silence_max: Duration,
         inbox: I,
-        counts: Arc<Counts>,
     ) -> Way<I> {
-        let settings = Settings {
-            keepalive_interval: Some(silence_max / 2),
-            keepalive_timeout: silence_max,
-            ..Settings::peer()
-        };
-        let channel = connection(platform, to.addr, settings);
         Way {
             platform: platform.clone(),
             own,
-            to: to.id,
+            own_urls,
+            to: id,
+            channel: lasting(platform, place.now(), silence_max),
+            place,
             inbox,
-            channel,
             beat_after: silence_max,
             told: String::new(),
             counts,
@@ -118,6 +120,10 @@ impl<I: Inbox> Way<I> {
     /// of its own: bits that flipped on the way may have put the two ends out of step for good, in what may be sent or
     /// in what headers mean.
     async fn stream(&mut self, outbox: &mut Emptier) -> bool {
+        let addr = self.place.now();
+        if self.channel.to() != addr {
+            self.channel = lasting(&self.platform, addr, self.beat_after);
+        }
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut client = PeerClient::new(self.channel.clone());
         let call = client.stream(ReceiverStream::new(stream));
@@ -140,7 +146,8 @@ impl<I: Inbox> Way<I> {
 
     /// Puts the head and then what comes on the wire; true when the outbox was closed.
     async fn feed(&mut self, frames: &mpsc::Sender<Frame>, outbox: &mut Emptier) -> bool {
-        if frames.send(head(self.own, self.to)).await.is_err() {
+        let first = Frame { payload: self.own_urls.clone(), ..head(self.own, self.to) };
+        if frames.send(first).await.is_err() {
             return false;
         }
         let clock = self.platform.clock.clone();
@@ -195,6 +202,16 @@ impl<I: Inbox> Way<I> {
 /// A connection for one snapshot or one question, which may take longer than a message.
 pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
     connection(platform, addr, Settings::peer())
+}
+
+/// A connection that is taken for dead when the peer's machine is silent for about `silence_max`.
+fn lasting(platform: &Platform, addr: SocketAddr, silence_max: Duration) -> Channel {
+    let settings = Settings {
+        keepalive_interval: Some(silence_max / 2),
+        keepalive_timeout: silence_max,
+        ..Settings::peer()
+    };
+    connection(platform, addr, settings)
 }
 
 fn connection(platform: &Platform, addr: SocketAddr, settings: Settings) -> Channel {

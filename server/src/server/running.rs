@@ -72,6 +72,7 @@ impl Running {
             outbox_bytes: config.limits.outbox_bytes,
             silence_max: config.election_timeout,
             traffic: traffic.clone(),
+            own_urls: config.own_peer_urls(),
         };
         let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let metrics = Arc::new(Metrics::default());
