@@ -181,7 +181,7 @@ impl Cluster {
         }
     }
 
-    /// Thaws a member, and starts it if it is down, whatever keeps it so.
+    /// Thaws a member, and starts it if it is down, whatever keeps it so. Its earlier ends no longer count.
     pub fn raise(&self, number: Member) {
         {
             let mut members = self.members();
@@ -189,8 +189,8 @@ impl Cluster {
             member.held_by.clear();
             if member.condition == Condition::Gone && !member.refused {
                 member.condition = Condition::Down;
-                member.restarts.clear();
             }
+            member.restarts.clear();
             if !std::mem::take(&mut member.frozen_by).is_empty() {
                 self.note(number, format_args!("is thawed"));
                 self.0.handle.resume(member.node);

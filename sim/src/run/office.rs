@@ -4,6 +4,7 @@
 //! just before the cut still counts. The members say when they begin to lead and when they end; the
 //! network knows whose bytes a member has read. Nothing is asked of members whose clock or process a
 //! fault of the plan may hold up, nor after the traffic: then some members are frozen on purpose.
+//! Where members are replaced a quorum has no fixed size: `observe/talks` judges those leaders by their voters.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ const TIMEOUTS: u64 = 3;
 pub(super) async fn watch(run: RunContext) {
     let election_ns = run.plan.cluster.election_ms * 1_000_000;
     let long_ns = TIMEOUTS * election_ns;
-    if !keeps_time(&run.plan) {
+    if !keeps_time(&run.plan) || run.plan.replaces_members() {
         return;
     }
     loop {
