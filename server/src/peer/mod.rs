@@ -157,9 +157,9 @@ impl Peers {
         mark: SnapshotMark,
         chunks: mpsc::Receiver<Bytes>,
     ) -> bool {
-        let Some(link) = self.0.links.get(to) else { return false };
+        let place = || self.0.links.get(to).map(|link| link.place.now());
         let from = self.0.own.identity.member_id;
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
-        sending::snapshot(&self.0.platform, self.0.own, link.place.now(), message, chunks).await
+        sending::snapshot(&self.0.platform, self.0.own, place, message, chunks).await
     }
 }

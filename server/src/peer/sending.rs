@@ -43,17 +43,19 @@ struct Sending {
     broken: Option<Instant>,
 }
 
-/// Sends one snapshot; true when the peer answers that the snapshot is installed.
+/// Sends one snapshot; true when the peer answers that the snapshot is installed. `place` says for each connection
+/// where the peer is looked for: the peer may move meanwhile, or be removed.
 pub(super) async fn snapshot(
     platform: &Platform,
     own: Speaker,
-    addr: SocketAddr,
+    place: impl Fn() -> Option<SocketAddr>,
     message: Message,
     chunks: mpsc::Receiver<Bytes>,
 ) -> bool {
     let (id, kept) = (platform.entropy.next_u64(), VecDeque::new());
     let mut sending = Sending { id, chunks, last: 0, bytes: 0, kept, kept_bytes: 0, broken: None };
-    while let Err(status) = sending.stream(platform, own, addr, &message).await {
+    while let Some(addr) = place() {
+        let Err(status) = sending.stream(platform, own, addr, &message).await else { return true };
         let now = platform.clock.now();
         let broken = *sending.broken.get_or_insert(now);
         if is_refusal(&status) || now.saturating_duration_since(broken) > SILENCE_MAX {
@@ -63,7 +65,7 @@ pub(super) async fn snapshot(
         probe!("snapshot stream broke");
         platform.clock.sleep(RECONNECT_AFTER).await;
     }
-    true
+    false
 }
 
 /// Whether the peer does not want the snapshot, however it is sent.
