@@ -13,6 +13,7 @@
 mod answered;
 mod broken_links;
 mod clients;
+mod crowd;
 mod elections;
 mod local;
 mod pending;
@@ -88,6 +89,8 @@ pub struct ServiceSettings {
     pub changes_per_fault: u64,
     /// While faults hold, one more change of leader is granted for each such time (ns).
     pub change_every_ns: u64,
+    /// Whether a member is known to have room for a thousand writes that wait, and for 64 MiB of them.
+    pub has_waiting_room: bool,
 }
 
 /// A stretch of time in which an injected fault held.

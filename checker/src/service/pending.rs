@@ -29,6 +29,7 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
         Moment { at_ns, spell, what }.look(run, &mut check);
     }
     broken_links::check(run, windows, &mut check);
+    super::crowd::check(run, &mut check);
     check
 }
 

@@ -22,6 +22,7 @@ fn settings() -> ServiceSettings {
         pending_ns: 1_000 * MS,
         changes_per_fault: 2,
         change_every_ns: 2_000 * MS,
+        has_waiting_room: true,
     }
 }
 
@@ -568,4 +569,19 @@ fn a_member_that_is_cut_off_answers_serializable_reads() {
     told.says(LOCAL, &expect![[r#"serializable get a by c57 at m2, called at 30.500000 s, ended with "etcdserver: no leader" (Unavailable), 500 ms after m2 was cut off from others: a serializable read needs none of them"#]]);
     told.fault("kill of m2", &[2], &[], 30_100..30_200);
     assert_eq!(told.broken(), [""; 0], "it started since, and may know nothing");
+}
+
+#[test]
+fn too_many_requests_needs_many_requests() {
+    let broken = |unknown: u64| {
+        let mut told = calm();
+        told.fault("kill of m2", &[2], &[], 20_100..20_900);
+        for _ in 0..unknown {
+            told.lost(2, 20_200, 20_300);
+        }
+        told.refused(2, 20_500, "etcdserver: too many requests");
+        told.broken().contains(&PENDING)
+    };
+    assert!(broken(0) && broken(10));
+    assert!(!broken(40), "writes whose clients left may wait still");
 }

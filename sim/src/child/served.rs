@@ -156,6 +156,8 @@ fn settings(plan: &Plan) -> ServiceSettings {
         pending_ns: asked.pending_ns,
         changes_per_fault: asked.changes_per_fault,
         change_every_ns: asked.change_every_ns,
+        // The limits of a real member are not known.
+        has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,
     }
 }
 

@@ -179,6 +179,35 @@ fn each_watcher_of_a_stream_is_given_its_own() {
 }
 
 #[test]
+fn a_cancel_is_answered_before_later_requests() {
+    let both_canceled = || {
+        let mut watching = Watching::default();
+        for id in [0, 1] {
+            watching.asked();
+            watching.take_in(&of(id, response(true, 3, &[])));
+        }
+        watching.asked();
+        for place in [0, 1] {
+            assert!(watching.cancels(place).is_some());
+            watching.cancel_sent(place);
+        }
+        watching.take_in(&of(2, response(true, 3, &[])));
+        assert_eq!(watching.passed_over(), None, "the third was asked for before the cancels");
+        watching
+    };
+    let end = |id| WatchResponse { canceled: true, ..of(id, response(false, 3, &[])) };
+    let mut watching = both_canceled();
+    watching.take_in(&end(1));
+    assert_eq!((watching.passed_over(), watching.passed_over()), (Some(0), None));
+    let mut watching = both_canceled();
+    watching.take_in(&end(0));
+    watching.asked();
+    assert_eq!(watching.passed_over(), None);
+    watching.take_in(&of(3, response(true, 3, &[])));
+    assert_eq!(watching.passed_over(), Some(1));
+}
+
+#[test]
 fn a_part_of_a_response_leaves_its_last_revision_open() {
     let mut heard = Heard::default();
     let mut part = response(false, 9, &[7, 8]);

@@ -127,6 +127,9 @@ const NO_LEADER: &str = "etcdserver: no leader";
 /// The rule about it.
 const UNASKED: &str = "only who asks for a leader is told of none";
 
+/// The rule about cancels. A member answers the requests of one stream in their order, so the rule needs no clock.
+const CANCELS: &str = "watches end when cancelled";
+
 /// Requests that may wait to be sent.
 const ASKS: usize = 64;
 
@@ -193,7 +196,11 @@ impl Line<'_> {
     fn cancel(&mut self, place: usize) -> bool {
         let Some(watch_id) = self.watching.cancels(place) else { return false };
         let cancel = WatchCancelRequest { stream: self.stream, watch_id };
-        self.ask(to_wire::watch_cancel(watch_id), Request::WatchCancel(cancel))
+        let sent = self.ask(to_wire::watch_cancel(watch_id), Request::WatchCancel(cancel));
+        if sent {
+            self.watching.cancel_sent(place);
+        }
+        sent
     }
 
     /// Cancels every watcher that is left; says whether there was one.
@@ -280,6 +287,14 @@ impl Line<'_> {
         }
         self.watching.take_in(&answer);
         recorder.arrived(self.on(), self.now_ns(), answer);
+        // Etcd does not promise that order, so real members are not held to the rule.
+        if let Some(id) = self.watching.passed_over().filter(|_| cfg!(madsim)) {
+            let member = self.member;
+            let reason = format!(
+                "{member} passed over the cancel of watcher {id}, and answered a later request"
+            );
+            recorder.broken(Breach { rule: CANCELS, reason, at_ns: self.now_ns() });
+        }
         let open = self.watching.heard.iter().any(|heard| heard.over == WatchOver::Broken);
         if open { Step::Answer } else { Step::LastOver }
     }

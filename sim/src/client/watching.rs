@@ -58,6 +58,8 @@ pub(super) struct Watching {
     canceled: Vec<bool>,
     /// So many requests were answered, which are answered in their order.
     answered: usize,
+    /// The cancels that were sent, in order: the watcher's place, and how many watchers had been asked for by then.
+    cancels_sent: Vec<(usize, usize)>,
 }
 
 impl Watching {
@@ -73,6 +75,28 @@ impl Watching {
         let heard = self.heard.get(place)?;
         let id = (*self.ids.get(place)?).filter(|_| heard.over == WatchOver::Broken)?;
         if std::mem::replace(&mut self.canceled[place], true) { None } else { Some(id) }
+    }
+
+    /// The cancel of the watcher in this place was sent.
+    pub(super) fn cancel_sent(&mut self, place: usize) {
+        self.cancels_sent.push((place, self.heard.len()));
+    }
+
+    /// The id of a watcher that goes on, though a request sent after its cancel has been answered. Said once.
+    pub(super) fn passed_over(&mut self) -> Option<i64> {
+        // Where two watchers had one id, nobody knows which cancel was answered.
+        let is_answered = |&(place, _): &(usize, usize)| {
+            self.heard[place].over == WatchOver::Left
+                && self.ids.iter().filter(|id| **id == self.ids[place]).count() == 1
+        };
+        let sent = &self.cancels_sent;
+        let at = (0..sent.len()).find(|at| {
+            let (place, asked) = sent[*at];
+            self.heard[place].over == WatchOver::Broken
+                && (self.answered > asked || sent[at + 1..].iter().any(is_answered))
+        })?;
+        let (place, _) = self.cancels_sent.remove(at);
+        self.ids[place]
     }
 
     /// Gives a response to the watcher whose it is, or to all.

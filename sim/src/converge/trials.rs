@@ -28,10 +28,11 @@ use crate::client::Client;
 use crate::member::Member;
 
 impl Attempt<'_> {
-    /// Each trial draws whether the run has that trial. The time to converge begins anew afterwards.
+    /// Each trial draws whether the run has that trial. The time to converge begins anew afterwards. Trials ask
+    /// for more than keys, so only a system with hashes has them.
     pub(super) async fn trials(&mut self, client: &mut Client) -> Result<(), String> {
         let run = self.run;
-        if !run.plan.service.trials {
+        if !run.plan.service.trials || !run.custom.system.has_hashes() {
             return Ok(());
         }
         self.rot_the_end(client).await?;

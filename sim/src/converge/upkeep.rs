@@ -30,8 +30,12 @@ impl Attempt<'_> {
         for member in members {
             loop {
                 let status = client.status(*member, self.call_ns()).await;
+                let is_learner = status.as_ref().is_ok_and(|it| it.is_learner);
                 let errors =
                     status.map_or_else(|status| status.to_string(), |it| it.errors.join(", "));
+                if is_learner {
+                    self.is_listed_as_learner(client, *member).await?;
+                }
                 if errors.is_empty() {
                     break;
                 }
@@ -46,6 +50,24 @@ impl Attempt<'_> {
         #[cfg(madsim)]
         self.moments_without_a_leader(client, members).await;
         self.serve(client, members).await
+    }
+
+    /// A member that calls itself a learner lists itself as one. A member that starts again may be behind for a moment.
+    async fn is_listed_as_learner(&self, client: &Client, member: Member) -> Result<(), String> {
+        let until_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
+        while self.run.environment.now_ns() < until_ns {
+            let Ok(listed) = client.member_list(member, true, self.call_ns()).await else {
+                return Ok(());
+            };
+            let Ok(status) = client.status(member, self.call_ns()).await else { return Ok(()) };
+            let id = status.header.unwrap_or_default().member_id;
+            let votes = listed.members.iter().any(|it| it.id == id && !it.is_learner);
+            if !(votes && status.is_learner) {
+                return Ok(());
+            }
+            client.pause(RETRY_NS).await;
+        }
+        Err(format!("{member} lists itself as a voter, and its status says that it is a learner"))
     }
 
     /// Each member is listed at the client URL that it gave at its last start.

@@ -34,6 +34,8 @@ pub(super) struct FileContents {
     pub(super) diverged: bool,
     /// Bits rotted below operations that were not synced: the cache is no replay of the medium.
     pub(super) rotted: bool,
+    /// The cache was told to give up the file, and nothing was written since.
+    pub(super) forgotten: bool,
     /// Sectors of the durable image that a fault has damaged.
     pub(super) damaged: BTreeMap<u64, FaultId>,
 }
@@ -47,6 +49,7 @@ impl FileContents {
             unsynced: VecDeque::new(),
             diverged: false,
             rotted: false,
+            forgotten: false,
             damaged: BTreeMap::new(),
         }
     }
@@ -57,6 +60,7 @@ impl FileContents {
 
     pub(super) fn change(&mut self, ordinal: u64, issued_ns: u64, change: Change) {
         apply(&mut self.cached, &change);
+        self.forgotten = false;
         if let (Change::Write { offset, bytes }, false) = (&change, self.damaged.is_empty()) {
             let end = offset + bytes.len() as u64;
             self.damaged

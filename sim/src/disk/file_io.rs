@@ -29,6 +29,7 @@ impl Volume {
         len: usize,
     ) -> Completion<Bytes> {
         let result = self.read_cached(caller, file, offset, len);
+        self.count_read_back(file);
         let size = result.as_ref().map_or(0, Bytes::len);
         let due_ns = self.spend(caller, Operation::Read, size);
         self.note(caller.now_ns, "read", [u64::from(file.0), offset, size as u64], &[]);
@@ -160,6 +161,7 @@ impl Volume {
         self.settle(caller.now_ns);
         self.check(caller.incarnation)?;
         let contents = self.files.get_mut(&file).ok_or_else(eio)?;
+        contents.forgotten = true;
         if contents.unsynced.is_empty() {
             contents.drop_cache();
         }

@@ -31,6 +31,7 @@ mod directory;
 mod fault;
 mod file;
 mod file_io;
+mod habits;
 mod handle;
 mod image;
 mod injection;

@@ -34,6 +34,7 @@ impl StateFile {
         let caller = Caller { now_ns: now.ns(), incarnation, mode: IoMode::Waiting };
         let opened = lock(volume).open(caller, path, Open::Create);
         let file = opened.result?;
+        lock(volume).opens_for_jobs(caller.now_ns, path, file);
         Ok(StateFile { volume: Arc::clone(volume), now: now.clone(), incarnation, file })
     }
 

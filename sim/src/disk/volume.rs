@@ -77,6 +77,10 @@ pub struct Volume {
     pub(super) steps: u64,
     /// Counts what may have changed the durable bytes or names.
     pub(super) changes: u64,
+    /// Reads of the log that went past the cache.
+    pub(super) reads_back: u64,
+    /// What this process has opened for storage jobs, and whether the cache was ahead of the medium then.
+    pub(super) opened_ahead: BTreeMap<String, bool>,
 }
 
 impl Volume {
@@ -110,6 +114,8 @@ impl Volume {
             ahead_ns: 0,
             steps: 0,
             changes: 0,
+            reads_back: 0,
+            opened_ahead: BTreeMap::new(),
         }
     }
 
@@ -118,6 +124,7 @@ impl Volume {
         self.settle(now_ns);
         self.incarnation += 1;
         self.running = true;
+        self.opened_ahead.clear();
         self.locked = false;
         self.ahead_ns = 0;
         self.incarnation

@@ -21,6 +21,21 @@ pub trait Media {
 
     /// Shows the segments of a member's log as a process reads them, in order.
     fn readable_log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>]));
+
+    /// How often a member has read its log past the cache, if that is known.
+    fn reads_back(&self, _member: Member) -> Option<u64> {
+        None
+    }
+
+    /// How many removals of a member's segments are known to wait for a sync.
+    fn unsynced_removals(&self, _member: Member) -> usize {
+        0
+    }
+
+    /// Whether a member's process is known to have opened its state with bytes that only the cache had.
+    fn builds_on_cache(&self, _member: Member) -> bool {
+        false
+    }
 }
 
 /// The identity of an entry at an index.
@@ -156,7 +171,7 @@ impl Log {
 
 /// How much of a file was written, in whole pages. A log may leave zeros behind that for what comes next, so the
 /// length of its file does not tell whether it grew; every write begins on a page of its own, and not with zeros.
-fn written(bytes: &[u8]) -> usize {
+pub(super) fn written(bytes: &[u8]) -> usize {
     const PAGE: usize = 4096;
     let is_written = |page: &[u8]| *page != [0; PAGE][..page.len()];
     let pages = bytes.chunks(PAGE).rposition(is_written).map_or(0, |last| last + 1);

@@ -195,6 +195,13 @@ impl Durable {
         self.followed(media, member)?.last_entry().filter(|_| !is_damaged)
     }
 
+    /// Up to where a member's log durably calls entries committed, if the log tells and no fault has damaged the disk.
+    pub(super) fn commit_of(&mut self, media: &dyn Media, member: Member) -> Option<u64> {
+        let is_damaged = self.is_damaged(member);
+        let scan = &self.followed(media, member)?.scan;
+        scan.commit().map(|commit| commit.max(scan.start())).filter(|_| !is_damaged)
+    }
+
     /// Whether a fault has damaged a member's log or replaced it.
     pub(super) fn is_damaged(&self, member: Member) -> bool {
         self.distrusted.contains(&member) || self.damaged.contains(&member)

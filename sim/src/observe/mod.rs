@@ -7,6 +7,7 @@
 
 #[cfg(any(madsim, test))]
 mod calm;
+mod care;
 mod disk_log;
 mod durable;
 mod examined;
@@ -23,6 +24,7 @@ mod messages;
 mod office;
 mod promises;
 mod raft;
+mod remembered;
 mod rules;
 #[cfg(madsim)]
 mod simulated_media;

@@ -16,6 +16,7 @@ use mettle_server::probe::{Fact, Talk};
 
 #[cfg(madsim)]
 use super::calm::Calm;
+use super::care::Care;
 use super::disk_log::{EntryId, Media};
 use super::durable::{Broken, Damage, Durable};
 use super::examined::Examined;
@@ -26,6 +27,7 @@ use super::length::Length;
 use super::office::Office;
 use super::promises::Promises;
 use super::raft::Raft;
+use super::remembered::Remembered;
 use super::talks::Talks;
 use super::timeouts::Timeouts;
 use super::vouched::Vouched;
@@ -47,6 +49,7 @@ pub struct Rules {
     digested: BTreeMap<u64, (u32, Member)>,
     durable: Durable,
     promises: Promises,
+    care: Care,
     raft: Raft,
     office: Office,
     length: Length,
@@ -54,6 +57,7 @@ pub struct Rules {
     timeouts: Timeouts,
     vouched: Vouched,
     goes_by: GoesBy,
+    remembered: Remembered,
     #[cfg(madsim)]
     idle: Idle,
     #[cfg(madsim)]
@@ -70,7 +74,8 @@ impl Rules {
     /// the disks.
     pub fn new(members: u32, reader: Option<LogReader>) -> Rules {
         let durable = reader.map(|reader| Durable::new(members, reader)).unwrap_or_default();
-        Rules { durable, ..Rules::default() }
+        let care = Care::new(reader.is_some_and(|reader| reader().is_wary()));
+        Rules { durable, care, ..Rules::default() }
     }
 
     /// The rules of a run, those included that depend on its times and faults.
@@ -125,10 +130,13 @@ impl Rules {
         self.note(now_ns, broken);
         self.lead(now_ns, member, fact, media);
         self.promise(now_ns, member, fact, media);
+        let broken = self.care.hear(member, fact, self.durable.is_damaged(member), media);
+        self.note(now_ns, broken);
     }
 
     /// Takes in what happens in the consensus of `member` at `now_ns`.
-    pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) {
+    pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
+        self.care.talk(member, talk, media);
         let broken = self.talks.hear(member, talk);
         self.note(now_ns, broken);
     }
@@ -151,7 +159,9 @@ impl Rules {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
         self.vouched.starts(member);
+        self.remembered.starts(member);
         self.talks.starts(member);
+        self.care.starts(member);
         if let Some(survived) = self.durable.readable(media, member) {
             self.promises.starts(member, survived);
         }

@@ -6,6 +6,8 @@ use crate::member::Member;
 
 /// Where a member keeps its log.
 const LOG_FOLDER: &str = "wal";
+/// Where a member keeps its state.
+const STATE_FILE: &str = "state.redb";
 
 impl Media for DiskHandle {
     fn log_version(&self, member: Member) -> u64 {
@@ -22,6 +24,18 @@ impl Media for DiskHandle {
         self.with(member, |volume, now_ns| {
             see(&segments(volume.readable_files(now_ns, LOG_FOLDER)));
         });
+    }
+
+    fn reads_back(&self, member: Member) -> Option<u64> {
+        Some(self.with(member, |volume, _| volume.reads_back()))
+    }
+
+    fn unsynced_removals(&self, member: Member) -> usize {
+        self.with(member, |volume, now_ns| volume.unsynced_removals(now_ns, ".wal"))
+    }
+
+    fn builds_on_cache(&self, member: Member) -> bool {
+        self.with(member, |volume, _| volume.builds_on_cache(STATE_FILE))
     }
 }
 

@@ -75,6 +75,10 @@ impl DurableLog for Scan {
         (state.term, state.vote)
     }
 
+    fn commit(&self) -> Option<u64> {
+        Some(self.hard_state().commit)
+    }
+
     fn is_damaged(&self, number: u64, bytes: &[u8]) -> bool {
         Scan::is_damaged(self, number, bytes)
     }
@@ -85,6 +89,10 @@ impl DurableLog for Scan {
 
     fn is_sealed(&self) -> bool {
         Scan::is_sealed(self)
+    }
+
+    fn is_wary(&self) -> bool {
+        true
     }
 
     fn digest(&self) -> u32 {

@@ -129,6 +129,10 @@ pub trait DurableLog: fmt::Debug + Send {
     fn last(&self) -> u64;
     /// The term, and the candidate with the member's vote in that term; 0 for nobody.
     fn vote(&self) -> (u64, u64);
+    /// The commit index with which the member would start again. Whoever cannot tell names none.
+    fn commit(&self) -> Option<u64> {
+        None
+    }
     /// Whether a record that was whole follows, in the bytes of segment `number`, what does not verify:
     /// a crash leaves no such thing, and rot does. Whoever cannot tell says no.
     fn is_damaged(&self, _number: u64, _bytes: &[u8]) -> bool {
@@ -143,6 +147,11 @@ pub trait DurableLog: fmt::Debug + Send {
     /// had been durable. Whoever cannot tell says yes.
     fn is_sealed(&self) -> bool {
         true
+    }
+    /// Whether the server notes each start in its log, reads each new vote back from the medium, and makes the
+    /// removal of each segment durable before the next. Whoever does not claim that says no.
+    fn is_wary(&self) -> bool {
+        false
     }
     /// Over the entries after [`DurableLog::start`], as the member tells it when it has read its log.
     fn digest(&self) -> u32;

@@ -39,7 +39,7 @@ pub(super) async fn lead(run: &RunContext, client: &Client, members: &[Member]) 
     let leader = run.observer.leader().filter(|leader| members.contains(leader));
     let Some(leader) = leader.filter(|_| stream.below(ONE_IN) == 0) else { return };
     let rest: Vec<Member> = members.iter().copied().filter(|member| *member != leader).collect();
-    if rest.is_empty() || !run.custom.system.has_hashes() {
+    if rest.is_empty() {
         return;
     }
     let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;

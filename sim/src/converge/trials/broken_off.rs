@@ -1,7 +1,10 @@
 //! A snapshot that breaks off: a member comes back after its peers have cut the log, and it, or whoever sends it the
 //! state, ends in the middle.
 //!
-//! Both sides have to forget that attempt. The member serves again after the next one.
+//! Both sides have to forget that attempt. The member serves again after the next one. In some runs nobody ends
+//! (`hindered`).
+
+mod hindered;
 
 use std::time::Duration;
 
@@ -17,6 +20,9 @@ use crate::stream::FaultId;
 
 /// One run in so many ends with it, where a few writes do for the log to be cut.
 const ONE_IN: u64 = 2;
+
+/// In one of so many trials only connections fail.
+const HINDERED_ONE_IN: u64 = 5;
 
 /// So many writes are a few.
 const FEW: u64 = 400;
@@ -49,7 +55,7 @@ pub(super) async fn send(run: &RunContext, client: &Client, members: &[Member]) 
     let leader = run.observer.leader().filter(|leader| members.contains(leader))?;
     let behind = *members.iter().find(|member| **member != leader)?;
     let is_whole = members.len() >= 3 && members.len() == run.plan.members as usize;
-    if writes > FEW || !is_whole || !run.custom.system.has_hashes() || stream.below(ONE_IN) != 0 {
+    if writes > FEW || !is_whole || stream.below(ONE_IN) != 0 {
         return None;
     }
     let from_ns = run.environment.now_ns();
@@ -61,10 +67,15 @@ pub(super) async fn send(run: &RunContext, client: &Client, members: &[Member]) 
     run.sleep(AWAY.saturating_sub(passed)).await;
     let asked = run.observer.wait_for(Happening::Trigger(Trigger::Probe(NEEDED.to_owned())));
     run.cluster.release(behind, ENDS);
-    tokio::select! {
+    let is_asked = tokio::select! {
         biased;
-        _ = asked => {}
-        () = run.sleep(PATIENCE) => {}
+        _ = asked => true,
+        () = run.sleep(PATIENCE) => false,
+    };
+    if stream.below(HINDERED_ONE_IN) == 0 && is_asked && !run.plan_damages_disks() {
+        hindered::hinder(run, leader, behind).await;
+        run.ledger.froze(&[leader, behind], from_ns, run.environment.now_ns());
+        return Some(behind);
     }
     run.sleep(Duration::from_nanos(stream.below(WITHIN_NS))).await;
     let ends = if stream.below(2) == 0 { behind } else { leader };

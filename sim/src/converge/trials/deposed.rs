@@ -35,7 +35,7 @@ pub(super) async fn depose(run: &RunContext, client: &Client, members: &[Member]
     let is_whole = members.len() >= 3 && members.len() == run.plan.members as usize;
     // Only in a larger cluster has the leader a follower on its side, so every such cluster has the trial.
     let is_drawn = stream.below(ONE_IN) == 0 || members.len() >= 5;
-    if !is_drawn || !is_whole || !run.custom.system.has_hashes() {
+    if !is_drawn || !is_whole {
         return Vec::new();
     }
     let Some(leader) = run.observer.leader() else { return Vec::new() };

@@ -31,7 +31,7 @@ const LAST_ELECTIONS: u64 = 4;
 pub(super) async fn stall(run: &RunContext, client: &Client, members: &[Member]) -> Vec<Member> {
     let mut stream = run.environment.streams_now().open("converge hanging", 0, 0);
     let is_whole = members.len() == run.plan.members as usize;
-    if stream.below(ONE_IN) != 0 || !is_whole || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 || !is_whole {
         return Vec::new();
     }
     let member = members[stream.below(members.len() as u64) as usize];

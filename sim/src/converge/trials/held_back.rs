@@ -39,7 +39,7 @@ const STEP: Duration = Duration::from_millis(20);
 pub(super) async fn hold(run: &RunContext, client: &Client, members: &[Member]) -> Vec<Member> {
     let mut stream = run.environment.streams_now().open("converge held back", 0, 0);
     let is_whole = members.len() == run.plan.members as usize;
-    let leader = run.observer.leader().filter(|_| is_whole && run.custom.system.has_hashes());
+    let leader = run.observer.leader().filter(|_| is_whole);
     let Some(leader) = leader else { return Vec::new() };
     let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
     let (trial, from_ns) = (Trial { run, client, leader }, run.environment.now_ns());

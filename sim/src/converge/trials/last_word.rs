@@ -37,7 +37,7 @@ const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
 pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) {
     let mut stream = run.environment.streams_now().open("converge last word", 0, 0);
     let is_whole = members.len() >= 3 && members.len() == run.plan.members as usize;
-    if stream.below(ONE_IN) != 0 || !is_whole || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 || !is_whole {
         return;
     }
     let from_ns = run.environment.now_ns();

@@ -34,7 +34,7 @@ pub(super) async fn read(run: &RunContext, client: &mut Client, members: &[Membe
     let mut stream = run.environment.streams_now().open("converge long read", 0, 0);
     let has_pieces = run.plan.limits.response_bytes <= LARGE_BYTES as u64;
     let is_drawn = stream.below(ONE_IN) == 0;
-    if !is_drawn || !has_pieces || members.is_empty() || !run.custom.system.has_hashes() {
+    if !is_drawn || !has_pieces || members.is_empty() {
         return;
     }
     let at = members[stream.below(members.len() as u64) as usize];

@@ -44,7 +44,7 @@ const CONNECTED: Duration = Duration::from_millis(400);
 pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) {
     let mut stream = run.environment.streams_now().open("converge lost answers", 0, 0);
     let is_whole = members.len() >= 3 && members.len() == run.plan.members as usize;
-    if stream.below(ONE_IN) != 0 || !is_whole || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 || !is_whole {
         return;
     }
     let Some(leader) = run.observer.leader() else { return };

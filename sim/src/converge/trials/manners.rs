@@ -34,7 +34,7 @@ const LISTEN_NS: u64 = 400 * MILLISECOND_NS;
 /// Watches at one member, in some runs.
 pub(super) async fn watch(run: &RunContext, client: &Client, members: &[Member]) {
     let mut stream = run.environment.streams_now().open("converge manners", 0, 0);
-    if stream.below(ONE_IN) != 0 || members.is_empty() || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 || members.is_empty() {
         return;
     }
     let member = members[stream.below(members.len() as u64) as usize];

@@ -34,7 +34,7 @@ impl Attempt<'_> {
         let (run, members) = (self.run, self.members());
         let mut stream = run.environment.streams_now().open("converge over quota", 0, 0);
         let is_whole = members.len() == run.plan.members as usize && !run.plan_damages_disks();
-        if stream.below(ONE_IN) != 0 || !is_whole || !run.custom.system.has_hashes() {
+        if stream.below(ONE_IN) != 0 || !is_whole {
             return Ok(());
         }
         let at = members[stream.below(members.len() as u64) as usize];

@@ -38,7 +38,7 @@ impl Attempt<'_> {
         let is_whole = members.len() >= 3
             && members.len() == run.plan.members as usize
             && members.iter().all(|member| run.atlas.is_whole(*member));
-        if stream.below(ONE_IN) != 0 || !is_whole || !run.custom.system.has_hashes() {
+        if stream.below(ONE_IN) != 0 || !is_whole {
             return Ok(());
         }
         let Some(leader) = run.observer.leader() else { return Ok(()) };

@@ -3,6 +3,8 @@
 //! Either the changes make no sense, some of them about a learner that never starts and is removed again. Or the
 //! largest minority has just frozen, so that one member more or one live member less would cost the quorum.
 
+mod steady;
+
 use std::time::Duration;
 
 use mettle_api::etcdserverpb::Member as Listed;
@@ -44,7 +46,7 @@ impl Attempt<'_> {
         let mut stream = run.environment.streams_now().open("converge refused changes", 0, 0);
         let drawn = stream.below(ONE_IN);
         let is_whole = members.len() == run.plan.members as usize && !run.plan_damages_disks();
-        if drawn > 1 || !is_whole || !run.custom.system.has_hashes() {
+        if drawn > 1 || !is_whole {
             return Ok(());
         }
         // Whoever asked for the members during the traffic expects those of the plan.
@@ -63,6 +65,7 @@ impl Attempt<'_> {
         let asker = Asker { run, client, at, before: &before };
         let from_ns = run.environment.now_ns();
         let struck = if drawn == 0 {
+            Box::pin(asker.stays_connected(&members)).await;
             asker.senseless().await;
             asker.absent_learner().await?;
             vec![at]

@@ -31,7 +31,7 @@ impl Attempt<'_> {
         let fills = |fault: &Fault| matches!(fault, Fault::Disk(Planned::DiskFull { .. }));
         let has_full = run.plan.faults.iter().any(|planned| fills(&planned.fault));
         let is_whole = members.len() == run.plan.members as usize;
-        if !has_full || !is_whole || !run.custom.system.has_hashes() {
+        if !has_full || !is_whole {
             return Ok(());
         }
         let leader = run.observer.leader();

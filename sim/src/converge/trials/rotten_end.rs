@@ -32,7 +32,7 @@ impl Attempt<'_> {
         let is_whole =
             members.len() == run.plan.members as usize && !run.atlas.is_short(run.plan.members);
         let has_rot = run.plan.faults.iter().any(|planned| rots(&planned.fault));
-        if !has_rot || !is_whole || !run.custom.system.has_hashes() {
+        if !has_rot || !is_whole {
             return Ok(());
         }
         let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));

@@ -46,7 +46,7 @@ impl Attempt<'_> {
     pub(super) async fn stop_the_leader(&mut self, client: &mut Client) -> Result<(), String> {
         let run = self.run;
         let mut stream = run.environment.streams_now().open("converge stepping down", 0, 0);
-        if stream.below(ONE_IN) != 0 || run.plan.members < 3 || !run.custom.system.has_hashes() {
+        if stream.below(ONE_IN) != 0 || run.plan.members < 3 {
             return Ok(());
         }
         let is_alone = stream.below(ALONE_ONE_IN) == 0;

@@ -30,7 +30,7 @@ pub(super) async fn go(run: &RunContext, client: &mut Client, members: &[Member]
     let leader = run.observer.leader().filter(|leader| members.contains(leader));
     let heir = members.iter().copied().find(|member| Some(*member) != leader);
     let (Some(leader), Some(heir)) = (leader, heir) else { return };
-    if stream.below(ONE_IN) != 0 || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 {
         return;
     }
     let deadline_ns = run.plan.traffic.deadline_ns;

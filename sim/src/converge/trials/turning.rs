@@ -36,7 +36,7 @@ const ELECTIONS: u64 = 3;
 /// Slows the disks of some runs, and writes at every member until the time is over.
 pub(super) async fn hold(run: &RunContext, client: &Client, members: &[Member]) {
     let mut stream = run.environment.streams_now().open("converge turning", 0, 0);
-    if stream.below(ONE_IN) != 0 || !run.custom.system.has_hashes() {
+    if stream.below(ONE_IN) != 0 {
         return;
     }
     let (cluster, disks) = (&run.plan.cluster, &run.environment.disk);

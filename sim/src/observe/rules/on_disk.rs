@@ -1,6 +1,6 @@
 //! What a member says must agree with what lies on the members' disks.
 
-use mettle_server::probe::Fact;
+use mettle_server::probe::{Fact, Note, Talk, Word};
 
 use super::Rules;
 use crate::member::Member;
@@ -59,6 +59,14 @@ impl Rules {
         }
     }
 
+    /// Holds what a heartbeat calls committed against the disk of its sender.
+    pub fn beats(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
+        let Talk::Says(Note { word: Word::Heartbeat { commit, .. }, .. }) = *talk else { return };
+        let durable = &mut self.durable;
+        let broken = self.remembered.tells(member, commit, || durable.commit_of(media, member));
+        self.note(now_ns, broken);
+    }
+
     /// Holds what a member promises, or has read of its promises, against its disk.
     pub(super) fn promise(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
         if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
@@ -87,6 +95,10 @@ impl Rules {
                 self.vote_of.retain(|(voter, _), _| *voter != member);
                 self.durable.begins_new_log(member);
                 self.promises.begins_new_log(member, self.durable.is_damaged(member))
+            }
+            Fact::ChangesMembers { index, .. } => {
+                self.remembered.changes(member, index);
+                None
             }
             Fact::StandsAt { index } => {
                 self.promises.stands(member, index);

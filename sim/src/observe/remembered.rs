@@ -1,0 +1,61 @@
+//! A leader tells others that a change of members is committed only when its own disk says so.
+//!
+//! A removed member leaves when it hears of the commit. A leader that forgets the commit in a crash goes by the
+//! members from before, and may wait for the removed member for ever.
+
+use std::collections::BTreeMap;
+
+use super::durable::Broken;
+use crate::member::Member;
+
+/// A heartbeat names no change of members that its sender could forget.
+const CHANGE_REMEMBERED: &str = "a change of members is told only when durable";
+
+/// The last change that each member has committed since its start, until the member's disk was asked about that change.
+#[derive(Debug, Default)]
+pub(super) struct Remembered(BTreeMap<Member, u64>);
+
+impl Remembered {
+    /// A member is about to start.
+    pub(super) fn starts(&mut self, member: Member) {
+        self.0.remove(&member);
+    }
+
+    /// A member commits the change of members in this entry.
+    pub(super) fn changes(&mut self, member: Member, index: u64) {
+        self.0.insert(member, index);
+    }
+
+    /// A member tells another of a commit index. `durable` gives the commit index on the teller's disk, if known.
+    pub(super) fn tells(
+        &mut self,
+        member: Member,
+        commit: u64,
+        durable: impl FnOnce() -> Option<u64>,
+    ) -> Broken {
+        let change = self.0.get(&member).copied().filter(|change| *change <= commit)?;
+        self.0.remove(&member);
+        let durable = durable().filter(|durable| *durable < change)?;
+        let reason = format!(
+            "{member} tells that the change of members in entry {change} is committed, and its disk \
+             says so of the entries up to {durable}"
+        );
+        Some((CHANGE_REMEMBERED, reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_on_the_disk_before_it_is_told() {
+        let holds = |commit, durable| {
+            let (mut rule, member) = (Remembered::default(), Member::new(1));
+            rule.changes(member, 7);
+            rule.tells(member, commit, || durable).is_none()
+        };
+        assert!(holds(6, Some(2)) && holds(9, Some(7)) && holds(7, None));
+        assert!(!holds(7, Some(6)) && !holds(9, Some(6)));
+    }
+}
