@@ -154,6 +154,12 @@ impl Config {
         urls
     }
 
+    /// The URL at which peers reach this member, if the flags name one: the first that is declared.
+    pub fn own_peer_url(&self) -> Option<String> {
+        let own = self.initial_cluster.iter().find(|member| member.name == self.name)?;
+        own.peer_urls.first().filter(|url| *url != UNSAID).cloned()
+    }
+
     /// The id of a member that is added at this moment (seconds since 1970).
     ///
     /// # Source
@@ -191,6 +197,9 @@ impl Config {
         Ok(Identity { cluster_id: cluster_id(ids), member_id: own })
     }
 }
+
+/// The peer URL of a member whose flags name none.
+pub const UNSAID: &str = "http://localhost:2380";
 
 /// The id of the cluster that began with these members.
 pub fn cluster_id(mut founders: Vec<u64>) -> u64 {

@@ -63,7 +63,7 @@ pub struct Flags {
     listen_peer_urls: Vec<String>,
     /// What peers are told to connect to
     #[arg(long, env = "ETCD_INITIAL_ADVERTISE_PEER_URLS", value_delimiter = ',')]
-    #[arg(value_name = "URL,…", default_value = own_urls::UNSAID)]
+    #[arg(value_name = "URL,…", default_value = crate::config::UNSAID)]
     initial_advertise_peer_urls: Vec<String>,
     /// All members at the start [default: NAME=its peer URLs]
     #[arg(long, env = "ETCD_INITIAL_CLUSTER", value_name = "NAME=URL,…")]

@@ -42,7 +42,7 @@ impl Inbox for Taker {
 }
 
 /// A stream of member 2, begun as it has to be: the first byte says what the stream is for, each piece is a message
-/// with its checksum. The rest is sent without one as well.
+/// with its checksum. The rest is sent without one as well, and beside a head.
 pub fn peer(bytes: &[u8]) {
     static WORLD: LazyLock<(Runtime, Platform)> = LazyLock::new(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -50,16 +50,18 @@ pub fn peer(bytes: &[u8]) {
     });
     let Some((method, messages)) = bytes.split_first() else { return };
     let method = PEER_METHODS[usize::from(*method) % PEER_METHODS.len()];
+    let sealed = |message| [&crc32c::crc32c(message).to_le_bytes()[..], message].concat();
     let mut body = framed(&Frame { head: Some(head()), ..Frame::default() }.encode_to_vec());
     for (number, message) in (0..).zip(pieces(messages)) {
-        let sealed = [&crc32c::crc32c(message).to_le_bytes()[..], message].concat();
-        let frame = Frame { head: None, payload: sealed.into(), number };
+        let frame = Frame { head: None, payload: sealed(message).into(), number };
         body.extend(framed(&frame.encode_to_vec()));
     }
+    let beside = Frame { head: Some(head()), payload: sealed(messages).into(), number: 0 };
     let (runtime, platform) = &*WORLD;
     runtime.block_on(async {
         ask(platform, method, body).await;
         ask(platform, method, framed(messages)).await;
+        ask(platform, method, framed(&beside.encode_to_vec())).await;
     });
 }
 

@@ -215,6 +215,11 @@ pub trait Net: Send + Sync + 'static {
     fn secure(&self, addr: SocketAddr, host: &str) {
         let _ = (addr, host);
     }
+    /// Whether a connection to `addr` is encrypted.
+    fn is_secure(&self, addr: SocketAddr) -> bool {
+        let _ = addr;
+        false
+    }
     /// From now on `addr` stands for the name in `HOST:PORT`, which is looked up at each connection: another
     /// machine may have it by then. Nothing where there are no names.
     fn named(&self, addr: SocketAddr, place: &str) {

@@ -10,10 +10,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
 use super::addresses::in_url;
 use super::{FlagError, Flags};
-use crate::config::{InitialMember, host, place};
-
-/// The flag's default, which nobody has written.
-pub(super) const UNSAID: &str = "http://localhost:2380";
+use crate::config::{InitialMember, UNSAID, host, place};
 
 impl Flags {
     /// The URLs that clients are told to connect to: the listen URLs, unless others are named.

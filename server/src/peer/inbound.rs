@@ -34,6 +34,8 @@ const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
 /// A stream on which nothing whole came for so many times the patience is ended: the sender says that it
 /// is there after each, and the bytes may be out of step.
 const SILENT_TIMES: u32 = 3;
+/// A longer URL beside a head is not looked at.
+const SAID_BYTES_MAX: usize = 1 << 10;
 
 /// What comes on a stream, and who notices that nothing comes.
 struct Frames<'a> {
@@ -169,9 +171,10 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<StreamEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
         let (from, said) = self.welcome(&mut frames).await?;
-        let own_urls = if said.is_empty() { Vec::new() } else { open(&said)? };
+        let own_url =
+            if said.is_empty() || said.len() > SAID_BYTES_MAX { None } else { open(&said)? };
         let counts = self.traffic.with(from.member);
-        let _connected = counts.connects(self.clock.now(), own_urls);
+        let _connected = counts.connects(self.clock.now(), own_url);
         loop {
             let frame = frames.next(self.patience * SILENT_TIMES).await?;
             counts.hears(self.clock.now());

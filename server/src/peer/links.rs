@@ -58,16 +58,15 @@ impl Links {
         inbox: impl Inbox,
         spawn: Spawn,
     ) -> Links {
-        let WaySettings { outbox_messages, outbox_bytes, silence_max, traffic, own_urls } =
-            settings;
-        let own_urls = Bytes::from(seal(&own_urls));
+        let WaySettings { outbox_messages, outbox_bytes, silence_max, traffic, own_url } = settings;
+        let own_url = Bytes::from(seal(&own_url));
         let begin = move |id: NodeId, addr: SocketAddr| {
             let counts = traffic.with(id);
             counts.hears(platform.clock.now());
             let place = Arc::new(Whereabouts::new(addr, Arc::clone(&counts)));
             let way = || {
                 let to = To { id, place: Arc::clone(&place), counts: Arc::clone(&counts) };
-                Way::new(&platform, own, own_urls.clone(), to, silence_max, inbox.clone())
+                Way::new(&platform, own, own_url.clone(), to, silence_max, inbox.clone())
             };
             let (rest, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run(way(), emptier)));

@@ -83,7 +83,7 @@ pub struct WaySettings {
     /// Where is counted what goes over them.
     pub traffic: Traffic,
     /// Where this member says that it is reached, by its flags.
-    pub own_urls: Vec<String>,
+    pub own_url: Option<String>,
 }
 
 /// The ways to all peers.

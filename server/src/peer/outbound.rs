@@ -1,5 +1,6 @@
 //! The sending side of one way to one peer: connects, says who speaks, writes what comes, starts again.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +33,14 @@ const FRAMES_MAX: usize = 8;
 /// Works until the outbox is closed. What waits while the way is broken is thrown away: it is old,
 /// and the core says it anew when it matters. This way is always in use, so it finds out for all ways where the peer is.
 pub(super) async fn run<I: Inbox>(mut way: Way<I>, mut outbox: Emptier) {
-    while !way.stream(&mut outbox).await {
-        way.place.missed(&*way.platform.net);
+    loop {
+        let began = way.platform.clock.now();
+        if way.stream(&mut outbox).await {
+            return;
+        }
+        // No connection to an address without the peer lasts so long.
+        let has_held = way.platform.clock.now() > began + CONNECT_TIMEOUT + 2 * way.beat_after;
+        way.place.missed(&*way.platform.net, has_held);
         way.lose(&mut outbox).await;
     }
 }
@@ -65,16 +72,16 @@ pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier
 pub(super) struct Way<I> {
     platform: Platform,
     own: Speaker,
-    /// The URLs of this member, sealed.
-    own_urls: Bytes,
+    /// The URL of this member, sealed.
+    own_url: Bytes,
     to: NodeId,
     place: Arc<Whereabouts>,
     inbox: I,
     channel: Channel,
     /// After so long without a message the sender says that it is there.
     beat_after: Duration,
-    /// Why the peer was not reached, as it was said last; empty once a stream has held.
-    told: String,
+    /// Why the peer was not reached at each address, as it was said last; empty once a stream has held.
+    told: BTreeMap<SocketAddr, String>,
     counts: Arc<Counts>,
 }
 
@@ -90,7 +97,7 @@ impl<I: Inbox> Way<I> {
     pub(super) fn new(
         platform: &Platform,
         own: Speaker,
-        own_urls: Bytes,
+        own_url: Bytes,
         To { id, place, counts }: To,
         silence_max: Duration,
         inbox: I,
@@ -98,13 +105,13 @@ impl<I: Inbox> Way<I> {
         Way {
             platform: platform.clone(),
             own,
-            own_urls,
+            own_url,
             to: id,
             channel: lasting(platform, place.now(), silence_max),
             place,
             inbox,
             beat_after: silence_max,
-            told: String::new(),
+            told: BTreeMap::new(),
             counts,
         }
     }
@@ -146,7 +153,7 @@ impl<I: Inbox> Way<I> {
 
     /// Puts the head and then what comes on the wire; true when the outbox was closed.
     async fn feed(&mut self, frames: &mpsc::Sender<Frame>, outbox: &mut Emptier) -> bool {
-        let first = Frame { payload: self.own_urls.clone(), ..head(self.own, self.to) };
+        let first = Frame { payload: self.own_url.clone(), ..head(self.own, self.to) };
         if frames.send(first).await.is_err() {
             return false;
         }
@@ -191,9 +198,9 @@ impl<I: Inbox> Way<I> {
         if let Some(disowned) = refused(status, peer, self.own) {
             let _ = self.inbox.give(Received::Disowned(disowned)).await;
         }
-        if self.told != status.message() {
-            status.message().clone_into(&mut self.told);
-            let (addr, why) = (self.platform.net.place_of(self.channel.to()), &self.told);
+        let (to, why) = (self.channel.to(), status.message());
+        if self.told.insert(to, why.to_owned()).is_none_or(|told| told != why) {
+            let addr = self.platform.net.place_of(to);
             tracing::warn!(to = format_args!("{:x}", self.to), %addr, why, "peer not reached");
         }
     }

@@ -52,8 +52,8 @@ pub struct Counts {
     beat_at: Mutex<Option<Instant>>,
     /// When the peer connected. Each of its streams holds the time, which is gone with the last of them.
     connected: Mutex<Weak<Instant>>,
-    /// The URLs that the peer named as its own, at the head of its last stream.
-    own_urls: Mutex<Vec<String>>,
+    /// The URL that the peer named as its own, at the head of its last stream.
+    own_url: Mutex<Option<String>>,
     /// How long the peer took to answer a heartbeat.
     pub round_trips: Times,
 }
@@ -74,20 +74,20 @@ impl Counts {
         self.beat_at.lock().expect("no holder panics").get_or_insert(now);
     }
 
-    /// The peer has opened a stream and named its URLs. The peer is connected until the last answer of this function
+    /// The peer has opened a stream and named its URL. The peer is connected until the last answer of this function
     /// is dropped.
-    pub(super) fn connects(&self, now: Instant, own_urls: Vec<String>) -> Arc<Instant> {
-        *self.own_urls.lock().expect("no holder panics") = own_urls;
+    pub(super) fn connects(&self, now: Instant, own_url: Option<String>) -> Arc<Instant> {
+        *self.own_url.lock().expect("no holder panics") = own_url;
         let mut connected = self.connected.lock().expect("no holder panics");
         let since = connected.upgrade().unwrap_or_else(|| Arc::new(now));
         *connected = Arc::downgrade(&since);
         since
     }
 
-    /// The URLs that the peer names as its own, while the peer is connected.
-    pub(super) fn own_urls(&self) -> Option<Vec<String>> {
+    /// The URL that the peer names as its own, while the peer is connected.
+    pub(super) fn own_url(&self) -> Option<String> {
         self.connected.lock().expect("no holder panics").upgrade()?;
-        Some(self.own_urls.lock().expect("no holder panics").clone())
+        self.own_url.lock().expect("no holder panics").clone()
     }
 
     /// A message of so many bytes came from the peer.
@@ -163,13 +163,13 @@ mod tests {
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         assert_eq!(traffic.connected_since(7), None);
-        let first = traffic.with(7).connects(at(1), Vec::new());
-        let second = traffic.with(7).connects(at(2), Vec::new());
+        let first = traffic.with(7).connects(at(1), None);
+        let second = traffic.with(7).connects(at(2), None);
         drop(first);
         assert_eq!(traffic.connected_since(7), Some(at(1)));
         drop(second);
         assert_eq!(traffic.connected_since(7), None);
-        let _again = traffic.with(7).connects(at(3), Vec::new());
+        let _again = traffic.with(7).connects(at(3), None);
         assert_eq!(traffic.connected_since(7), Some(at(3)));
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The two differ while a member moves. The cluster is told first, and the member listens at its old address until an
 //! operator starts it again. A peer that was away hears of the move last. So a member says its own URL at the head of
-//! each stream. That word counts only where the listed address has failed, and only while the peer is connected: flags
-//! that name a wrong URL do no harm (docs/decisions/0028).
+//! each stream. Flags may be out of date, so that URL is tried only when the listed address has failed, the peer is
+//! connected, and both addresses are encrypted or neither is (docs/decisions/0028).
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -50,15 +50,22 @@ impl Whereabouts {
         *self.tried.lock().expect("no holder panics")
     }
 
-    /// The peer was not reached at the present address. The other address is next, if there is one.
-    pub(super) fn missed(&self, net: &dyn Net) {
-        self.turn(|urls| reach(net, urls));
+    /// A stream to the present address has ended. The other address is next, if there is one. The listed address is
+    /// tried again where the stream `has_held` for a while.
+    pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
+        self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));
     }
 
-    fn turn(&self, reach: impl FnOnce(&[String]) -> Option<SocketAddr>) {
+    fn turn(
+        &self,
+        has_held: bool,
+        is_encrypted: bool,
+        reach: impl FnOnce(String) -> Option<SocketAddr>,
+    ) {
         let mut tried = self.tried.lock().expect("no holder panics");
-        let said = self.counts.own_urls().filter(|_| *tried == self.listed);
-        *tried = said.and_then(|urls| reach(&urls)).unwrap_or(self.listed);
+        let is_due = *tried == self.listed && !has_held;
+        let said = self.counts.own_url().filter(|url| is_due && is_secure(url) == is_encrypted);
+        *tried = said.and_then(reach).unwrap_or(self.listed);
         if *tried != self.listed {
             probe!("peer looked for where it says that it is");
         }
@@ -76,13 +83,16 @@ mod tests {
     fn the_word_of_a_connected_peer_takes_turns_with_the_list() {
         let counts = Arc::new(Counts::default());
         let place = Whereabouts::new(([10, 0, 0, 1], 1).into(), Arc::clone(&counts));
-        let next = || {
-            place.turn(|urls| peer_addr(&urls[0]).ok());
+        let after = |has_held, is_encrypted| {
+            place.turn(has_held, is_encrypted, |url| peer_addr(&url).ok());
             place.now().port()
         };
+        let next = || after(false, false);
         assert_eq!(next(), 1, "the peer has said nothing");
-        let says = |url: &str| counts.connects(Instant::now(), vec![url.to_owned()]);
+        let says = |url: &str| counts.connects(Instant::now(), Some(url.to_owned()));
         let stream = says("http://10.0.0.1:2");
+        assert_eq!(after(true, false), 1, "the peer was at the listed address just now");
+        assert_eq!(after(false, true), 1, "nothing goes in the clear for a peer's word");
         assert_eq!([next(), next(), next()], [2, 1, 2]);
         drop(stream);
         assert_eq!([next(), next()], [1, 1], "the peer is gone");

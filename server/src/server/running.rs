@@ -72,7 +72,7 @@ impl Running {
             outbox_bytes: config.limits.outbox_bytes,
             silence_max: config.election_timeout,
             traffic: traffic.clone(),
-            own_urls: config.own_peer_urls(),
+            own_url: config.own_peer_url(),
         };
         let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let metrics = Arc::new(Metrics::default());

@@ -58,6 +58,10 @@ impl Net for RealNet {
         self.tls.expect(addr, host);
     }
 
+    fn is_secure(&self, addr: SocketAddr) -> bool {
+        self.tls.connector(addr).is_some()
+    }
+
     fn named(&self, addr: SocketAddr, place: &str) {
         self.names.write().expect("no holder panics").insert(addr, place.to_owned());
     }
