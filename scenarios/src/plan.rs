@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::LoadError;
 use crate::error::Complaint;
-use crate::fault::{Fault, Group, Start, Target, Trigger};
+use crate::fault::{Fault, Group, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
 use crate::settings::{
     ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
@@ -81,6 +81,17 @@ impl Plan {
         let changes =
             |fault: &Fault| matches!(fault, Fault::Operator(act) if act.changes_members());
         self.faults.iter().any(|planned| changes(&planned.fault))
+    }
+
+    /// Whether a fault holds up the clock or the process of a member, whose time is then another than the world's.
+    pub fn holds_up_members(&self) -> bool {
+        self.faults.iter().any(|planned| {
+            matches!(
+                planned.fault,
+                Fault::Clock(_)
+                    | Fault::Process(ProcessFault::Pause | ProcessFault::SlowCpu { .. })
+            )
+        })
     }
 
     /// The plan as text: pretty JSON with a line feed at its end; each step of the tape has a line.

@@ -187,9 +187,7 @@ impl Hook for Observer {
     fn talk(&self, talk: &Talk<'_>) {
         let Some(member) = self.speaker() else { return };
         let now_ns = self.0.environment.now_ns();
-        let mut state = self.state();
-        state.rules.talk(now_ns, member, talk, &self.0.environment.disk);
-        state.rules.beats(now_ns, member, talk, &self.0.environment.disk);
+        self.state().rules.talk(now_ns, member, talk, &self.0.environment.disk);
     }
 
     fn planted(&self, bug: &'static str) -> bool {

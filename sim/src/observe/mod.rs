@@ -28,6 +28,7 @@ mod remembered;
 mod rules;
 #[cfg(madsim)]
 mod simulated_media;
+mod spared;
 mod standings;
 mod talks;
 mod timeouts;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{DiskFault, Fault, ProcessFault};
+use mettle_scenarios::fault::{DiskFault, Fault};
 
 use super::durable::Broken;
 use crate::member::Member;
@@ -32,15 +32,10 @@ impl Office {
     /// For the members of a plan.
     pub(super) fn of(plan: &Plan) -> Office {
         let slows = |fault: &Fault| {
-            let disk = matches!(
-                fault,
-                Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. })
-            );
-            let process =
-                matches!(fault, Fault::Process(ProcessFault::Pause | ProcessFault::SlowCpu { .. }));
-            disk || process || matches!(fault, Fault::Clock(_))
+            matches!(fault, Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. }))
         };
-        let is_slow = plan.faults.iter().any(|planned| slows(&planned.fault));
+        let is_slow =
+            plan.holds_up_members() || plan.faults.iter().any(|planned| slows(&planned.fault));
         let patience_ns = TIMEOUTS * plan.cluster.election_ms * 1_000_000;
         Office { patience_ns: (!is_slow).then_some(patience_ns), ..Office::default() }
     }

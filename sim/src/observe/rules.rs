@@ -28,6 +28,7 @@ use super::office::Office;
 use super::promises::Promises;
 use super::raft::Raft;
 use super::remembered::Remembered;
+use super::spared::Spared;
 use super::talks::Talks;
 use super::timeouts::Timeouts;
 use super::vouched::Vouched;
@@ -58,6 +59,7 @@ pub struct Rules {
     vouched: Vouched,
     goes_by: GoesBy,
     remembered: Remembered,
+    spared: Spared,
     #[cfg(madsim)]
     idle: Idle,
     #[cfg(madsim)]
@@ -83,6 +85,7 @@ impl Rules {
         Rules {
             office: Office::of(plan),
             length: Length::of(plan),
+            spared: Spared::of(plan),
             #[cfg(madsim)]
             calm: Calm::of(plan),
             ..Rules::new(plan.members, reader)
@@ -137,8 +140,9 @@ impl Rules {
     /// Takes in what happens in the consensus of `member` at `now_ns`.
     pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
         self.care.talk(member, talk, media);
-        let broken = self.talks.hear(member, talk);
+        let broken = self.talks.hear(member, talk).or(self.spared.hear(now_ns, member, talk));
         self.note(now_ns, broken);
+        self.beats(now_ns, member, talk, media);
     }
 
     /// Takes in that `member` has reached a probe at `now_ns`.

@@ -8,9 +8,6 @@
 
 use std::time::Duration;
 
-use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{Fault, ProcessFault};
-
 use crate::host::Host;
 use crate::member::Member;
 use crate::recorder::Breach;
@@ -26,7 +23,7 @@ const TIMEOUTS: u64 = 3;
 pub(super) async fn watch(run: RunContext) {
     let election_ns = run.plan.cluster.election_ms * 1_000_000;
     let long_ns = TIMEOUTS * election_ns;
-    if !keeps_time(&run.plan) || run.plan.replaces_members() {
+    if run.plan.holds_up_members() || run.plan.replaces_members() {
         return;
     }
     loop {
@@ -58,14 +55,4 @@ fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option
              quorum takes {needed}"
         )
     })
-}
-
-/// Whether no fault of the plan holds up a member's clock or process.
-fn keeps_time(plan: &Plan) -> bool {
-    let holds_up = |fault: &Fault| {
-        let process =
-            matches!(fault, Fault::Process(ProcessFault::Pause | ProcessFault::SlowCpu { .. }));
-        process || matches!(fault, Fault::Clock(_))
-    };
-    !plan.faults.iter().any(|planned| holds_up(&planned.fault))
 }

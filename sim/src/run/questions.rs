@@ -43,10 +43,29 @@ pub(super) async fn ask(run: RunContext) {
         // A member that is down or cut off answers with an error, and so does one without a leader.
         let Ok(answer) = answer else { continue };
         run.recorder.count(Count::QuestionsAnswered);
+        #[cfg(madsim)]
+        is_term_durable(&run, member, &answer);
         let most = 1 + run.recorder.writes();
         if let Some((rule, reason)) = rules.hear(member, &answer, most) {
             run.broken(rule, reason);
         }
+    }
+}
+
+/// A member names no term that a crash could take from that member.
+#[cfg(madsim)]
+fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
+    let header = match answer {
+        Answer::Members(answer) => answer.header,
+        Answer::Status(answer) => answer.header,
+        Answer::Hash { answer, .. } => answer.header,
+        Answer::State(answer) => answer.header,
+        Answer::Health(_) | Answer::GoesBack => None,
+    };
+    let told = header.map_or(0, |header| header.raft_term);
+    if let Some(durable) = run.observer.durable_term(member).filter(|durable| *durable < told) {
+        let reason = format!("{member} answers in term {told}, and its disk holds term {durable}");
+        run.broken("a term is told only when durable", reason);
     }
 }
 

@@ -71,6 +71,11 @@ impl Observer {
         self.state().rules.holds_a_log(member, &self.0.environment.disk)
     }
 
+    /// The term on a member's disk, unless a fault has damaged that disk.
+    pub fn durable_term(&self, member: Member) -> Option<u64> {
+        self.state().rules.durable_term(member, &self.0.environment.disk)
+    }
+
     /// A fault is about to damage a member's disk.
     pub fn disk_damaged(&self, member: Member, damage: Damage) {
         self.state().rules.disk_damaged(member, damage, &self.0.environment.disk);

@@ -59,8 +59,25 @@ impl Rules {
         }
     }
 
+    /// The term on a member's disk, unless a fault has damaged that disk.
+    #[cfg(madsim)]
+    pub(in crate::observe) fn durable_term(
+        &mut self,
+        member: Member,
+        media: &dyn Media,
+    ) -> Option<u64> {
+        let log = self.durable.log_of(media, member);
+        log.map(|log| log.term).filter(|_| !self.durable.is_damaged(member))
+    }
+
     /// Holds what a heartbeat calls committed against the disk of its sender.
-    pub fn beats(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
+    pub(super) fn beats(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        talk: &Talk<'_>,
+        media: &dyn Media,
+    ) {
         let Talk::Says(Note { word: Word::Heartbeat { commit, .. }, .. }) = *talk else { return };
         let durable = &mut self.durable;
         let broken = self.remembered.tells(member, commit, || durable.commit_of(media, member));
