@@ -92,7 +92,7 @@ static MEMBER: LazyLock<Member> = LazyLock::new(|| {
     let (tell, serves) = mpsc::channel();
     let platform = platform(&folder).expect("a platform");
     // Whoever is told twice has gone on.
-    let tell = Arc::new(move || drop(tell.send(())));
+    let tell = Arc::new(move || tell.send(()).unwrap_or(()));
     let listening = server::Listening { tell, patience: PATIENCE };
     runtime.spawn(async move {
         let ended =

@@ -157,7 +157,7 @@ pub fn etcd_file(bytes: &[u8]) {
 
 /// A segment of etcd's log.
 pub fn etcd_log(bytes: &[u8]) {
-    let _ = last_request(bytes);
+    let _ = last_request(bytes, &|lease| lease % 2 == 0);
 }
 
 /// A command line: words with a zero byte between them; or a configuration file, when the first byte is one.
