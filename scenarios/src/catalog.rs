@@ -100,8 +100,9 @@ mod tests {
     use crate::{Scenario, load};
 
     /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
-    const PROBES: [&str; 9] = [
+    const PROBES: [&str; 10] = [
         "compaction applied",
+        "consensus follower needs a snapshot",
         "consensus vote given",
         "log cut",
         "snapshot goes on over another connection",
