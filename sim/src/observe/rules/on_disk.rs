@@ -66,8 +66,12 @@ impl Rules {
         member: Member,
         media: &dyn Media,
     ) -> Option<u64> {
-        let log = self.durable.log_of(media, member);
-        log.map(|log| log.term).filter(|_| !self.durable.is_damaged(member))
+        let log = self.durable.log_of(media, member)?;
+        if log.last == 0 {
+            return (!self.durable.is_damaged(member)).then_some(log.term);
+        }
+        // A start also takes the term of the state. Only an entry behind the state shows how late that term can be.
+        self.durable.last_entry(media, member).map(|last| last.term.max(log.term))
     }
 
     /// Holds what a heartbeat calls committed against the disk of its sender.
