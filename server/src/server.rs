@@ -18,6 +18,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::maybe_done;
 use tokio::sync::mpsc;
 
 use crate::config::Config;
@@ -77,12 +78,21 @@ pub async fn run_and_tell(
     listening: Option<Listening>,
 ) -> Result<(), Fatal> {
     let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
-    match run_until(config, platform, stop, listening).await {
-        Ok(()) => {
-            tracing::info!("stopped");
-            Ok(())
-        }
-        Err(fatal) => Err(repair::leave_word(fatal, members, &disk).await),
+    let clock = platform.clock.clone();
+    // Awaited a second time below, whether or not it is over by then.
+    let mut stop = std::pin::pin!(maybe_done(stop));
+    let Err(fatal) = run_until(config, platform, &mut stop, listening).await else {
+        tracing::info!("stopped");
+        return Ok(());
+    };
+    let overdue = async {
+        stop.await;
+        clock.sleep(STOP_TIMEOUT).await;
+    };
+    tokio::select! {
+        biased;
+        fatal = repair::leave_word(fatal, members, &disk) => Err(fatal),
+        () = overdue => Err(Fatal::NotStopped(STOP_TIMEOUT)),
     }
 }
 

@@ -1,7 +1,7 @@
 //! A member is never half alive: a task that is gone ends it, and it stops though its disk hangs.
 
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -29,6 +29,10 @@ pub(crate) const STORE_HANGS: u8 = 2;
 const SYNC_PANICS: u8 = 3;
 /// The next read of the store panics.
 const READ_PANICS: u8 = 4;
+/// The file that tells the next process of damage never opens.
+const WORD_HANGS: u8 = 5;
+/// The member waits for that file.
+const WAITS_FOR_WORD: u8 = 6;
 /// So many syncs above this come to an end, and no other.
 const SYNCS_HANG: u8 = 100;
 /// One more comes to an end.
@@ -52,6 +56,11 @@ impl Disk for Trap {
         path: &'a str,
         mode: Open,
     ) -> BoxFuture<'a, std::io::Result<Arc<dyn File>>> {
+        let is_word = path == "state.lost" && matches!(mode, Open::Truncate);
+        if is_word && self.mode.load(Ordering::Relaxed) == WORD_HANGS {
+            self.mode.store(WAITS_FOR_WORD, Ordering::Relaxed);
+            return Box::pin(std::future::pending());
+        }
         Box::pin(async move {
             let file = self.disk.open(path, mode).await?;
             Ok(Arc::new(TrapFile { file, mode: self.mode.clone() }) as Arc<dyn File>)
@@ -138,8 +147,16 @@ async fn serve(name: &str) -> Served {
 
 /// A member alone whose disk is in this mode from the first.
 fn start(name: &str, mode: u8) -> Served {
+    start_in(&empty_dir(name), mode)
+}
+
+fn empty_dir(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = std::fs::remove_dir_all(&dir);
+    dir
+}
+
+fn start_in(dir: &Path, mode: u8) -> Served {
     let free = || TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let (client, peer) = (free(), free());
     let (client_url, peer_url) = (format!("http://{client}"), format!("http://{peer}"));
@@ -155,7 +172,7 @@ fn start(name: &str, mode: u8) -> Served {
     // Only the store has what a watcher missed.
     config.limits.watch.recent_bytes = 0;
     let mode = Arc::new(AtomicU8::new(mode));
-    let mut platform = real::platform(&dir).unwrap();
+    let mut platform = real::platform(dir).unwrap();
     platform.disk = Arc::new(Trap { disk: platform.disk.clone(), mode: mode.clone() });
     let (stop, stopped) = oneshot::channel::<()>();
     let ended = tokio::spawn(server::run(config, platform.clone(), async move {
@@ -243,4 +260,20 @@ async fn a_member_stops_in_every_phase_of_its_start() {
         let ended = ended.unwrap_or_else(|_| panic!("it goes on after {syncs} syncs"));
         assert!(matches!(ended.unwrap(), Ok(()) | Err(Fatal::NotStopped(_))), "{syncs} syncs");
     }
+}
+
+#[tokio::test]
+async fn a_member_stops_while_it_leaves_word_of_damage() {
+    let dir = empty_dir("word-hangs");
+    std::fs::create_dir_all(&dir).unwrap();
+    std::fs::write(dir.join("state.redb"), [7; 8192]).unwrap();
+    let served = start_in(&dir, WORD_HANGS);
+    let clock = served.platform.clock.clone();
+    while served.mode.load(Ordering::Relaxed) != WAITS_FOR_WORD {
+        assert!(!served.ended.is_finished(), "{:?}", served.ended.await);
+        clock.sleep(Duration::from_millis(20)).await;
+    }
+    served.stop.send(()).unwrap();
+    let ended = timeout(&*clock, Duration::from_secs(30), served.ended).await;
+    assert!(matches!(ended, Ok(Ok(Err(Fatal::NotStopped(_))))), "{ended:?}");
 }
