@@ -148,16 +148,20 @@ impl Config {
 
     /// The peer URLs of this member, in order.
     pub fn own_peer_urls(&self) -> Vec<String> {
-        let own = self.initial_cluster.iter().find(|member| member.name == self.name);
-        let mut urls = own.map(|member| member.peer_urls.clone()).unwrap_or_default();
+        let mut urls = self.declared_urls().to_vec();
         urls.sort();
         urls
     }
 
     /// The URL at which peers reach this member, if the flags name one: the first that is declared.
     pub fn own_peer_url(&self) -> Option<String> {
-        let own = self.initial_cluster.iter().find(|member| member.name == self.name)?;
-        own.peer_urls.first().filter(|url| *url != UNSAID).cloned()
+        self.declared_urls().first().filter(|url| *url != UNSAID).cloned()
+    }
+
+    /// The peer URLs of this member as the flags list them.
+    fn declared_urls(&self) -> &[String] {
+        let own = self.initial_cluster.iter().find(|member| member.name == self.name);
+        own.map_or(&[], |member| &member.peer_urls)
     }
 
     /// The id of a member that is added at this moment (seconds since 1970).

@@ -15,6 +15,7 @@ mod large;
 mod load;
 mod logs;
 mod members;
+mod moves;
 mod pressure;
 mod script;
 mod services;

@@ -11,7 +11,7 @@ use rcgen::{
 use super::cluster::{etcdctl_missing, free_addrs, on_path, wait_until};
 
 /// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by the authority.
-fn certify(dir: &Path, name: &str, authority: &Issuer<'_, KeyPair>) {
+pub(super) fn certify(dir: &Path, name: &str, authority: &Issuer<'_, KeyPair>) {
     certify_for(dir, name, "127.0.0.1", authority);
 }
 
@@ -26,7 +26,7 @@ fn certify_for(dir: &Path, name: &str, host: &str, authority: &Issuer<'_, KeyPai
 }
 
 /// Writes the authority's certificate as `NAME.pem`.
-fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
+pub(super) fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
