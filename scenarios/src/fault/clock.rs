@@ -104,7 +104,8 @@ pub(super) static FAMILY: Family = Family {
 const USUAL: Kind = Kind {
     effect: "the clock was off by more than a heartbeat while the member ran",
     lasts: Lasts::Usually(Draw::between(2 * SECOND, 15 * SECOND)),
-    hinders: Hinders::GroupSlowed,
+    // No timer goes by the wall clock.
+    hinders: Hinders::Nothing,
     only_simulated: Some("the clock is the machine's own"),
     ..Kind::USUAL
 };
@@ -134,6 +135,7 @@ static CLOCK_DRIFT: Kind = Kind {
         let ppm = ppm(keys, 200_000)?;
         Ok(ClockFault::ClockDrift { ppm, way: Way::read(keys)? }.into())
     },
+    hinders: Hinders::GroupSlowed,
     ..USUAL
 };
 
