@@ -20,7 +20,7 @@ mod template;
 
 pub use error::{Complaint, LoadError, nearest};
 pub use plan::Plan;
-pub use scenario::{FIXED_SEEDS, Scenario, load, name_of, parse, schema};
+pub use scenario::{FIXED_SEEDS, Scenario, load, load_judged, name_of, parse, schema};
 pub use template::template;
 
 #[cfg(test)]

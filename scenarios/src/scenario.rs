@@ -1,5 +1,6 @@
 //! A scenario as a person means it, read from its file: what makes no sense is refused.
 
+mod in_vain;
 mod possible;
 mod schema;
 
@@ -64,6 +65,23 @@ pub struct Scenario {
 
 /// Reads a scenario from a file, for a server that has these probes.
 pub fn load(path: &Path, probes: &[&str]) -> Result<Scenario, LoadError> {
+    read_file(path, probes, None)
+}
+
+/// As [`load`], for a checker that knows these guarantees: `not_examined` may name no others.
+pub fn load_judged(
+    path: &Path,
+    probes: &[&str],
+    guarantees: &[&str],
+) -> Result<Scenario, LoadError> {
+    read_file(path, probes, Some(guarantees))
+}
+
+fn read_file(
+    path: &Path,
+    probes: &[&str],
+    guarantees: Option<&[&str]>,
+) -> Result<Scenario, LoadError> {
     let file = path.display().to_string();
     let bytes = std::fs::read(path).map_err(|reason| LoadError::Unreadable {
         file: file.clone(),
@@ -75,7 +93,7 @@ pub fn load(path: &Path, probes: &[&str]) -> Result<Scenario, LoadError> {
         Complaint::at(&file, &text, at..at + 1, "a byte that is no text".to_owned())
             .remedy("save the file as UTF-8")
     })?;
-    parse(&file, &name_of(path), &text, probes)
+    read(Source { file: &file, text: &text, probes }, &name_of(path), guarantees)
 }
 
 /// The name of a scenario: its folder and its file's name without ending.
@@ -89,7 +107,15 @@ pub fn name_of(path: &Path) -> String {
 
 /// Reads a scenario from its text; `file` is what errors call it.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
-    let source = Source { file, text, probes };
+    read(Source { file, text, probes }, name, None)
+}
+
+fn read(
+    source: Source<'_>,
+    name: &str,
+    guarantees: Option<&[&str]>,
+) -> Result<Scenario, LoadError> {
+    let Source { file, text, .. } = source;
     let table = DeTable::parse(text).map_err(|error| {
         Complaint::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
             .remedy("correct the TOML at this place")
@@ -128,6 +154,10 @@ pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scen
         faults,
     };
     possible::check(&root, &scenario)?;
+    in_vain::check(&root, &scenario)?;
+    if let Some(guarantees) = guarantees {
+        possible::guarantees(&root, guarantees)?;
+    }
     Ok(scenario)
 }
 

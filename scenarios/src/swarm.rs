@@ -63,7 +63,7 @@ impl Swarm {
     }
 
     /// Whether seeds may draw a fault.
-    fn draws(&self, word: &str) -> bool {
+    pub(crate) fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
         (self.only.is_empty() || has(&self.only)) && !has(&self.without)
     }

@@ -66,6 +66,16 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
     Ok(())
 }
 
+/// Refuses a name under `not_examined` that is none of the `known` ones.
+pub(super) fn guarantees(root: &Section<'_>, known: &[&str]) -> Result<(), LoadError> {
+    let Some(floor) = root.section("floor", "[floor]")? else { return Ok(()) };
+    let names = floor.strings("not_examined")?.unwrap_or_default();
+    match names.iter().find(|name| !known.contains(&name.value)) {
+        Some(name) => Err(floor.unknown_word("guarantee", name, known)),
+        None => Ok(()),
+    }
+}
+
 /// How many faults can fire in a run.
 fn most_faults(scenario: &Scenario) -> u64 {
     let written = scenario.faults.iter().map(|rule| {

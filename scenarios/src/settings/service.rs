@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
 use crate::reader::Keys;
-use crate::time::{MILLISECOND, SECOND};
+use crate::time::{MILLISECOND, SECOND, written};
 
 /// No scenario lets a write wait longer after an election (ns).
 const MOST_PENDING_NS: u64 = SECOND;
@@ -45,6 +45,19 @@ impl ServiceSettings {
                 .complain("pending", "`pending` is above 1s, and this bound is never raised")
                 .remedy("write 1s or less, and make the server answer in time")
                 .into()),
+            Some(section)
+                if section.has("usual_latency")
+                    && service.usual_latency_ns > service.latency_ns =>
+            {
+                let (usual, longest) =
+                    (written(service.usual_latency_ns), written(service.latency_ns));
+                let problem =
+                    format!("`usual_latency` is {usual}, and no answer may take above {longest}");
+                Err(section
+                    .complain("usual_latency", problem)
+                    .remedy("lower `usual_latency`, or raise `latency`")
+                    .into())
+            }
             _ => Ok(service),
         }
     }

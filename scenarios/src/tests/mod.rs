@@ -2,6 +2,7 @@
 
 mod hostile;
 mod impossible;
+mod in_vain;
 mod keys;
 mod plans;
 mod refusals;

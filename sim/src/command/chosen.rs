@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use mettle_checker::CHECKERS;
 use mettle_scenarios::{Plan, Scenario, catalog};
 use mettle_server::probe::NAMES;
 
@@ -17,7 +18,7 @@ pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessErr
         return Err(HarnessError::FolderForScenario { word, scenarios: files.len() });
     }
     let path = files.remove(0);
-    let scenario = mettle_scenarios::load(&path, NAMES)?;
+    let scenario = mettle_scenarios::load_judged(&path, NAMES, &CHECKERS)?;
     Ok((path, scenario))
 }
 
@@ -39,7 +40,8 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
             }
         }
     }
-    let load = |file: PathBuf| Ok((file.clone(), mettle_scenarios::load(&file, NAMES)?));
+    let load =
+        |file: PathBuf| Ok((file.clone(), mettle_scenarios::load_judged(&file, NAMES, &CHECKERS)?));
     files.into_iter().map(load).collect()
 }
 

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, stdout};
 use std::path::Path;
 
+use mettle_checker::CHECKERS;
 use mettle_checker::words::fitted;
 use mettle_scenarios::catalog;
 use mettle_scenarios::planted::Bug;
@@ -25,7 +26,7 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
     // Whoever reads a file or a pipe gets whole lines.
     let columns = if stdout().is_terminal() { console::width() } else { usize::MAX };
     for file in &files {
-        match mettle_scenarios::load(file, NAMES) {
+        match mettle_scenarios::load_judged(file, NAMES, &CHECKERS) {
             Ok(scenario) => {
                 let bug = Bug::all()
                     .find(|bug| bug.has_own_scenario() && bug.scenario() == scenario.name);

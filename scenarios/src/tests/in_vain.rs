@@ -1,0 +1,107 @@
+//! What the rest of a file makes impossible is refused at its line; what may happen is not.
+
+use crate::{LoadError, Scenario, load_judged, parse};
+
+const PROBES: [&str; 4] =
+    ["compaction applied", "member added", "snapshot sent", "state defragmented"];
+
+fn read(body: &str) -> Result<Scenario, LoadError> {
+    parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n{body}\n"), &PROBES)
+}
+
+/// The body is refused at its last line.
+fn refused(body: &str, says: &str) {
+    let error = read(body).unwrap_err().to_string();
+    let place = format!("x.toml:{}:", body.lines().count() + 2);
+    assert!(error.starts_with(&place) && error.contains(says), "{error}");
+    assert!(error.contains("\n  remedy: "), "{error}");
+}
+
+fn loads(body: &str) {
+    assert_eq!(read(body).err(), None, "{body}");
+}
+
+fn waits(trigger: &str) -> String {
+    format!("[[fault]]\nkind = 'kill'\nafter = '{trigger}'")
+}
+
+#[test]
+fn faults_together_leave_a_quorum_of_copies() {
+    let first = "[[fault]]\nkind = 'wipe'\ntarget = 'm1'\n[[fault]]\nkind = 'wipe'\n";
+    refused(&format!("[cluster]\n{first}target = 'm2'"), "would damage 2 of 3 copies");
+    loads(&format!("[cluster]\n{first}target = 'm1'"));
+    loads(&format!("[cluster]\n{first}target = 'any'"));
+    loads(&format!("[cluster]\n{first}target = 'm2'\nafter = 'leader_elected'"));
+    loads(&format!("[cluster]\nmembers = [3, 5]\n{first}target = 'm2'"));
+    loads(&format!("unrestricted = true\n[cluster]\n{first}target = 'm2'"));
+}
+
+#[test]
+fn a_fault_of_watchers_needs_one() {
+    let (head, slow) = ("[cluster]\n[traffic]\nwatchers = 0\n", "[[fault]]\nkind = 'slow_watcher'");
+    refused(&format!("{head}evidence = false\n{slow}"), "nobody watches");
+    loads(&format!("{head}{slow}"));
+    loads(&format!("{head}evidence = false\n[swarm]\n{slow}"));
+}
+
+#[test]
+fn one_member_has_no_other() {
+    let elsewhere = "[[fault]]\nkind = 'reconnect_elsewhere'".to_owned();
+    for fault in [waits("snapshot_sent"), elsewhere] {
+        refused(&format!("[cluster]\nmembers = 1\n{fault}"), "there is only one");
+        loads(&format!("[cluster]\nmembers = [1, 3]\n{fault}"));
+    }
+}
+
+#[test]
+fn a_compaction_needs_somebody_who_compacts() {
+    let (never, fault) = ("[traffic]\ncompact_every = '0s'\n", waits("compaction"));
+    refused(&format!("[cluster]\n{never}{fault}"), "nothing compacts");
+    loads(&format!("[cluster]\n{fault}"));
+    loads(&format!("[cluster]\nretention = 5\n{never}{fault}"));
+    loads(&format!("[cluster]\n{never}[[fault]]\nkind = 'compact'\n{fault}"));
+}
+
+#[test]
+fn an_act_that_is_waited_for_is_written_or_drawn() {
+    for (trigger, kind) in [("member_added", "retire_member"), ("defrag", "defragment")] {
+        let (fault, act) = (waits(trigger), format!("[[fault]]\nkind = '{kind}'\n"));
+        refused(&format!("[cluster]\n{fault}"), "and no fault");
+        refused(&format!("[cluster]\n[swarm]\nonly = ['kill']\n{fault}"), "and no fault");
+        refused(&format!("[cluster]\n{act}after = '{trigger}'"), "and no fault");
+        loads(&format!("[cluster]\n{act}{fault}"));
+        loads(&format!("[cluster]\n[swarm]\n{fault}"));
+    }
+}
+
+#[test]
+fn a_step_is_refused_at_its_own_line() {
+    let step = "[[fault.then]]\nkind = 'pause'\nafter = 'defrag'";
+    refused(&format!("[cluster]\n[[fault]]\nkind = 'kill'\n{step}"), "and no fault");
+}
+
+/// So says every scenario that `shrink` writes.
+#[test]
+fn where_no_fault_has_to_fire_none_is_in_vain() {
+    loads(&format!("[cluster]\n[floor]\nfaults_fired = 0\n{}", waits("defrag")));
+}
+
+#[test]
+fn the_usual_latency_is_not_above_the_longest() {
+    refused("[cluster]\n[service]\nusual_latency = '2s'", "no answer may take above 1s");
+    loads("[cluster]\n[service]\nusual_latency = '1s'");
+    loads("[cluster]\n[service]\nlatency = '100ms'");
+}
+
+#[test]
+fn only_a_known_guarantee_is_left_unexamined() {
+    let path = std::env::temp_dir().join(format!("mettle-judged-{}.toml", std::process::id()));
+    let text = "title = 't'\nwhy = 'w'\n[cluster]\n[floor]\nnot_examined = ['lease', 'bogus']\n";
+    std::fs::write(&path, text).unwrap();
+    let unknown = load_judged(&path, &PROBES, &["lease"]);
+    let known = load_judged(&path, &PROBES, &["lease", "bogus"]);
+    std::fs::remove_file(&path).unwrap();
+    let error = unknown.unwrap_err().to_string();
+    assert!(error.contains(":5:26: unknown guarantee `bogus`"), "{error}");
+    assert_eq!(known.err(), None);
+}
