@@ -61,6 +61,7 @@ pub const NAMES: &[&str] = &[
     "defragmentation refused while the file is busy",
     "disk full, ballast given up",
     "disk has space again",
+    "event loop found its inbox full",
     "event loop took a full turn",
     "journal ends before a durable frame",
     "leader to be removed hands over first",

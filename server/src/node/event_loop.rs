@@ -144,6 +144,9 @@ impl EventLoop {
                     if taken == 0 {
                         return Ok(());
                     }
+                    if taken + inbox.len() >= inbox.max_capacity() {
+                        probe!("event loop found its inbox full");
+                    }
                     if taken == turn_events {
                         probe!("event loop took a full turn");
                         turn.truncate(turn_events - usize::from(planted!("S3")));
