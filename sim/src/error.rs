@@ -87,11 +87,8 @@ pub enum HarnessError {
     /// Several scenarios were refused.
     #[error("{}", lines(.0))]
     Scenarios(Vec<LoadError>),
-    /// A seed or a plant was given beside a plan.
-    #[error(
-        "a plan holds its seed and its plants\n  remedy: leave out --seed and --plant, \
-         or name a scenario"
-    )]
+    /// A seed was given beside a plan.
+    #[error("a plan holds its seed\n  remedy: leave out --seed, or name a scenario")]
     SeedBesidePlan,
     /// A plan's file could not be read.
     #[error("cannot read {file}: {cause}\n  remedy: name a scenario, or the plan.json of a report")]

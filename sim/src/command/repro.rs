@@ -4,17 +4,19 @@ use std::path::Path;
 
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
+use mettle_scenarios::planted::Plant;
 
 /// Names a plan to a test, which then runs it instead of its seeds.
 pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
 /// Of a scenario, its seed and its plants.
 pub(super) fn scenario(file: &Path, plan: &Plan) -> String {
-    let mut command = format!("cargo sim run {} --seed {}", quoted(file), plan.seed);
-    for plant in &plan.plants {
-        command = command + " --plant " + &plant.to_string();
-    }
-    command
+    planted(format!("cargo sim run {} --seed {}", quoted(file), plan.seed), &plan.plants)
+}
+
+/// The same command with these bugs awake.
+pub(super) fn planted(command: String, plants: &[Plant]) -> String {
+    plants.iter().fold(command, |command, plant| format!("{command} --plant {plant}"))
 }
 
 /// Of a run of real processes.

@@ -42,17 +42,22 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
     finish(plan, &report, &repro, args, console)
 }
 
-/// Runs a plan that was kept: a regression survives changes of scenario and planner.
+/// Runs a plan that was kept: a regression survives changes of scenario and planner. `--plant` wakes further
+/// bugs in the plan, which shows whether the plan still reaches the bug that it was kept for.
 fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
-    if args.seed.is_some() || !args.plant.is_empty() {
+    if args.seed.is_some() {
         return Err(HarnessError::SeedBesidePlan);
     }
     let file = &args.scenario;
-    let plan = kept_plan(file)?;
+    let mut plan = kept_plan(file)?;
+    plan.plants.extend(&args.plant);
+    plan.plants.sort_unstable();
+    plan.plants.dedup();
+    check_plants(&plan)?;
     console.say(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
     let file = Path::new(file);
     let report = args.report_dir.clone().unwrap_or_else(|| kept_report_folder(file));
-    finish(plan, &report, &repro::kept(file), args, console)
+    finish(plan, &report, &repro::planted(repro::kept(file), &args.plant), args, console)
 }
 
 /// Runs a plan, shows its verdict, and says how the process should exit.

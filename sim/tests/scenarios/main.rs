@@ -9,6 +9,7 @@
 )]
 
 mod guide;
+mod kept;
 mod shrunk;
 #[path = "../simulated/mod.rs"]
 mod simulated;
@@ -33,7 +34,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let mut trials: Vec<Trial> = shipped().into_iter().map(trial_of).collect();
     for path in files("regressions", "json") {
-        trials.push(Trial::test(name_of(&path), move || simulator::plan(&path)));
+        trials.push(Trial::test(name_of(&path), move || kept::plan(&path)));
     }
     for (scenario, seed) in [("smoke/basic-3", 1), ("traffic/drawn", 2), ("swarm/everything", 3)] {
         let name = format!("{scenario} is told again by its tape");

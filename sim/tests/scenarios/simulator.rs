@@ -21,11 +21,6 @@ pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
     succeeds(sweep.arg("sweep").arg(scenario).args(["--seeds", &seeds, "--same", "100%"]))
 }
 
-/// Runs a plan that was kept because it once failed.
-pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
-    succeeds(Command::new(simulator()?).arg("run").arg(plan))
-}
-
 /// Wakes the planted bugs one by one.
 pub(super) fn planted(bugs: &[&str]) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("planted").args(bugs))

@@ -1,0 +1,36 @@
+//! The plans of `scenarios/regressions/`: the server passes each, and a plan still reaches the bug that it is kept for.
+//!
+//! Timing changes with the server, and a plan may then pass for no good reason. That shows only where the old bug is
+//! planted again. The track record names such a bug in the row of its plan, as "planted S5".
+
+use std::path::Path;
+use std::process::Command;
+
+use libtest_mimic::Failed;
+use mettle_scenarios::planted::Bug;
+
+use super::simulated::{output, root, simulator, succeeds, told};
+
+/// Runs a plan that was kept because it once failed; and once more with its bug awake, if that is planted.
+pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
+    succeeds(Command::new(simulator()?).arg("run").arg(plan))?;
+    let Some(bug) = planted_for(plan)? else { return Ok(()) };
+    let mut run = Command::new(simulator()?);
+    let ended = output(run.arg("run").arg(plan).args(["--plant", bug.name()]))?;
+    if ended.status.code() == Some(1) {
+        return Ok(());
+    }
+    let remedy = "remedy: renew the plan, as the end of scenarios/regressions/README.md says";
+    Err(format!("the plan no longer catches {bug}\n{remedy}\n{}", told(&run, &ended)).into())
+}
+
+/// The planted bug that the track record names beside a plan. Every plan has a row there.
+fn planted_for(plan: &Path) -> Result<Option<Bug>, Failed> {
+    let record = std::fs::read_to_string(root().join("scenarios/regressions/README.md"))?;
+    let name = format!("`{}`", plan.file_name().unwrap_or_default().display());
+    let rest = record.lines().find_map(|row| Some(row.split_once(&name)?.1));
+    let rest = rest.ok_or_else(|| format!("scenarios/regressions/README.md has no {name}"))?;
+    let Some((_, words)) = rest.split_once("planted ") else { return Ok(None) };
+    let bug: String = words.chars().take_while(char::is_ascii_alphanumeric).collect();
+    Ok(Some(bug.parse()?))
+}
