@@ -29,6 +29,7 @@ pub mod outcome;
 mod parent;
 pub mod planner;
 pub mod recorder;
+mod rule_names;
 pub mod run;
 pub mod run_context;
 pub mod sabotage;

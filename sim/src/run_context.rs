@@ -93,6 +93,11 @@ impl RunContext {
         faults.any(|fault| fault.kind().damages && !matches!(fault, Fault::Operator(_)))
     }
 
+    /// A rule has a case: something that could break the rule.
+    pub fn looked(&self, rule: &'static str) {
+        self.recorder.looked(rule);
+    }
+
     /// A rule is broken now, in words.
     pub fn broken(&self, rule: &'static str, reason: String) {
         self.recorder.broken(Breach { rule, reason, at_ns: self.environment.now_ns() });
@@ -111,7 +116,11 @@ impl RunContext {
         order.await?;
         // After two elections the heir may have come and gone.
         let elections = self.observer.leader_changes() - before;
-        if is_judged && elections < 2 && self.observer.leader() != Some(heir) {
+        if !is_judged || elections >= 2 {
+            return Ok(());
+        }
+        self.looked(HANDED_OVER);
+        if self.observer.leader() != Some(heir) {
             self.broken(HANDED_OVER, format!("{leader} said yes, and {heir} has not been elected"));
         }
         Ok(())

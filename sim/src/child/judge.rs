@@ -21,6 +21,7 @@ use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
 use crate::outcome::{Convergence, Outcome};
+use crate::rule_names;
 use crate::sabotage::sabotaged;
 use crate::seen::seen;
 
@@ -163,7 +164,11 @@ fn observed(outcome: &Outcome) -> Vec<Finding> {
         .iter()
         .map(|violation| Finding {
             at_ns: Some(violation.at_ns),
-            ..finding(Status::Broken, &observer(violation.rule), violation.reason.clone())
+            ..finding(
+                Status::Broken,
+                &rule_names::checker(violation.rule),
+                violation.reason.clone(),
+            )
         })
         .collect();
     findings.extend(outcome.timeline.stops.iter().filter(|exit| !exit.explained).map(|exit| {
@@ -269,11 +274,6 @@ fn unheard(outcome: &Outcome) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// The name of a rule of the observer, as a checker has it.
-fn observer(rule: &str) -> String {
-    format!("observe.{}", rule.replace(' ', "_"))
-}
-
 /// What faults did to network and disks.
 fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
     outcome.consequences.iter().map(|(name, count)| (format!("fault {name}"), *count))
@@ -281,7 +281,8 @@ fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
 
 /// How much each rule looked at.
 fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
-    let observer = outcome.examined.iter().map(|(rule, examined)| (observer(rule), *examined));
+    let observer =
+        outcome.examined.iter().map(|(rule, examined)| (rule_names::checker(rule), *examined));
     let history = judged.judgement.checks.iter().map(|check| (check.name, check.examined));
     let service = judged.service.iter().map(|check| (check.name, check.examined));
     let judges = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));

@@ -236,6 +236,9 @@ impl Line<'_> {
 
     fn over(self, error: Option<ErrorAnswer>) -> Vec<Heard> {
         let lacks_leader = error.as_ref().is_some_and(|error| error.message == NO_LEADER);
+        if !self.needs_leader {
+            self.client.recorder.looked(UNASKED);
+        }
         if lacks_leader && !self.needs_leader {
             let reason = format!("{} ended a watch stream for want of a leader", self.member);
             let at_ns = self.now_ns();
@@ -286,6 +289,9 @@ impl Line<'_> {
             recorder.count(Count::WatchesCompacted);
         }
         self.watching.take_in(&answer);
+        if cfg!(madsim) && self.watching.follows_a_cancel(&answer) {
+            recorder.looked(CANCELS);
+        }
         recorder.arrived(self.on(), self.now_ns(), answer);
         // Etcd does not promise that order, so real members are not held to the rule.
         if let Some(id) = self.watching.passed_over().filter(|_| cfg!(madsim)) {

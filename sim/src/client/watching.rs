@@ -82,6 +82,15 @@ impl Watching {
         self.cancels_sent.push((place, self.heard.len()));
     }
 
+    /// Whether the response that was just taken in answers a request that was sent after a cancel.
+    pub(super) fn follows_a_cancel(&self, answer: &WatchResponse) -> bool {
+        let mut sent = self.cancels_sent.iter();
+        if answer.created {
+            return sent.any(|(_, asked)| self.answered > *asked);
+        }
+        answer.canceled && sent.skip(1).any(|(place, _)| self.ids[*place] == Some(answer.watch_id))
+    }
+
     /// The id of a watcher that goes on, though a request sent after its cancel has been answered. Said once.
     pub(super) fn passed_over(&mut self) -> Option<i64> {
         // Where two watchers had one id, nobody knows which cancel was answered.

@@ -108,6 +108,7 @@ impl Alone {
 
     async fn judge(&self, run: &RunContext, client: &Client, is_over: bool, until_ns: u64) {
         let member = self.member;
+        run.looked(RULE);
         if !is_over {
             run.broken(RULE, format!("{member} went on with a watch that asked for a leader"));
         }
@@ -141,6 +142,7 @@ impl Alone {
         if !knows().await {
             return;
         }
+        run.looked(RULE);
         if client.reads_with_leader(member, SECOND_NS).await && knows().await {
             run.broken(RULE, format!("{member} answered a read that asked for a leader"));
         }

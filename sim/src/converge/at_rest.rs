@@ -37,6 +37,9 @@ pub(super) async fn look(
         newcomers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
         lacks_peers: members.len() < run.plan.members as usize,
     };
+    if !members.is_empty() {
+        run.looked(NOTHING_LEFT);
+    }
     loop {
         let leftovers = run.observer.leftovers();
         let mut left = members.iter().filter_map(|member| leftovers.of(*member, of(*member)));

@@ -106,6 +106,7 @@ impl Trial<'_> {
         let called = self.call(Request::LeaseGrant(LeaseGrantRequest { id, ttl })).await;
         let Response::LeaseGrant(granted) = called.response()? else { return None };
         let (member, given, due) = (self.member, granted.ttl, ttl.max(self.least as i64));
+        self.run.looked(LEAST);
         if given != due {
             let reason = format!("{member} was asked for {ttl} s, and gave {given} s, not {due} s");
             self.run.broken(LEAST, reason);
@@ -149,7 +150,11 @@ impl Trial<'_> {
         let called = self.call(Request::LeaseTimeToLive(asked)).await;
         let Some(Response::LeaseTimeToLive(told)) = called.response() else { return false };
         let passed_s = (self.client.now_ns() - again_ns).div_ceil(SECOND_NS);
-        if told.ttl < 0 && passed_s + 2 <= LONGEST_TTL {
+        let is_due = passed_s + 2 <= LONGEST_TTL;
+        if is_due {
+            self.run.looked(ANEW);
+        }
+        if told.ttl < 0 && is_due {
             let reason = format!("a lease of {LONGEST_TTL} s is gone within {passed_s} s");
             self.run.broken(ANEW, reason);
         }
@@ -162,12 +167,15 @@ impl Trial<'_> {
         for number in 1..=TRIES {
             let renewed = self.client.renew_each(member, &ids, self.run.plan.traffic.deadline_ns);
             let told = match renewed.await {
-                Ok(told) if told.iter().map(|(id, _)| id).eq(&ids) && told[1].1 == 0 => return,
+                Ok(told) if told.iter().map(|(id, _)| id).eq(&ids) && told[1].1 == 0 => {
+                    return self.run.looked(EACH);
+                }
                 Ok(told) => format!("{told:x?}"),
                 Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
                 Err(_) => return,
             };
             if number == TRIES {
+                self.run.looked(EACH);
                 self.run
                     .broken(EACH, format!("{member} answered renewals of {ids:x?} with {told}"));
             }

@@ -100,10 +100,12 @@ impl Attempt<'_> {
             let passed_s = ((self.run.environment.now_ns() - granted_ns) / SECOND_NS) as i64;
             let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
             let called = client.call(*member, asked, self.call_ns()).await;
-            if let Some(Response::LeaseTimeToLive(told)) = called.response()
-                && told.ttl > told.granted_ttl - passed_s + 1
-                && self.run.observer.leader_changes() == changes
-            {
+            let Some(Response::LeaseTimeToLive(told)) = called.response() else { continue };
+            if self.run.observer.leader_changes() != changes {
+                continue;
+            }
+            self.run.looked(LESS_IS_LEFT);
+            if told.ttl > told.granted_ttl - passed_s + 1 {
                 let reason = format!(
                     "{member} says that {} s of {} s are left to the lease {id:x}, {passed_s} s after its grant",
                     told.ttl, told.granted_ttl
@@ -145,10 +147,10 @@ impl Attempt<'_> {
             };
             let (called, ()) = join(client.call(away, asked, self.call_ns()), goes_on).await;
             run.ledger.froze(&[away], from_ns, run.environment.now_ns());
-            if let (Some(key), Some(Response::LeaseTimeToLive(told))) = (last, called.response())
-                && told.ttl > 0
-                && !told.keys.contains(&key)
-            {
+            let Some(Response::LeaseTimeToLive(told)) = called.response() else { continue };
+            let Some(key) = last.filter(|_| told.ttl > 0) else { continue };
+            run.looked(AS_IT_IS);
+            if !told.keys.contains(&key) {
                 let reason = format!(
                     "{away} does not say that {key:?} hangs on the lease {id:x}, which was acknowledged before"
                 );

@@ -62,6 +62,9 @@ impl Attempt<'_> {
             }
             let now_ns = run.environment.now_ns();
             run.ledger.froze(&rest, from_ns, now_ns);
+            if over != Some(WatchOver::Left) {
+                run.looked(RULE);
+            }
             let Some(over) = over else { continue };
             if over != WatchOver::Left {
                 let after_ms = (now_ns - from_ns) / MILLISECOND_NS;

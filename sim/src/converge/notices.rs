@@ -38,6 +38,9 @@ pub(super) async fn listen(
     }));
     let mut left = Vec::new();
     for (member, asks, heard) in heard.await {
+        if heard.created && heard.over == WatchOver::Left {
+            client.recorder().looked(RULE);
+        }
         if let Some(reason) = complaint(member, asks, &heard, revision) {
             client.recorder().broken(Breach { rule: RULE, reason, at_ns: client.now_ns() });
         }

@@ -114,6 +114,7 @@ impl Attempt<'_> {
             let latency = self.run.plan.network.latency;
             let way_ns = 2 * (latency.base_ns + latency.jitter_ns + latency.tail_ns);
             let owed_ms = ELECTIONS * self.run.plan.cluster.election_ms;
+            self.run.looked(AT_ONCE);
             if took_ms > owed_ms + ROUND_TRIPS * way_ns / MILLISECOND_NS {
                 let so = if told.is_ok() { "handed" } else { "had not handed" };
                 let reason = format!("{leader} {so} over to {heir} after {took_ms} ms");

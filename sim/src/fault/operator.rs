@@ -115,6 +115,7 @@ impl Operator<'_> {
         let order = self.client.move_leader(leader, heir_id, deadline_ns);
         self.run.judge_handover(leader, heir, order).await?;
         let after = self.client.status(leader, deadline_ns).await?;
+        self.run.looked(HANDED_OVER);
         // A member tells the term that is on its disk, and the leader that it knows.
         if after.raft_term <= before.raft_term && after.leader == before.leader {
             let term = after.raft_term;

@@ -6,6 +6,7 @@
 use mettle_scenarios::Plan;
 
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// Only a fault makes a peer silent, or a stranger.
@@ -25,6 +26,8 @@ const FINDINGS: [&str; 5] = [
 pub(super) struct Calm {
     /// The end of that time (ns). 0 where the network alone may keep a peer silent, and once the rule is broken.
     until_ns: u64,
+    /// The probes that members have reached in that time.
+    cases: u64,
 }
 
 impl Calm {
@@ -35,11 +38,17 @@ impl Calm {
         let way_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
         let is_fast = 4 * way_ns < plan.cluster.election_ms * 1_000_000;
         let first_ns = plan.faults.iter().map(|it| it.at_ns).fold(plan.duration_ns, u64::min);
-        Calm { until_ns: if is_fast { first_ns } else { 0 } }
+        Calm { until_ns: if is_fast { first_ns } else { 0 }, cases: 0 }
+    }
+
+    /// How many cases the rule has judged.
+    pub(super) fn cases(&self) -> [Count; 1] {
+        [(NO_CAUSE, self.cases)]
     }
 
     /// A member has reached a probe.
     pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) -> Broken {
+        self.cases += u64::from(now_ns < self.until_ns);
         if now_ns >= self.until_ns || !FINDINGS.contains(&probe) {
             return None;
         }
@@ -54,11 +63,12 @@ mod tests {
 
     #[test]
     fn a_finding_before_the_first_fault_breaks_the_rule_once() {
-        let (m1, mut calm) = (Member::new(1), Calm { until_ns: 10 });
+        let (m1, mut calm) = (Member::new(1), Calm { until_ns: 10, cases: 0 });
         assert_eq!(calm.reached(10, m1, FINDINGS[0]), None, "a fault may have begun");
         assert_eq!(calm.reached(9, m1, "learner promoted by itself"), None);
         assert!(calm.reached(9, m1, FINDINGS[0]).is_some());
         assert_eq!(calm.reached(9, m1, FINDINGS[1]), None);
+        assert_eq!(calm.cases(), [(NO_CAUSE, 2)]);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use mettle_server::probe::{Fact, Note, Talk, Word};
 
 use super::disk_log::{Media, written};
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// The log says durably that a process has begun, before the process takes part.
@@ -27,6 +28,17 @@ type End = (u32, usize);
 pub(super) struct Care {
     is_judged: bool,
     processes: BTreeMap<Member, Process>,
+    cases: Cases,
+}
+
+/// A counter for each rule.
+#[derive(Debug, Default)]
+struct Cases {
+    start_durable: u64,
+    state_durable: u64,
+    vote_read_back: u64,
+    /// Only while a removal waits for a sync.
+    removed_in_turn: u64,
 }
 
 #[derive(Debug)]
@@ -43,6 +55,16 @@ impl Care {
     /// Judges only if the system claims to take such care.
     pub(super) fn new(is_judged: bool) -> Care {
         Care { is_judged, ..Care::default() }
+    }
+
+    /// How many cases each rule has judged.
+    pub(super) fn cases(&self) -> [Count; 4] {
+        [
+            (START_DURABLE, self.cases.start_durable),
+            (STATE_DURABLE, self.cases.state_durable),
+            (VOTE_READ_BACK, self.cases.vote_read_back),
+            (REMOVED_IN_TURN, self.cases.removed_in_turn),
+        ]
     }
 
     /// A member is about to start.
@@ -81,9 +103,11 @@ impl Care {
             // The first wait for a leader is the beginning of consensus.
             Fact::Waits { .. } => {
                 let read = self.processes.get_mut(&member)?.end.take()?;
+                self.cases.state_durable += 1;
                 if media.builds_on_cache(member) {
                     Some((STATE_DURABLE, "builds on bytes of its state that only the cache had"))
                 } else {
+                    self.cases.start_durable += u64::from(!is_damaged);
                     (!is_damaged && end(member, media) == Some(read)).then_some((
                         START_DURABLE,
                         "begins, and its disk says nothing of this start",
@@ -92,15 +116,20 @@ impl Care {
             }
             Fact::Voted { term, .. } => {
                 let before = self.processes.get_mut(&member)?.votes.remove(&term)?;
+                self.cases.vote_read_back += 1;
                 (media.reads_back(member) == Some(before)).then_some((
                     VOTE_READ_BACK,
                     "gives a new vote, and has read nothing back since",
                 ))
             }
-            Fact::Acknowledged { .. } => (media.unsynced_removals(member) > 1).then_some((
-                REMOVED_IN_TURN,
-                "removed a segment before the last removal was durable",
-            )),
+            Fact::Acknowledged { .. } => {
+                let removals = media.unsynced_removals(member);
+                self.cases.removed_in_turn += u64::from(removals > 0);
+                (removals > 1).then_some((
+                    REMOVED_IN_TURN,
+                    "removed a segment before the last removal was durable",
+                ))
+            }
             _ => None,
         }?;
         // One finding is enough: a mistake of this kind repeats.

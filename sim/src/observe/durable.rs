@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::disk_log::{EntryId, Log, Media};
+use super::examined::Count;
 #[cfg(madsim)]
 use super::idle::Tail;
 use super::promises::{LogEnd, LogState, Survived};
@@ -55,6 +56,8 @@ pub struct Durable {
     doubtful: bool,
     /// Found broken once; what follows from it says no more.
     broken: bool,
+    /// How often a log was asked what it calls durable.
+    cases: u64,
 }
 
 impl Durable {
@@ -62,6 +65,11 @@ impl Durable {
     pub fn new(members: u32, reader: LogReader) -> Durable {
         let logs = Member::all(members).map(|member| (member, Log::new(reader))).collect();
         Durable { reader: Some(reader), logs, ..Durable::default() }
+    }
+
+    /// How many cases the rule has judged.
+    pub(super) fn cases(&self) -> [Count; 1] {
+        [(CALLED_DURABLE, self.cases)]
     }
 
     /// A fault is about to damage a member's disk: what the disk holds now was durable, and the
@@ -150,7 +158,8 @@ impl Durable {
     }
 
     /// Whether a log calls a record durable that a power loss could still have torn.
-    fn premature(&self) -> Broken {
+    fn premature(&mut self) -> Broken {
+        self.cases += self.logs.values().filter(|log| log.scan.last() > 0).count() as u64;
         self.logs.iter().find_map(|(member, log)| {
             let record = log.scan.premature()?;
             let reason =

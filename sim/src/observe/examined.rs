@@ -1,4 +1,7 @@
 //! How much each rule looked at: a rule that looked at nothing has shown nothing.
+//!
+//! A rule that judges each fact of a kind is counted here. A rule with guards counts its own cases: the occasions at
+//! which the guards are passed, and only the last comparison is left.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +23,9 @@ pub const LAST_LOOK: &str = "last look at the disks";
 /// What every run gives the rules to look at, even a short one of a lone member.
 pub const ALWAYS_EXAMINED: [&str; 6] =
     [ONE_LEADER, COMMITTED_EQUAL, COMMITTED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, LAST_LOOK];
+
+/// A rule, and how many cases the rule has judged.
+pub(super) type Count = (&'static str, u64);
 
 /// Counts by rule.
 #[derive(Clone, Debug, Default)]
@@ -54,7 +60,6 @@ impl Examined {
     }
 
     /// A rule looked at something.
-    #[cfg(madsim)]
     pub(super) fn count(&mut self, rule: &'static str) {
         *self.0.entry(rule).or_default() += 1;
     }
@@ -69,8 +74,10 @@ impl Examined {
         self.0.insert(LOGS_CUT, logs as u64);
     }
 
-    /// The counts.
-    pub(super) fn counts(&self) -> BTreeMap<&'static str, u64> {
-        self.0.clone()
+    /// The counts, with those of the rules that count their own cases and had any.
+    pub(super) fn counts(&self, own: &[&[Count]]) -> BTreeMap<&'static str, u64> {
+        let mut counts = self.0.clone();
+        counts.extend(own.concat().into_iter().filter(|(_, cases)| *cases > 0));
+        counts
     }
 }

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// Term and vote are durable when the vote is given.
@@ -63,6 +64,8 @@ pub(super) struct LogEnd {
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     members: BTreeMap<Member, Promise>,
+    /// The new logs, and the times that a member took part again with promises from before its start.
+    cases: u64,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +79,8 @@ struct Promise {
     survived: Option<Survived>,
     /// What it had forgotten when it started last.
     forgot: Option<String>,
+    /// Whether the member had promises to keep at its last start, and has not taken part since.
+    is_back: bool,
     /// The next entry that it may apply, if known.
     next: Option<u64>,
     /// Whether a fault has damaged its disk, so that the disk shows less than was written.
@@ -85,6 +90,11 @@ struct Promise {
 impl Promises {
     fn of(&mut self, member: Member) -> &mut Promise {
         self.members.entry(member).or_default()
+    }
+
+    /// How many cases the rule has judged.
+    pub(super) fn cases(&self) -> [Count; 1] {
+        [(PROMISES_KEPT, self.cases)]
     }
 
     /// A member gave its vote; `durable` is what its disk says.
@@ -165,6 +175,7 @@ impl Promises {
             return None;
         }
         promise.forgot = promise.forgotten(read);
+        promise.is_back = promise.term > 0 || promise.acknowledged > 0;
         let survived = survived?.log;
         if survived == read {
             return None;
@@ -185,6 +196,7 @@ impl Promises {
 
     /// A member begins a new log; `is_damaged` says whether a fault has damaged the old one.
     pub(super) fn begins_new_log(&mut self, member: Member, is_damaged: bool) -> Broken {
+        self.cases += 1;
         let promise = self.of(member);
         *promise = Promise { excused: promise.excused, ..Promise::default() };
         (!is_damaged).then(|| {
@@ -197,6 +209,8 @@ impl Promises {
 
     /// A member takes part: it votes, leads or acknowledges.
     pub(super) fn takes_part(&mut self, member: Member) -> Broken {
+        let is_back = std::mem::take(&mut self.of(member).is_back);
+        self.cases += u64::from(is_back);
         let forgot = self.of(member).forgot.take()?;
         Some((PROMISES_KEPT, format!("{member} takes part again, and {forgot}")))
     }

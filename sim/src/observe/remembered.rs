@@ -6,24 +6,35 @@
 use std::collections::BTreeMap;
 
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// A heartbeat names no change of members that its sender could forget.
 const CHANGE_REMEMBERED: &str = "a change of members is told only when durable";
 
-/// The last change that each member has committed since its start, until the member's disk was asked about that change.
+/// The changes of members that nobody has told of yet.
 #[derive(Debug, Default)]
-pub(super) struct Remembered(BTreeMap<Member, u64>);
+pub(super) struct Remembered {
+    /// The last change that each member has committed since its start, until the member's disk was asked about it.
+    changes: BTreeMap<Member, u64>,
+    /// The changes that were held against a disk.
+    cases: u64,
+}
 
 impl Remembered {
+    /// How many cases the rule has judged.
+    pub(super) fn cases(&self) -> [Count; 1] {
+        [(CHANGE_REMEMBERED, self.cases)]
+    }
+
     /// A member is about to start.
     pub(super) fn starts(&mut self, member: Member) {
-        self.0.remove(&member);
+        self.changes.remove(&member);
     }
 
     /// A member commits the change of members in this entry.
     pub(super) fn changes(&mut self, member: Member, index: u64) {
-        self.0.insert(member, index);
+        self.changes.insert(member, index);
     }
 
     /// A member tells another of a commit index. `durable` gives the commit index on the teller's disk, if known.
@@ -33,9 +44,13 @@ impl Remembered {
         commit: u64,
         durable: impl FnOnce() -> Option<u64>,
     ) -> Broken {
-        let change = self.0.get(&member).copied().filter(|change| *change <= commit)?;
-        self.0.remove(&member);
-        let durable = durable().filter(|durable| *durable < change)?;
+        let change = self.changes.get(&member).copied().filter(|change| *change <= commit)?;
+        self.changes.remove(&member);
+        let durable = durable()?;
+        self.cases += 1;
+        if durable >= change {
+            return None;
+        }
         let reason = format!(
             "{member} tells that the change of members in entry {change} is committed, and its disk \
              says so of the entries up to {durable}"

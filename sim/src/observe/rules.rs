@@ -242,7 +242,16 @@ impl Rules {
 
     /// How much each rule looked at.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
-        self.examined.counts()
+        self.examined.counts(&[
+            &self.durable.cases(),
+            &self.promises.cases(),
+            &self.care.cases(),
+            &self.talks.cases(),
+            &self.remembered.cases(),
+            &self.spared.cases(),
+            #[cfg(madsim)]
+            &self.calm.cases(),
+        ])
     }
 
     /// Hands over what was collected.

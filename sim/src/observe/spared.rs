@@ -9,6 +9,7 @@ use mettle_scenarios::Plan;
 use mettle_server::probe::{Note, Own, Talk, Word};
 
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// A log is not cut behind a follower that answers.
@@ -26,6 +27,8 @@ pub(super) struct Spared {
     /// Cuts are judged until this time (ns): later, members are frozen on purpose.
     until_ns: u64,
     leaders: BTreeMap<Member, Leader>,
+    /// The cuts at which a follower had to be spared.
+    cases: u64,
 }
 
 #[derive(Debug, Default)]
@@ -33,8 +36,9 @@ struct Leader {
     term: u64,
     /// Where the log began at the last look.
     first: u64,
-    /// The last entry that each follower has accepted, and when the follower was heard last (ns).
-    followers: BTreeMap<u64, (u64, u64)>,
+    /// The highest entry that each follower has accepted, and when the follower was heard last (ns). A follower has no
+    /// such time from a rejection to its next acceptance.
+    followers: BTreeMap<u64, (u64, Option<u64>)>,
 }
 
 impl Spared {
@@ -42,6 +46,11 @@ impl Spared {
     pub(super) fn of(plan: &Plan) -> Spared {
         let until_ns = if plan.holds_up_members() { 0 } else { plan.duration_ns };
         Spared { until_ns, ..Spared::default() }
+    }
+
+    /// How many cases the rule has judged.
+    pub(super) fn cases(&self) -> [Count; 1] {
+        [(SPARED, self.cases)]
     }
 
     /// Takes in what happens in a member.
@@ -58,7 +67,9 @@ impl Spared {
         if leader.term != own.term {
             *leader = Leader { term: own.term, first: own.first, ..Leader::default() };
         }
-        let left_behind = leader.left_behind(now_ns, own);
+        let is_cut = own.first > leader.first;
+        self.cases += u64::from(is_cut && leader.served(now_ns, own).any(|last| last < own.last));
+        let left_behind = leader.served(now_ns, own).find(|last| last + 1 < own.first);
         leader.first = own.first;
         if let Some(heard) = heard.filter(|heard| heard.term == own.term) {
             leader.hears(now_ns, heard);
@@ -73,22 +84,21 @@ impl Spared {
 
 impl Leader {
     fn hears(&mut self, now_ns: u64, Note { peer, word, .. }: Note) {
-        match (word, self.followers.get_mut(&peer)) {
-            (Word::Accepted(index), Some(known)) => *known = (known.0.max(index), now_ns),
-            (Word::Accepted(index), None) => drop(self.followers.insert(peer, (index, now_ns))),
+        let (accepted, heard_ns) = self.followers.entry(peer).or_default();
+        match word {
+            // An answer to an old append names less than the follower has.
+            Word::Accepted(index) => (*accepted, *heard_ns) = (index.max(*accepted), Some(now_ns)),
             // The follower may have lost its log.
-            (Word::Rejected(_), _) => drop(self.followers.remove(&peer)),
-            (_, Some(known)) => known.1 = now_ns,
-            (_, None) => {}
+            Word::Rejected(_) => *heard_ns = None,
+            _ => *heard_ns = heard_ns.and(Some(now_ns)),
         }
     }
 
-    /// The last entry of a voter that the log could serve at the last look, and no longer can.
-    fn left_behind(&self, now_ns: u64, own: &Own<'_>) -> Option<u64> {
-        self.followers.iter().find_map(|(id, &(accepted, heard_ns))| {
-            let is_cut_off = accepted >= self.first && accepted + 1 < own.first;
-            let is_near = own.last <= accepted + ENTRIES && now_ns <= heard_ns + HEARD_NS;
-            (is_cut_off && is_near && own.voters.contains(id)).then_some(accepted)
+    /// The last entry of each voter that is near, and that the log could serve at the last look.
+    fn served(&self, now_ns: u64, own: &Own<'_>) -> impl Iterator<Item = u64> {
+        self.followers.iter().filter_map(move |(id, &(accepted, heard_ns))| {
+            let is_near = own.last <= accepted + ENTRIES && now_ns <= heard_ns? + HEARD_NS;
+            (accepted >= self.first && is_near && own.voters.contains(id)).then_some(accepted)
         })
     }
 }
@@ -128,5 +138,8 @@ mod tests {
         assert!(!is_found(&lags, HEARD_NS + 1, cut), "the follower is silent");
         assert!(!is_found(&lags, 0, Own { last: 100, ..cut }), "the log may be too large");
         assert!(!is_found(&[lags[0], Word::Rejected(0)], 0, cut), "the follower has lost its log");
+        assert!(is_found(&[Word::Rejected(0), lags[0]], 0, cut));
+        let late = [Word::Accepted(19), Word::Rejected(19), lags[0]];
+        assert!(!is_found(&late, 0, cut), "an answer to an old append takes nothing back");
     }
 }

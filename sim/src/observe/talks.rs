@@ -3,6 +3,7 @@
 //! Raft heals much: a needless election or a slow search in a log costs clients only a moment. These rules see the
 //! mistake itself. They count a member's own ticks and compare no two members, so no fault excuses anything.
 
+mod cases;
 mod leading;
 mod serving;
 #[cfg(test)]
@@ -13,10 +14,12 @@ use std::collections::BTreeMap;
 
 use mettle_server::probe::{Note, Own, Talk, Word};
 
+use self::cases::Cases;
 use self::leading::Leading;
 use self::serving::Serving;
 use self::voting::Voting;
 use super::durable::Broken;
+use super::examined::Count;
 use crate::member::Member;
 
 /// A later term is entered. An earlier term gets no answer but the news of the present term (Raft, figure 2).
@@ -30,6 +33,7 @@ pub(super) struct Talks {
     members: BTreeMap<Member, Talker>,
     /// One finding is enough: a mistake of this kind repeats with every message.
     has_found: bool,
+    cases: Cases,
 }
 
 #[derive(Debug, Default)]
@@ -52,6 +56,11 @@ struct Step {
 }
 
 impl Talks {
+    /// How many cases each rule has judged.
+    pub(super) fn cases(&self) -> Vec<Count> {
+        self.cases.by_rule()
+    }
+
     /// A member is about to start.
     pub(super) fn starts(&mut self, member: Member) {
         self.members.remove(&member);
@@ -62,18 +71,18 @@ impl Talks {
         if self.has_found {
             return None;
         }
-        let (rule, reason) = self.members.entry(member).or_default().hear(talk)?;
+        let (rule, reason) = self.members.entry(member).or_default().hear(talk, &mut self.cases)?;
         self.has_found = true;
         Some((rule, format!("{member} {reason}")))
     }
 }
 
 impl Talker {
-    fn hear(&mut self, talk: &Talk<'_>) -> Broken {
+    fn hear(&mut self, talk: &Talk<'_>, cases: &mut Cases) -> Broken {
         match *talk {
             Talk::Tick(own) => {
                 self.voting.tick(&own);
-                self.leading.tick(&own).or(self.serving.tick(&own))
+                self.leading.tick(&own, cases).or(self.serving.tick(&own, cases))
             }
             Talk::Hears(own, heard) => {
                 self.voting.hears(&own, heard);
@@ -87,20 +96,22 @@ impl Talker {
                 if self.step.is_some() {
                     self.said.push(note);
                 }
-                self.voting.says(self.step.as_ref(), note).or(self.leading.says(note))
+                self.voting.says(self.step.as_ref(), note, cases).or(self.leading.says(note, cases))
             }
             Talk::Acted(term) => {
                 let (step, said) = (self.step.take()?, &self.said[..]);
-                (self.voting.acted(&step, said, term))
-                    .or_else(|| terms(&step, said, term))
-                    .or_else(|| answers(&step, said))
-                    .or_else(|| self.leading.acted(&step, said))
+                (self.voting.acted(&step, said, term, cases))
+                    .or_else(|| terms(&step, said, term, cases))
+                    .or_else(|| answers(&step, said, cases))
+                    .or_else(|| self.leading.acted(&step, said, cases))
             }
             Talk::Asked(own, (by, name)) => {
                 self.leading.asked(&own, by, name);
                 None
             }
-            Talk::Confirms(own, (by, name), index) => self.leading.confirms(&own, by, name, index),
+            Talk::Confirms(own, (by, name), index) => {
+                self.leading.confirms(&own, by, name, index, cases)
+            }
             Talk::BeginsReads => {
                 self.serving.begins_reads();
                 None
@@ -109,8 +120,8 @@ impl Talker {
                 self.serving.seeks(name);
                 None
             }
-            Talk::Finds(name) => self.serving.finds(name),
-            Talk::Chooses(own, heir) => self.leading.chooses(&own, heir),
+            Talk::Finds(name) => self.serving.finds(name, cases),
+            Talk::Chooses(own, heir) => self.leading.chooses(&own, heir, cases),
         }
     }
 }
@@ -139,7 +150,7 @@ fn is_of_a_leader(word: Word) -> bool {
 }
 
 /// What is wrong with a step, given the term of the message and the term `after` the step.
-fn terms(step: &Step, said: &[Note], after: u64) -> Broken {
+fn terms(step: &Step, said: &[Note], after: u64, cases: &mut Cases) -> Broken {
     let (Note { peer, term, word }, before) = (step.heard, step.own.term);
     // What a snapshot holds is committed, in whatever term.
     let is_old = term < before && word != Word::Snapshot;
@@ -152,6 +163,7 @@ fn terms(step: &Step, said: &[Note], after: u64) -> Broken {
         word,
         Word::PreVote(_) | Word::PreVoteGranted | Word::Vote { transfer: false, .. }
     );
+    cases.terms_kept += u64::from(is_old || term > before && !may_stay);
     let wrong = if is_old && (after != before || !said.iter().all(is_news)) {
         "acts on the message"
     } else if is_old && asks && said.is_empty() {
@@ -165,7 +177,7 @@ fn terms(step: &Step, said: &[Note], after: u64) -> Broken {
 }
 
 /// What is wrong with the answer to a leader.
-fn answers(step: &Step, said: &[Note]) -> Broken {
+fn answers(step: &Step, said: &[Note], cases: &mut Cases) -> Broken {
     let Step { heard, own, .. } = step;
     let fits = |note: &Note| match (heard.word, note.word) {
         (Word::Heartbeat { round, .. }, Word::HeartbeatAnswer(answered)) => round == answered,
@@ -173,8 +185,10 @@ fn answers(step: &Step, said: &[Note]) -> Broken {
         (Word::Append { prev, .. }, Word::Rejected(hint)) => hint <= prev.min(own.last),
         _ => false,
     };
-    let is_due = matches!(heard.word, Word::Append { .. } | Word::Heartbeat { .. });
-    (is_due && heard.term >= own.term && !said.iter().any(fits)).then(|| {
+    let is_due = matches!(heard.word, Word::Append { .. } | Word::Heartbeat { .. })
+        && heard.term >= own.term;
+    cases.leader_answered += u64::from(is_due);
+    (is_due && !said.iter().any(fits)).then(|| {
         let (word, last) = (heard.word, own.last);
         (LEADER_ANSWERED, format!("hears {word:?} with a log up to {last}, and says {said:?}"))
     })

@@ -51,6 +51,7 @@ struct State {
     steering: Steering,
     counts: Counts,
     breaches: Vec<Breach>,
+    cases: BTreeMap<&'static str, u64>,
     listener: Listener,
 }
 
@@ -282,6 +283,16 @@ impl Recorder {
     /// Something happened that is no record of the history.
     pub fn count(&self, what: Count) {
         self.state().counts.add(what);
+    }
+
+    /// A rule has a case: an answer that could break the rule.
+    pub fn looked(&self, rule: &'static str) {
+        *self.state().cases.entry(rule).or_default() += 1;
+    }
+
+    /// Hands over how many cases each rule had.
+    pub fn take_cases(&self) -> BTreeMap<&'static str, u64> {
+        std::mem::take(&mut self.state().cases)
     }
 
     /// An answer broke a rule.

@@ -20,6 +20,7 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
     let Operation { request, patience, aim, .. } = operation;
     match (&called.ending, aim) {
         (CallResult::Answered(_), Aim::Refusal) => {
+            recorder.looked(REFUSED);
             let op = request.op().name();
             let reason = format!("a {op} that etcd refuses was answered: {}", shown(request));
             recorder.broken(Breach { rule: REFUSED, reason, at_ns });
@@ -36,6 +37,7 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
             }
         }
         (CallResult::Refused(error), Aim::Refusal) if error.code == "InvalidArgument" => {
+            recorder.looked(REFUSED);
             recorder.count(Count::MalformedRefused);
         }
         (CallResult::Refused(error), _) if patience.hurried && error.code == "DeadlineExceeded" => {

@@ -36,6 +36,9 @@ pub(super) async fn watch(run: RunContext) {
             if !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
                 continue;
             }
+            if run.plan.members > 1 {
+                run.looked(RULE);
+            }
             if let Some(reason) = silence(&run, member, term, now_ns - long_ns) {
                 run.recorder.broken(Breach { rule: RULE, reason, at_ns: now_ns });
                 return;

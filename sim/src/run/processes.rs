@@ -140,6 +140,7 @@ fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
         calls: recorder.calls(),
         operations: recorder.operations(),
         traffic: recorder.traffic(),
+        examined: recorder.take_cases(),
         violations: violations.collect(),
         records: recorder.take(),
         trace: environment.trace.take_lines(),

@@ -4,7 +4,7 @@ mod rules;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::health::health_check_response::ServingStatus;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::choices::drawn;
 use crate::client::Client;
@@ -13,9 +13,13 @@ use crate::member::Member;
 use crate::recorder::Count;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
-use rules::{Rules, STATUS};
+use rules::{DOWNGRADE, Rules, STATUS};
 
 const SECOND_NS: u64 = 1_000_000_000;
+
+/// The rule about terms in answers.
+#[cfg(madsim)]
+const TERM: &str = "a term is told only when durable";
 
 /// No etcd has ever had this version.
 const NO_VERSION: &str = "1.7.0";
@@ -36,7 +40,11 @@ pub(super) async fn ask(run: RunContext) {
             0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(Answer::State),
             1 => {
                 let asked = client.may_downgrade(member, NO_VERSION, run.plan.traffic.deadline_ns);
-                asked.await.map(|_| Answer::GoesBack)
+                let told = asked.await;
+                if told.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
+                    run.looked(DOWNGRADE);
+                }
+                told.map(|_| Answer::GoesBack)
             }
             _ => question(&run, &client, member, &mut stream).await,
         };
@@ -46,6 +54,9 @@ pub(super) async fn ask(run: RunContext) {
         #[cfg(madsim)]
         is_term_durable(&run, member, &answer);
         let most = 1 + run.recorder.writes();
+        for rule in rules.judges(&answer) {
+            run.looked(rule);
+        }
         if let Some((rule, reason)) = rules.hear(member, &answer, most) {
             run.broken(rule, reason);
         }
@@ -63,9 +74,11 @@ fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
         Answer::Health(_) | Answer::GoesBack => None,
     };
     let told = header.map_or(0, |header| header.raft_term);
-    if let Some(durable) = run.observer.durable_term(member).filter(|durable| *durable < told) {
+    let Some(durable) = run.observer.durable_term(member).filter(|_| told > 0) else { return };
+    run.looked(TERM);
+    if durable < told {
         let reason = format!("{member} answers in term {told}, and its disk holds term {durable}");
-        run.broken("a term is told only when durable", reason);
+        run.broken(TERM, reason);
     }
 }
 

@@ -53,6 +53,9 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
         let hashed = client.hash_kv(member, 0, SECOND_NS).await;
         let Some(kept) = stood.kept_from(client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
+        if is_judged && hashed.is_ok() {
+            run.looked(KEEPS);
+        }
         let now = hashed.map_or(0, |answer| answer.compact_revision);
         if is_judged && now > compacted.max(kept) {
             let reason = format!(
@@ -82,7 +85,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
             compacted = answer.compact_revision;
         }
         if compacted >= revision {
-            return;
+            return run.looked(FORGETS);
         }
         client.pause(kept_ns / LOOKS).await;
     }
@@ -91,6 +94,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
         ROUNDS * kept_ns / SECOND_NS,
         kept_ns / SECOND_NS
     );
+    run.looked(FORGETS);
     run.broken(FORGETS, reason);
 }
 

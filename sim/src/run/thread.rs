@@ -299,6 +299,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.timeline.faults = run.ledger.spans();
         let mut rules = run.observer.take_rules();
         outcome.examined = rules.examined();
+        outcome.examined.extend(run.recorder.take_cases());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         let net = &run.environment.net;
         outcome.consequences = consequences(&plan.faults, &|id| net.effect(id), disks);

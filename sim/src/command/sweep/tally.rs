@@ -159,7 +159,7 @@ impl Tally {
     }
 
     fn missing(&self) -> Vec<String> {
-        self.unreached().missing(self.runs_of_everything, &self.probes, &self.seen)
+        self.unreached().missing(self.runs_of_everything)
     }
 
     /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep is unknown when it was stopped, or misses

@@ -7,6 +7,7 @@ use mettle_checker::history::REFUSALS;
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
+use crate::rule_names;
 use crate::seen::{ANSWERS, refusal};
 
 /// Refusals of authentication, which runs do not use.
@@ -28,6 +29,9 @@ pub(super) const EVERYTHING: &str = "swarm/everything";
 /// After so many runs of it, a sweep that misses something is unknown.
 const DEMANDED_FROM: u64 = 200;
 
+/// After so many runs every rule must have had a case. Some rules need several rare draws at once.
+const RULES_DEMANDED_FROM: u64 = 1000;
+
 /// The probe of a snapshot that has more than one chunk.
 const CHUNKED: &str = "snapshot takes another chunk";
 
@@ -36,10 +40,14 @@ const CHUNKED: &str = "snapshot takes another chunk";
 pub(super) struct Unreached {
     /// Guarantees that had nothing to look at.
     guarantees: Vec<String>,
+    /// Rules of the observer, of clients and of trials that had no case.
+    rules: Vec<String>,
     /// Refusals and answers that no client met.
     answers: Vec<String>,
     /// Probes.
     probes: Vec<String>,
+    /// Those of all these that a long sweep has to reach, in words.
+    demanded: Vec<String>,
 }
 
 impl Unreached {
@@ -49,52 +57,35 @@ impl Unreached {
         examined: &BTreeMap<String, u64>,
         seen: &BTreeMap<String, u64>,
     ) -> Unreached {
-        let missing = |counts: &BTreeMap<String, u64>, name: &str| {
-            counts.get(name).copied().unwrap_or(0) == 0
-        };
         let looked_at_nothing =
             |name: &&String| examined[*name] == 0 && !RECORDED_ELSEWHERE.contains(&name.as_str());
-        let guarantees = examined.keys().filter(looked_at_nothing);
+        let guarantees: Vec<String> = examined.keys().filter(looked_at_nothing).cloned().collect();
+        let rules = rule_names::all().map(rule_names::checker);
         let served = REFUSALS.iter().map(|(_, text)| *text);
         let refusals = served.filter(|text| !NOT_SERVED.contains(text)).map(refusal);
         let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
-        let probes = NAMES.iter().filter(|name| missing(probes, name));
+        let names = NAMES.iter().filter(|name| !has(probes, name));
         Unreached {
-            guarantees: guarantees.cloned().collect(),
-            answers: answers.filter(|name| missing(seen, name)).collect(),
-            probes: probes.map(|name| (*name).to_owned()).collect(),
+            demanded: demanded(&guarantees, probes, seen),
+            guarantees,
+            rules: rules.filter(|name| !has(examined, name)).collect(),
+            answers: answers.filter(|name| !has(seen, name)).collect(),
+            probes: names.map(|name| (*name).to_owned()).collect(),
         }
     }
 
     /// What had to occur in a sweep with so many runs of [`EVERYTHING`], and did not.
-    pub(super) fn missing(
-        &self,
-        runs: u64,
-        probes: &BTreeMap<String, u64>,
-        seen: &BTreeMap<String, u64>,
-    ) -> Vec<String> {
-        if runs < DEMANDED_FROM {
-            return Vec::new();
-        }
-        let has = |counts: &BTreeMap<String, u64>, name: &str| {
-            counts.get(name).is_some_and(|count| *count > 0)
-        };
-        let refused = refusal("");
-        let demanded = [
-            ("a refusal", seen.keys().any(|name| name.starts_with(&refused) && has(seen, name))),
-            ("a watch fragment", has(seen, "watch fragment")),
-            ("a compacted watch", has(seen, "watch compacted")),
-            ("a chunked snapshot", has(probes, CHUNKED)),
-        ];
-        let absent = demanded.into_iter().filter(|(_, occurred)| !occurred);
-        let idle = self.guarantees.iter().map(|name| format!("a case for the guarantee {name}"));
-        absent.map(|(what, _)| what.to_owned()).chain(idle).collect()
+    pub(super) fn missing(self, runs: u64) -> Vec<String> {
+        let demanded = self.demanded.into_iter().filter(|_| runs >= DEMANDED_FROM);
+        let rules = self.rules.into_iter().filter(|_| runs >= RULES_DEMANDED_FROM);
+        demanded.chain(rules.map(|name| format!("a case for the rule {name}"))).collect()
     }
 
     /// As lines, of what there is. After few runs much is left, and its names say little.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let all = [
             ("guarantees that looked at nothing", &self.guarantees),
+            ("rules without a case", &self.rules),
             ("answers that no client met", &self.answers),
             ("probes never reached", &self.probes),
         ];
@@ -111,6 +102,28 @@ impl Unreached {
     }
 }
 
+/// What has to occur in a long sweep, and has no count. The `idle` guarantees looked at nothing.
+fn demanded(
+    idle: &[String],
+    probes: &BTreeMap<String, u64>,
+    seen: &BTreeMap<String, u64>,
+) -> Vec<String> {
+    let refused = refusal("");
+    let demands = [
+        ("a refusal", seen.keys().any(|name| name.starts_with(&refused) && has(seen, name))),
+        ("a watch fragment", has(seen, "watch fragment")),
+        ("a compacted watch", has(seen, "watch compacted")),
+        ("a chunked snapshot", has(probes, CHUNKED)),
+    ];
+    let absent = demands.into_iter().filter(|(_, occurred)| !occurred);
+    let idle = idle.iter().map(|name| format!("a case for the guarantee {name}"));
+    absent.map(|(what, _)| what.to_owned()).chain(idle).collect()
+}
+
+fn has(counts: &BTreeMap<String, u64>, name: &str) -> bool {
+    counts.get(name).is_some_and(|count| *count > 0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -123,7 +136,7 @@ mod tests {
     fn many_runs_must_have_met_each_demand() {
         let none = counts(&[]);
         let unreached = Unreached::of(&none, &counts(&[("lease", 0)]), &none);
-        assert!(unreached.missing(199, &none, &none).is_empty());
+        assert!(unreached.clone().missing(199).is_empty());
         let all = [
             "a refusal",
             "a watch fragment",
@@ -131,10 +144,15 @@ mod tests {
             "a chunked snapshot",
             "a case for the guarantee lease",
         ];
-        assert_eq!(unreached.missing(200, &none, &none), all);
+        assert_eq!(unreached.missing(200), all);
         let probes = counts(&[(CHUNKED, 1)]);
         let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
-        assert!(Unreached::default().missing(200, &probes, &seen).is_empty());
+        assert!(Unreached::of(&probes, &none, &seen).missing(999).is_empty());
+        let mut cases: BTreeMap<String, u64> =
+            rule_names::all().map(|rule| (rule_names::checker(rule), 1)).collect();
+        cases.remove("observe.logs_are_cut");
+        let missing = Unreached::of(&probes, &cases, &seen).missing(1000);
+        assert_eq!(missing, ["a case for the rule observe.logs_are_cut"]);
     }
 
     #[test]
@@ -153,8 +171,8 @@ mod tests {
         let met = REFUSALS.len() - NOT_SERVED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
-        assert_eq!((few.len(), many.len()), (1, 3));
-        assert!(few[0].starts_with("guarantees that looked at nothing: 1, answers"), "{few:?}");
+        assert_eq!((few.len(), many.len()), (1, 4));
+        assert!(few[0].starts_with("guarantees that looked at nothing: 1, rules"), "{few:?}");
         assert!(many[0].starts_with("guarantees that looked at nothing (1): lease"), "{many:?}");
     }
 }

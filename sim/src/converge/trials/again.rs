@@ -94,6 +94,7 @@ async fn ask(
     let now_ns = run.environment.now_ns();
     let elected = run.observer.in_office().into_values().map(|(_, since_ns)| since_ns).max();
     let elected_ns = elected.filter(|_| is_read).unwrap_or(u64::MAX).max(resumed_ns);
+    run.looked(RULE);
     if now_ns >= due_ns {
         let owed_ms = (due_ns - resumed_ns) / MILLISECOND_NS;
         let reason = format!("a {what} at {member} is not answered {owed_ms} ms after all went on");

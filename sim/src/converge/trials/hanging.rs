@@ -50,7 +50,11 @@ pub(super) async fn stall(run: &RunContext, client: &Client, members: &[Member])
     // A write that was refused is in no log. Where nobody else can commit, only the disk tells of the write.
     let has_entry = members.len() == 1 || run.observer.committed_by(member) > committed;
     let has_waited = run.environment.disk.effect(HANGS).stalled > 0;
-    if hides_it && has_entry && has_waited && life == run.cluster.life(member) {
+    let has_hung = has_entry && has_waited && life == run.cluster.life(member);
+    if has_hung {
+        run.looked(RULE);
+    }
+    if hides_it && has_hung {
         let hung_ms = (run.environment.now_ns() - from_ns) / MILLISECOND_NS;
         let reason =
             format!("{member} says that it serves, and its disk has hung for {hung_ms} ms");

@@ -133,7 +133,8 @@ impl Trial<'_> {
             self.write(at, "later".to_owned(), 0).await
         };
         let (held, later) = Box::pin(join(join_all(held), later)).await;
-        if let Some(waited_ms) = held.iter().find_map(|write| write.left_waiting_ms(run, &later)) {
+        let left = held.iter().find_map(|write| write.left_waiting_ms(run, RULE, &later));
+        if let Some(waited_ms) = left {
             let reason = format!(
                 "{why} under a write at {at}; the write has no answer {waited_ms} ms after {at} \
                  answered a later one"

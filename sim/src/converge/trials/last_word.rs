@@ -72,6 +72,9 @@ async fn read(run: &RunContext, mut client: Client, member: Member, broke_ns: u6
     let called = client.call(member, range, owed_ns).await;
     // A member may find old damage at any time, and end for it. Whether it may is judged elsewhere.
     let has_run = run.cluster.life(member) == life && run.cluster.running().contains(&member);
+    if has_run {
+        run.looked(RULE);
+    }
     if has_run && !matches!(called.response(), Some(Response::Range(_))) {
         let after_ms = (run.environment.now_ns() - broke_ns) / MILLISECOND_NS;
         let error = called.error().unwrap_or_default();

@@ -81,7 +81,7 @@ pub(super) async fn lose(run: &RunContext, client: &Client, members: &[Member]) 
     };
     let (lost, _, later) =
         Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
-    if let Some(waited_ms) = lost.left_waiting_ms(run, &later) {
+    if let Some(waited_ms) = lost.left_waiting_ms(run, RULE, &later) {
         let reason = format!(
             "the connections of {follower} to {leader} broke under a write; the write has no answer \
              {waited_ms} ms after {follower} answered a later one"

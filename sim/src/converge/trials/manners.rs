@@ -88,8 +88,10 @@ async fn complaint(
     let (plain, unusual, _) = Box::pin(join3(plain, other.listen(unusual, |_| {}), written)).await;
     let ([plain], [told, refused]) = (&plain[..], &unusual[..]) else { return None };
     if !could_tell || plain.over != WatchOver::Left {
-        None
-    } else if told.over != WatchOver::Left {
+        return None;
+    }
+    run.looked(RULE);
+    if told.over != WatchOver::Left {
         Some("ended a watch whose client said nonsense and closed its half of the stream")
     } else if told.events == 0 {
         Some("told nothing to a client that said nonsense and closed its half of the stream")

@@ -93,11 +93,15 @@ fn restart(run: &RunContext, member: Member, quota_bytes: Option<u64>) {
 /// What the member does wrong in one try.
 async fn complaint(client: &Client, at: Member, id: u64) -> Option<&'static str> {
     match client.put_in_vain(at, PATIENCE_NS).await {
-        Ok(()) => return Some("took a put over its quota"),
+        Ok(()) => {
+            client.recorder().looked(RULE);
+            return Some("took a put over its quota");
+        }
         Err(status) if status.code() == Code::ResourceExhausted => {}
         Err(_) => return None,
     }
     let listed = client.alarm(at, AlarmAction::Get, AlarmType::Nospace, 0, PATIENCE_NS).await;
     let is_raised = listed.ok()?.alarms.iter().any(|alarm| alarm.member_id == id);
+    client.recorder().looked(RULE);
     (!is_raised).then_some("refused a put over its quota, and lists no alarm of its own")
 }

@@ -52,10 +52,14 @@ pub(super) async fn hear(run: &RunContext, client: &Client, members: &[Member]) 
         while !members.iter().any(knows) && waited_ns() <= owed_ns + heartbeat_ns {
             run.sleep(LOOK).await;
         }
-        if waited_ns() <= owed_ns || run.observer.leader_changes() != changes {
+        if waited_ns() <= owed_ns {
+            return run.looked(RULE);
+        }
+        if run.observer.leader_changes() != changes {
             return;
         }
     }
+    run.looked(RULE);
     let reason = format!(
         "{leader} answered {WRITES} writes in a row, and each time no follower knew of the commit {} ms later",
         owed_ns / MILLISECOND_NS

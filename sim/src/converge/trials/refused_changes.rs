@@ -95,6 +95,9 @@ impl Asker<'_> {
 
     /// The answer is this refusal, or one that says to ask again.
     fn refuses<T>(&self, what: &str, code: Code, answer: Result<T, Status>) {
+        if answer.as_ref().err().is_none_or(|status| FINAL.contains(&status.code())) {
+            self.run.looked(SENSELESS);
+        }
         let said = match answer {
             Ok(_) => "yes".to_owned(),
             Err(status) if status.code() != code && FINAL.contains(&status.code()) => {
@@ -120,6 +123,7 @@ impl Asker<'_> {
             plain
         };
         let (listed, expected) = (plain(listed), plain(expected));
+        self.run.looked(LISTED);
         if listed != expected {
             self.run.broken(LISTED, format!("{} lists {listed:x?}, not {expected:x?}", self.at));
         }
@@ -209,6 +213,7 @@ impl Asker<'_> {
             } else {
                 (format!("removed {live}"), client.member_remove(at, id, PATIENCE_NS).await)
             };
+            run.looked(UNSAFE);
             match answer {
                 Ok(()) => {
                     let (silent, all) = (frozen.len(), members.len());

@@ -65,6 +65,9 @@ impl Attempt<'_> {
                 run.cluster.pause(*member, TOLD);
             }
             let has_left_office_empty = stop(run, leader).await;
+            if !is_alone {
+                run.looked(HANDS_OVER);
+            }
             for member in frozen() {
                 run.cluster.resume(*member, TOLD);
             }
@@ -107,6 +110,7 @@ async fn stop(run: &RunContext, leader: Member) -> bool {
     if !run.cluster.stop(leader, TOLD) {
         return false;
     }
+    run.looked(STOPS);
     let took_ns = || run.environment.now_ns() - from_ns;
     while run.cluster.running().contains(&leader) {
         if took_ns() > ELECTIONS * election_ns + FLUSH_NS {

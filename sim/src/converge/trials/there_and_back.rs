@@ -50,11 +50,15 @@ pub(super) async fn go(run: &RunContext, client: &mut Client, members: &[Member]
             let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
             let called = renews.call(heir, renewal, deadline_ns).await;
             match called.response() {
-                Some(Response::LeaseKeepAlive(told)) if told.ttl > 0 => renewed_ns = asked_ns,
+                Some(Response::LeaseKeepAlive(told)) if told.ttl > 0 => {
+                    run.looked(RULE);
+                    renewed_ns = asked_ns;
+                }
                 // Without an answer for as long as it lives it may be over.
                 Some(Response::LeaseKeepAlive(_))
                     if run.environment.now_ns() < renewed_ns + ttl_ns =>
                 {
+                    run.looked(RULE);
                     let reason = format!("the lease {id:x} is over, and was renewed all the time");
                     return run.broken(RULE, reason);
                 }

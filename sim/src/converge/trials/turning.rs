@@ -71,6 +71,9 @@ async fn ask(run: &RunContext, client: &Client, member: Member, after_ns: u64) {
     run.sleep(Duration::from_nanos(after_ns)).await;
     for _ in 0..2 {
         let health = client.health(member, run.plan.traffic.deadline_ns).await;
+        if health.is_ok() {
+            run.looked(RULE);
+        }
         // A member that has just found damage in its state answers nobody.
         if health.is_ok_and(|health| health.status != i32::from(ServingStatus::Serving)) {
             run.sleep(Duration::from_nanos(RETRY_NS)).await;

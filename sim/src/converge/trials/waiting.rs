@@ -30,9 +30,18 @@ impl Ended {
     /// For how many milliseconds the write had no answer after a `later` one at the same member, if that is too long.
     ///
     /// A write may fail for many reasons. No reason keeps a write waiting while its member serves a later one.
-    pub(super) fn left_waiting_ms(&self, run: &RunContext, later: &Ended) -> Option<u64> {
+    /// Counts the case for the `rule`.
+    pub(super) fn left_waiting_ms(
+        &self,
+        run: &RunContext,
+        rule: &'static str,
+        later: &Ended,
+    ) -> Option<u64> {
         let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
         let is_left = later.is_answered && !self.is_answered && self.at_ns > later.at_ns + owed_ns;
+        if is_left || (later.is_answered && self.is_answered) {
+            run.looked(rule);
+        }
         is_left.then(|| (self.at_ns - later.at_ns) / MILLISECOND_NS)
     }
 }

@@ -105,7 +105,11 @@ impl Operator<'_> {
 
     /// Who disarms one alarm disarms no other.
     async fn stays_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
-        if self.lists(at, alarm).await == Some(false) {
+        let is_listed = self.lists(at, alarm).await;
+        if is_listed.is_some() {
+            self.run.looked(ONE_ALARM);
+        }
+        if is_listed == Some(false) {
             let id = alarm.id;
             let reason = format!(
                 "{at} lists no alarm of {id:x}, which nobody disarmed: only that of {disarmed:x} was"
@@ -129,6 +133,7 @@ impl Operator<'_> {
             let own = answer.alarms.iter().filter(|alarm| alarm.member_id == id);
             let kinds: Vec<AlarmType> =
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
+            run.looked(TOLD);
             if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
                 let reason =
                     format!("{id:x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
@@ -156,15 +161,19 @@ impl Operator<'_> {
     /// What is asked afterwards says whether somebody did.
     async fn takes_no_write(&mut self, at: Member, alarm: Alarm) {
         let id = alarm.id;
+        let (rule, why, refusal) = match alarm.kind {
+            AlarmType::Corrupt => (DAMAGED, "had a damaged state", "corrupt cluster"),
+            AlarmType::None | AlarmType::Nospace => (NO_SPACE, "had no space", "space exceeded"),
+        };
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
         for member in Member::all(self.run.plan.members) {
             let request = forbidden(alarm.kind, format!("alarm.{id:x}.{member}"), &mut shape);
             let called = self.client.call(member, request, SECOND_NS / 2).await;
+            if called.error().is_some_and(|error| error.contains(refusal)) {
+                self.run.looked(rule);
+            }
             if called.error().is_none() && self.lists(at, alarm).await == Some(true) {
-                let (rule, why) = match alarm.kind {
-                    AlarmType::Corrupt => (DAMAGED, "had a damaged state"),
-                    AlarmType::None | AlarmType::Nospace => (NO_SPACE, "had no space"),
-                };
+                self.run.looked(rule);
                 self.run.broken(rule, format!("{member} took a write while {id:x} {why}"));
             }
         }

@@ -22,6 +22,7 @@ impl Operator<'_> {
         let (revision, held) = match read(saved.clone()) {
             Ok(read) => read,
             Err(why) => {
+                self.run.looked(RULE);
                 self.run.broken(RULE, format!("what {from} sent {why}"));
                 return Some(saved);
             }
@@ -35,6 +36,7 @@ impl Operator<'_> {
                 let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
                 (kv.key.clone(), kv.value.clone(), numbers)
             });
+            self.run.looked(RULE);
             if !told.eq(held.iter().cloned()) {
                 let (told, held) = (answer.kvs.len(), held.len());
                 let reason = format!(

@@ -51,11 +51,13 @@ impl Operator<'_> {
             }
             self.client.pause(SECOND_NS / 10).await;
         }
+        run.looked(RULE);
     }
 
     /// The rule is broken if there is a quorum that could have told the member.
     async fn still_serves(&self, member: Member, for_ns: u64) {
         if self.client.member_list(self.helper(member, 0), true, SECOND_NS).await.is_ok() {
+            self.run.looked(RULE);
             let for_ms = for_ns / 1_000_000;
             let reason =
                 format!("{member} was removed while down, and has served for {for_ms} ms since");

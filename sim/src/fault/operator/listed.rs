@@ -48,9 +48,9 @@ impl Operator<'_> {
             (other, listed)
         });
         for (other, listed) in join_all(asked).await {
-            if let Ok(listed) = listed
-                && !changed.is_in(&listed.members)
-            {
+            let Ok(listed) = listed else { continue };
+            self.run.looked(RULE);
+            if !changed.is_in(&listed.members) {
                 let (changed, listed) = match changed {
                     Changed::Added(id) => (format!("the addition of {id:x}"), "does not list it"),
                     Changed::Removed(id) => (format!("the removal of {id:x}"), "lists it"),

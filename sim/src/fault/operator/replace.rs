@@ -195,6 +195,7 @@ impl Operator<'_> {
     /// An answer about a member that came names it, as it was asked for.
     fn is_listed(&self, answer: &MemberAddResponse, url: &str, is_learner: bool) {
         let is_it = |listed: &Listed| listed.peer_urls == [url] && listed.is_learner == is_learner;
+        self.run.looked(ADDED);
         if !answer.member.as_ref().is_some_and(is_it) || !answer.members.iter().any(is_it) {
             let asked = if is_learner { "a learner" } else { "a voter" };
             self.run
@@ -207,6 +208,7 @@ impl Operator<'_> {
         let Some(learner) = added.member.as_ref().filter(|member| member.is_learner) else {
             return;
         };
+        self.run.looked(PROMOTED);
         if self.client.member_promote(at, learner.id, SECOND_NS).await.is_ok() {
             let reason = format!("{at} promoted {:x}, which has not begun", learner.id);
             self.run.broken(PROMOTED, reason);

@@ -48,6 +48,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
     let (mut rotted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
     rotted[at] ^= 1 << stream.below(8);
+    run.looked(REFUSED);
     if read(rotted).is_ok() {
         run.broken(REFUSED, format!("a bit of byte {at} of {} flipped unnoticed", saved.len()));
     }
@@ -62,6 +63,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let answer = tried.await.unwrap_or_else(|_| Err("nothing came of it in a minute".to_owned()));
     run.environment.kill(spare);
     run.environment.disk.discard(spare);
+    run.looked(SERVED);
     match answer {
         Ok(answer) if keys(&answer).eq(held.iter().cloned()) => {}
         Ok(answer) => {

@@ -28,6 +28,9 @@ impl Operator<'_> {
             return (at, first.await);
         }
         let (first, second) = tokio::join!(first, second);
+        if first.is_ok() || second.is_ok() {
+            self.run.looked(MADE_ONCE);
+        }
         if first.is_ok() && second.is_ok() {
             let reason = format!("{at} and {other} both made the same change for {}", place.member);
             self.run.broken(MADE_ONCE, reason);

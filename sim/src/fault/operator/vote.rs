@@ -33,6 +33,9 @@ impl Operator<'_> {
                 run.ledger.votes(member, run.environment.now_ns());
                 return;
             }
+            if is_learner == Some(true) && run.environment.is_alive(member) {
+                run.looked(NO_VOTE);
+            }
             let led = run.observer.in_office().get(&member).copied();
             // A leader that was killed has left its office without a word.
             if let (Some(true), Some((term, since_ns))) = (is_learner, led)
@@ -55,6 +58,7 @@ impl Operator<'_> {
         let until_ns = self.run.environment.now_ns() + SECOND_NS;
         while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
+                self.run.looked(PROMOTED);
                 if members.iter().any(|member| member.id == id && member.is_learner) {
                     let reason = format!("{at} promoted {id:x}, and answered with {members:?}");
                     self.run.broken(PROMOTED, reason);

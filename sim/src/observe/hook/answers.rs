@@ -143,6 +143,11 @@ impl Observer {
         rules
     }
 
+    /// How often a probe was reached so far.
+    pub fn times_reached(&self, probe: &str) -> u64 {
+        self.state().probes.get(probe).copied().unwrap_or_default()
+    }
+
     /// Rare paths reached so far.
     pub fn probes(&self) -> BTreeMap<String, u64> {
         self.state().probes.iter().map(|(name, times)| ((*name).to_owned(), *times)).collect()

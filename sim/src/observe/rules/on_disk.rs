@@ -6,7 +6,7 @@ use super::Rules;
 use crate::member::Member;
 use crate::observe::disk_log::Media;
 use crate::observe::promises::{LogEnd, LogState, Vote};
-use crate::observe::raft::{LastEntry, Raft};
+use crate::observe::raft::{LastEntry, OWN_TERM_COMMITS, Raft};
 
 impl Rules {
     /// Holds elections, acknowledgements and commits against Raft's safety properties.
@@ -29,6 +29,7 @@ impl Rules {
                 let led = latest.find(|(_, leader)| **leader == member).map(|(term, _)| *term);
                 let Some(led) = led.filter(|led| *led > term) else { return };
                 self.durable.look(media);
+                self.examined.count(OWN_TERM_COMMITS);
                 vec![Raft::committed_earlier(LastEntry { term, index }, led, &self.durable)]
             }
             _ => return,

@@ -111,3 +111,11 @@ fn members_hold_something_else() {
     ];
     assert_eq!(broken(&facts), [HASHES_EQUAL]);
 }
+
+#[test]
+fn a_rule_without_a_case_has_no_count() {
+    let mut rules = Rules::default();
+    assert_eq!(rules.examined(), BTreeMap::new());
+    rules.hear(0, Member::new(1), Fact::BeginsNewLog, &Nowhere);
+    assert_eq!(rules.examined(), BTreeMap::from([(crate::observe::PROMISES_KEPT, 1)]));
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_server::probe::{Note, Own, Word};
 
-use super::{Broken, Step};
+use super::{Broken, Cases, Step};
 
 /// A read index is the commit index at the question or a later one. A quorum has known the leader since the question.
 pub(super) const READS_CONFIRMED: &str = "a quorum confirms a read";
@@ -68,18 +68,20 @@ impl Leading {
         }
     }
 
-    pub(super) fn tick(&mut self, own: &Own<'_>) -> Broken {
+    pub(super) fn tick(&mut self, own: &Own<'_>, cases: &mut Cases) -> Broken {
         self.enter(own.term);
         self.ticks += 1;
         let heard = own.voters.iter().filter(|id| **id == own.id || self.answers(own, **id));
         let is_lonely = own.leader == own.id && 2 * heard.count() <= own.voters.len();
         self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
+        cases.quorum_heard += u64::from(is_lonely && self.ticks > u64::from(own.election_ticks));
         if self.lonely_ticks > own.election_ticks {
             let reason = "leads, and has heard no quorum for two election timeouts".to_owned();
             return Some((QUORUM_HEARD, reason));
         }
         let is_due = own.leader == own.id && own.voters.iter().any(|id| *id != own.id);
         self.silent_ticks = if is_due { self.silent_ticks + 1 } else { 0 };
+        cases.beats += u64::from(is_due);
         (self.silent_ticks > own.heartbeat_ticks).then(|| {
             (BEATS, format!("leads, and has sent no heartbeat for {} ticks", own.heartbeat_ticks))
         })
@@ -102,7 +104,7 @@ impl Leading {
         }
     }
 
-    pub(super) fn says(&mut self, Note { peer, term, word }: Note) -> Broken {
+    pub(super) fn says(&mut self, Note { peer, term, word }: Note, cases: &mut Cases) -> Broken {
         let needed = match word {
             Word::Append { last, .. } | Word::Committed(last) => {
                 self.enter(term);
@@ -119,6 +121,7 @@ impl Leading {
             _ => return None,
         };
         let accepted = self.follower(peer).accepted;
+        cases.goes_by_answers += u64::from(needed > 0);
         (accepted < needed).then(|| {
             let reason = format!(
                 "says {word:?} to a member that has accepted {accepted} of {needed} entries"
@@ -128,7 +131,7 @@ impl Leading {
     }
 
     /// The member has said this in a step.
-    pub(super) fn acted(&self, step: &Step, said: &[Note]) -> Broken {
+    pub(super) fn acted(&self, step: &Step, said: &[Note], cases: &mut Cases) -> Broken {
         let Step { heard, own, is_from_voter } = *step;
         if heard.term != own.term || own.leader != own.id {
             return None;
@@ -139,20 +142,23 @@ impl Leading {
             _ => None,
         });
         let reason = match (heard.word, next) {
-            (Word::Rejected(hint), Some(prev)) if prev > hint.max(follower.accepted) => {
+            (Word::Rejected(hint), Some(prev)) => (prev > hint.max(follower.accepted)).then(|| {
                 format!("hears that a log matches up to {hint} at best, and tries entry {prev}")
-            }
+            }),
             // Entries that are cut off come as a snapshot, and entries that are not durable may be held back.
-            (Word::Accepted(index), None)
+            (Word::Accepted(index), _)
                 if follower.is_idle
                     && is_from_voter
                     && (own.first..own.durable).contains(&index) =>
             {
-                format!("hears that all up to {index} has come, and sends none of the rest")
+                next.is_none().then(|| {
+                    format!("hears that all up to {index} has come, and sends none of the rest")
+                })
             }
             _ => return None,
         };
-        Some((CATCHES_UP, reason))
+        cases.catches_up += 1;
+        Some((CATCHES_UP, reason?))
     }
 
     pub(super) fn asked(&mut self, own: &Own<'_>, by: u64, name: &[u8]) {
@@ -163,7 +169,14 @@ impl Leading {
         }
     }
 
-    pub(super) fn confirms(&mut self, own: &Own<'_>, by: u64, name: &[u8], index: u64) -> Broken {
+    pub(super) fn confirms(
+        &mut self,
+        own: &Own<'_>,
+        by: u64,
+        name: &[u8],
+        index: u64,
+        cases: &mut Cases,
+    ) -> Broken {
         let key = (by, name.to_vec());
         let question = self.questions.remove(&key)?;
         if question.copies > 1 {
@@ -174,6 +187,7 @@ impl Leading {
             |id: u64| id == own.id || id == by || self.follower(id).round > question.round;
         let witnesses = own.voters.iter().filter(|id| is_witness(**id)).count();
         let (voters, commit) = (own.voters.len(), question.commit);
+        cases.reads_confirmed += 1;
         (2 * witnesses <= voters || index < commit).then(|| {
             let reason = format!(
                 "answers a read with index {index}; {commit} was committed at the question, and {witnesses} of \
@@ -183,9 +197,10 @@ impl Leading {
         })
     }
 
-    pub(super) fn chooses(&mut self, own: &Own<'_>, heir: u64) -> Broken {
+    pub(super) fn chooses(&mut self, own: &Own<'_>, heir: u64, cases: &mut Cases) -> Broken {
         self.enter(own.term);
         let is_fit = own.voters.contains(&heir) && self.answers(own, heir);
+        cases.heir_alive += 1;
         (!is_fit).then(|| {
             let reason = format!("chooses {heir:x}: no voter, or silent for an election timeout");
             (HEIR_ALIVE, reason)

@@ -129,3 +129,17 @@ fn only_a_standstill_is_counted() {
     assert_eq!(broken(&[tick(1, 0), tick(1, 0), tick(2, 1)]), None);
     assert_eq!(broken(&[tick(1, 0), tick(2, 0), tick(2, 1)]), Some(WORK_SEEN));
 }
+
+#[test]
+fn cases_are_counted_behind_the_guards_and_over_restarts() {
+    let (m1, mut talks) = (Member::new(1), Talks::default());
+    let beat = step(FOLLOWS, note(2, 5, BEAT), says(2, 5, Word::HeartbeatAnswer(0)));
+    let refuses = step(FOLLOWS, note(3, 5, Word::Vote { log: (5, 9), transfer: false }), vec![]);
+    let life = [says(2, 5, Word::VoteGranted), beat, vec![Talk::Tick(FOLLOWS)], refuses].concat();
+    for _ in 0..2 {
+        assert_eq!(life.iter().find_map(|talk| talks.hear(m1, talk)), None);
+        talks.starts(m1);
+    }
+    let cases: Vec<Count> = talks.cases().into_iter().filter(|(_, cases)| *cases > 0).collect();
+    assert_eq!(cases, [(LEADER_ANSWERED, 2), (TERM_TAKEN, 2)]);
+}

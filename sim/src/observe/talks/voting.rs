@@ -2,7 +2,7 @@
 
 use mettle_server::probe::{Note, Own, Word};
 
-use super::{Broken, Step, is_of_a_leader};
+use super::{Broken, Cases, Step, is_of_a_leader};
 
 /// Who has heard a leader within the election timeout neither campaigns nor helps another to.
 pub(super) const LEADER_KEPT: &str = "a leader that is heard is kept";
@@ -18,6 +18,8 @@ pub(super) const HEIR_KNOWN: &str = "an heir says that the leader wishes the ele
 pub(super) struct Voting {
     /// For so many more ticks the leader that was heard last counts as alive.
     trust_ticks: u32,
+    /// Whether the member has heard any leader.
+    has_trusted: bool,
     /// The term that the member began because a leader handed over.
     heir_in: Option<u64>,
     /// The term in which the member heard its first message. A vote of that term may be older than the process.
@@ -36,18 +38,23 @@ impl Voting {
         self.first_term.get_or_insert(own.term);
         if is_of_a_leader(heard.word) && heard.term >= own.term {
             self.trust_ticks = own.election_ticks;
+            self.has_trusted = true;
         } else if own.leader == own.id {
             self.trust_ticks = 0;
         }
     }
 
-    pub(super) fn says(&mut self, step: Option<&Step>, note: Note) -> Broken {
+    pub(super) fn says(&mut self, step: Option<&Step>, note: Note, cases: &mut Cases) -> Broken {
         let Note { term, word, .. } = note;
         match word {
-            Word::PreVote(_) if self.trust_ticks > 0 => {
+            Word::PreVote(_) if self.has_trusted => {
                 let early = self.trust_ticks;
-                let reason = format!("campaigns {early} ticks before the election timeout is over");
-                Some((LEADER_KEPT, reason))
+                cases.leader_kept += 1;
+                (early > 0).then(|| {
+                    let reason =
+                        format!("campaigns {early} ticks before the election timeout is over");
+                    (LEADER_KEPT, reason)
+                })
             }
             Word::Vote { transfer, .. } => {
                 if step.is_some_and(|step| step.heard.word == Word::TimeoutNow) {
@@ -55,6 +62,7 @@ impl Voting {
                 }
                 let is_heir = self.heir_in == Some(term);
                 let who = if is_heir { "the heir" } else { "no heir" };
+                cases.heir_known += 1;
                 (transfer != is_heir)
                     .then(|| (HEIR_KNOWN, format!("is {who} in term {term}, and says {word:?}")))
             }
@@ -65,21 +73,32 @@ impl Voting {
 
     /// The member gives a vote or a pre-vote.
     fn agrees(&mut self, step: Option<&Step>, Note { peer, term, word }: Note) -> Broken {
-        let voted = self.voted.filter(|(voted_in, _)| *voted_in == term);
-        if word == Word::VoteGranted && voted.is_none() {
+        let wrong = self.taken(step, peer, term);
+        if word == Word::VoteGranted && self.voted.is_none_or(|(voted_in, _)| voted_in != term) {
             self.voted = Some((term, peer));
         }
-        let is_led = step.is_some_and(|step| step.own.term == term && step.own.leader != 0);
-        let wrong = match voted {
-            Some((_, candidate)) if candidate != peer => "has voted for another",
-            None if is_led && self.first_term != Some(term) => "knows the leader",
-            _ => return None,
-        };
+        let wrong = wrong?;
         Some((TERM_TAKEN, format!("says {word:?} for term {term}, and {wrong} in that term")))
     }
 
+    /// Why the member may not promise a term to a peer.
+    fn taken(&self, step: Option<&Step>, peer: u64, term: u64) -> Option<&'static str> {
+        let is_led = step.is_some_and(|step| step.own.term == term && step.own.leader != 0);
+        match self.voted.filter(|(voted_in, _)| *voted_in == term) {
+            Some((_, candidate)) if candidate != peer => Some("has voted for another"),
+            None if is_led && self.first_term != Some(term) => Some("knows the leader"),
+            _ => None,
+        }
+    }
+
     /// The member has said this in a step, and is in the term `after`.
-    pub(super) fn acted(&self, step: &Step, said: &[Note], after: u64) -> Broken {
+    pub(super) fn acted(
+        &self,
+        step: &Step,
+        said: &[Note],
+        after: u64,
+        cases: &mut Cases,
+    ) -> Broken {
         let Step { heard: Note { peer, term, word }, own, .. } = *step;
         let (log, transfer) = match word {
             Word::PreVote(log) => (log, false),
@@ -91,16 +110,20 @@ impl Voting {
         // A leader that asks for votes leads no more.
         let is_led =
             own.leader == own.id || self.trust_ticks > 0 && own.leader != 0 && own.leader != peer;
-        let (rule, wrong) =
-            if is_led && !transfer && term > own.term && (grants || after > own.term) {
-                (LEADER_KEPT, "goes along, though the leader is alive")
-            } else if grants && log < (own.last_term, own.last) {
-                (VOTES_EARNED, "agrees, though the asker's log is behind")
-            } else if matches!(word, Word::PreVote(_)) && after != own.term {
-                (VOTES_EARNED, "enters another term")
-            } else {
-                return None;
-            };
+        let must_refuse = is_led && !transfer && term > own.term;
+        let is_pre_vote = matches!(word, Word::PreVote(_));
+        cases.leader_kept += u64::from(must_refuse);
+        cases.votes_earned += u64::from(grants || is_pre_vote);
+        cases.term_taken += u64::from(self.taken(Some(step), peer, term).is_some());
+        let (rule, wrong) = if must_refuse && (grants || after > own.term) {
+            (LEADER_KEPT, "goes along, though the leader is alive")
+        } else if grants && log < (own.last_term, own.last) {
+            (VOTES_EARNED, "agrees, though the asker's log is behind")
+        } else if is_pre_vote && after != own.term {
+            (VOTES_EARNED, "enters another term")
+        } else {
+            return None;
+        };
         Some((rule, format!("hears {word:?} for term {term} in term {}, and {wrong}", own.term)))
     }
 }

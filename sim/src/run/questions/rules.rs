@@ -77,6 +77,19 @@ impl Rules {
         }
     }
 
+    /// The rules for which this answer is a case.
+    pub(super) fn judges(&self, answer: &Answer) -> Vec<&'static str> {
+        match answer {
+            Answer::Members(_) => vec![IDS, MEMBERS],
+            Answer::Status(_) => vec![IDS, STATUS],
+            Answer::Hash { .. } => vec![IDS, HASHES],
+            Answer::State(_) => vec![IDS, STATE],
+            Answer::Health(health) if self.is_leaderless(health) => vec![HEALTH],
+            Answer::Health(_) => Vec::new(),
+            Answer::GoesBack => vec![DOWNGRADE],
+        }
+    }
+
     /// Takes in what `member` answered while no revision above `most` can have been written.
     pub(super) fn hear(&mut self, member: Member, answer: &Answer, most: i64) -> Broken {
         let header = match answer {
@@ -192,12 +205,15 @@ impl Rules {
             .then(|| (STATUS, format!("{member} follows {:x}, which is no member", answer.leader)))
     }
 
-    /// A member that knows no leader does not serve. In the same term, and in less time than an
-    /// election takes, nobody came and went between the questions.
+    /// In the same term, and in less time than an election takes, nobody came and went between the questions.
+    fn is_leaderless(&self, health: &Health) -> bool {
+        let Health { leaders: [before, after], took_ns, .. } = *health;
+        before.1 == 0 && before == after && took_ns < self.election_ns / 2
+    }
+
+    /// A member that knows no leader does not serve.
     fn health(&self, member: Member, health: &Health) -> Broken {
-        let Health { serves, leaders: [before, after], took_ns } = *health;
-        let is_leaderless = before.1 == 0 && before == after && took_ns < self.election_ns / 2;
-        (serves && is_leaderless)
+        (health.serves && self.is_leaderless(health))
             .then(|| (HEALTH, format!("{member} says that it serves, and knows no leader")))
     }
 

@@ -30,7 +30,7 @@ const FAILED: &str = "consensus snapshot failed";
 /// Hinders the snapshot that was just asked for, and the next ones while they fail. The last one is left alone, and
 /// shows that nothing else was in the way.
 pub(super) async fn hinder(run: &RunContext, leader: Member, behind: Member) {
-    let failures = || run.observer.probes().get(FAILED).copied().unwrap_or_default();
+    let failures = || run.observer.times_reached(FAILED);
     let cast = || (run.observer.leader_changes(), run.cluster.life(behind));
     let (failures_before, cast_before) = (failures(), cast());
     let (net, mut sent) = (&run.environment.net, reached(run, SENT));
@@ -50,8 +50,12 @@ pub(super) async fn hinder(run: &RunContext, leader: Member, behind: Member) {
         if !is_sent {
             continue;
         }
+        if number < SNAPSHOTS {
+            run.looked(RULE);
+        }
         let have_failed = number == SNAPSHOTS && failures() >= failures_before + SNAPSHOTS;
         if have_failed && cast() == cast_before {
+            run.looked(RULE);
             let reason = format!(
                 "{SNAPSHOTS} snapshots in a row from {leader} to {behind} failed after connections \
                  were refused for a moment; the next one was left alone, and arrived"

@@ -31,7 +31,7 @@ impl Asker<'_> {
             return;
         };
         let Some(&heir) = members.iter().rfind(|member| **member != leader) else { return };
-        let times = |probe: &str| run.observer.probes().get(probe).copied().unwrap_or_default();
+        let times = |probe: &str| run.observer.times_reached(probe);
         let unrest = || {
             let lives: Vec<u64> = members.iter().map(|member| run.cluster.life(*member)).collect();
             (BREAKS.map(times), lives, run.cluster.running())
@@ -56,6 +56,9 @@ impl Asker<'_> {
         run.sleep(Duration::from_nanos(election_ns / 4)).await;
         let refusals = times(REFUSED);
         let second = client.member_add(leader, url, true, PATIENCE_NS).await;
+        if second.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition) {
+            run.looked(RULE);
+        }
         let is_unhealthy =
             second.is_err_and(|status| status.message() == "etcdserver: unhealthy cluster");
         if !is_unhealthy || times(REFUSED) == refusals {
@@ -64,6 +67,7 @@ impl Asker<'_> {
         // The sender of a broken stream may hear of the break later than the receiver.
         run.sleep(Duration::from_nanos(2 * election_ns)).await;
         if unrest() == unrest_before {
+            run.looked(RULE);
             let reason = format!(
                 "{leader} had been connected for long enough; after a handover to {heir} it refuses \
                  a change of members for want of connections"
