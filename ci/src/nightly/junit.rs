@@ -7,16 +7,12 @@ use super::record::{Night, Outcome, Part};
 /// The file: a test case for each part, each canary and each group of failures.
 pub(super) fn text(night: &Night) -> String {
     let mut cases = Vec::new();
-    if night.sweep.failed == 0 {
-        let is_bad = night.sweep.pass == 0;
-        cases.push((
-            "sweep",
-            "fresh seeds".to_owned(),
-            is_bad.then(|| "no run passed".to_owned()),
-            false,
-        ));
+    let gaps = night.sweep.gaps();
+    let gaps = (!gaps.is_empty()).then(|| gaps.join("\n"));
+    if night.groups.is_empty() || gaps.is_some() {
+        cases.push(("sweep", "fresh seeds".to_owned(), gaps, false));
     }
-    for group in night.groups.iter().filter(|group| !group.is_undecided()) {
+    for group in &night.groups {
         let text = format!("{} times, first: {}\n{}", group.count, group.reason, group.repro);
         cases.push(("sweep", format!("{}: {}", group.checker, group.sentence), Some(text), false));
     }

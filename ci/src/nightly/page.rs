@@ -202,10 +202,13 @@ fn unreached(night: &Night) -> String {
         ("Faults that never struck", &unreached.faults),
         ("Probes that no member passed", &unreached.probes),
         ("Guarantees that had nothing to look at", &unreached.guarantees),
+        ("Rules without a case", &unreached.rules),
         ("Answers that no client met", &unreached.answers),
     ];
     let lists: String = lists.into_iter().map(|(title, names)| list(title, names)).collect();
-    format!("<section><h2>Never reached this night</h2>{lists}</section>\n")
+    let gap = |gap: &String| format!("<p class=\"bad\">Too little: {}.</p>", escaped(gap));
+    let gaps = night.sweep.gaps().iter().map(gap).collect::<String>();
+    format!("<section><h2>Never reached this night</h2>{gaps}{lists}</section>\n")
 }
 
 fn list(title: &str, names: &BTreeSet<String>) -> String {

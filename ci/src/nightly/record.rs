@@ -6,6 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
 
+/// So many seeds have to reach what is demanded; `cargo sim sweep` has the same figure.
+const DEMANDED_FROM: u64 = 200;
+
+/// So many seeds have to give each rule a case; `cargo sim sweep` has this figure, too.
+const RULES_DEMANDED_FROM: u64 = 1000;
+
 /// One night.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -32,6 +38,8 @@ pub(super) struct Night {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Sweep {
+    /// Each seed is run with every scenario of the swarm.
+    pub(super) seeds: u64,
     pub(super) runs: u64,
     pub(super) pass: u64,
     /// Broken, not converged, or an error of the harness.
@@ -55,8 +63,11 @@ pub(super) struct Sweep {
 #[serde(default)]
 pub(super) struct Unreached {
     pub(super) guarantees: BTreeSet<String>,
+    pub(super) rules: BTreeSet<String>,
     pub(super) answers: BTreeSet<String>,
     pub(super) probes: BTreeSet<String>,
+    /// What a long sweep has to reach, in words.
+    pub(super) demanded: BTreeSet<String>,
     /// Faults that never struck.
     pub(super) faults: BTreeSet<String>,
     /// Faults that struck often and never changed anything.
@@ -105,6 +116,19 @@ impl Sweep {
     pub(super) fn runs_per_core_hour(&self) -> f64 {
         if self.core_seconds > 0.0 { self.runs as f64 * 3600.0 / self.core_seconds } else { 0.0 }
     }
+
+    /// Why the sweep shows too little to count as a pass, a sentence for each reason.
+    pub(super) fn gaps(&self) -> Vec<String> {
+        let Sweep { seeds, unreached, .. } = self;
+        let none = (self.pass == 0).then(|| "no run passed".to_owned());
+        let idle = unreached.faults_without_effect.iter();
+        let idle = idle.map(|name| format!("the fault {name} struck often, and changed nothing"));
+        let absent = unreached.demanded.iter().filter(|_| *seeds >= DEMANDED_FROM);
+        let absent = absent.map(|what| format!("none of {seeds} seeds had {what}"));
+        let rules = unreached.rules.iter().filter(|_| *seeds >= RULES_DEMANDED_FROM);
+        let rules = rules.map(|name| format!("none of {seeds} seeds had a case for {name}"));
+        none.into_iter().chain(idle).chain(absent).chain(rules).collect()
+    }
 }
 
 impl Night {
@@ -112,7 +136,8 @@ impl Night {
     pub(super) fn judge(&self) -> &'static str {
         let failed = |part: &Part| part.outcome == Outcome::Fail;
         let is_red = self.sweep.failed > 0
-            || self.sweep.pass == 0
+            || self.sweep.undecided > 0
+            || !self.sweep.gaps().is_empty()
             || self.canaries.iter().any(|canary| !canary.caught)
             || self.plans.iter().any(failed)
             || failed(&self.processes);
@@ -146,21 +171,25 @@ mod tests {
     use super::*;
 
     fn good() -> Night {
-        Night {
-            sweep: Sweep { runs: 9, pass: 8, undecided: 1, ..Sweep::default() },
-            ..Night::default()
-        }
+        let mut sweep = Sweep { seeds: DEMANDED_FROM - 1, pass: 9, ..Sweep::default() };
+        sweep.unreached.demanded.insert("a refusal".to_owned());
+        Night { sweep, ..Night::default() }
     }
 
     #[test]
     fn a_night_is_red_for_each_reason_alone() {
         assert!(good().is_green());
-        let mut nights = [good(), good(), good(), good(), good()];
+        let mut nights = vec![good(); 9];
         nights[0].sweep.failed = 1;
         nights[1].sweep.pass = 0;
         nights[2].canaries.push(Canary::default());
         nights[3].plans.push(Part { outcome: Outcome::Fail, ..Part::default() });
         nights[4].processes.outcome = Outcome::Fail;
+        nights[5].sweep.undecided = 1;
+        nights[6].sweep.unreached.faults_without_effect.insert("pause".to_owned());
+        nights[7].sweep.seeds = DEMANDED_FROM;
+        nights[8].sweep = Sweep { seeds: RULES_DEMANDED_FROM, pass: 9, ..Sweep::default() };
+        nights[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
         assert!(nights.iter().all(|night| !night.is_green()));
     }
 

@@ -77,8 +77,7 @@ fn text(night: &Night) -> String {
     let failed = night.plans.iter().chain([&night.processes]);
     let failed = failed.filter(|part| part.outcome == Outcome::Fail);
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
-    let groups = night.groups.iter().filter(|group| !group.is_undecided());
-    let groups = groups.map(|it| {
+    let groups = night.groups.iter().map(|it| {
         let small = it.small.as_ref().map(|small| format!(" ({} left)", small.words()));
         let small = small.unwrap_or_default();
         (format!("{} × {}: {}{small}", it.count, it.checker, it.sentence), &it.repro)
@@ -89,6 +88,10 @@ fn text(night: &Night) -> String {
     }
     if bad.len() > GROUPS {
         lines.push(format!("  and {} more", bad.len() - GROUPS));
+    }
+    if let [gap, others @ ..] = sweep.gaps().as_slice() {
+        let more = if others.is_empty() { "" } else { "; the page has more" };
+        lines.push(format!("  too little {gap}{more}"));
     }
     lines.push(format!("  page       {FOLDER}/index.html"));
     lines.join("\n")

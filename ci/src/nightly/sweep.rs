@@ -72,6 +72,7 @@ pub(super) fn sweep(
             sort_out(root, night, failure, &mut kept_bytes);
         }
         next = to;
+        night.sweep.seeds = next - seeds.start;
         let per_second = (next - seeds.start) as f64 / (clock.seconds() - began).max(0.001);
         let reports = night.sweep.failed + night.sweep.undecided;
         size = chunk(cores, per_second * clock.left() * MARGIN, night.sweep.runs, reports);
@@ -128,8 +129,10 @@ fn add(night: &mut Night, summary: &Summary) {
 fn both(one: &Unreached, other: &Unreached) -> Unreached {
     Unreached {
         guarantees: &one.guarantees & &other.guarantees,
+        rules: &one.rules & &other.rules,
         answers: &one.answers & &other.answers,
         probes: &one.probes & &other.probes,
+        demanded: &one.demanded & &other.demanded,
         ..Unreached::default()
     }
 }
