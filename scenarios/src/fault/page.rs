@@ -20,7 +20,7 @@ Every fault has `kind`, and may have:
 | `for` | How long it lasts. |
 | `every`, `times` | From one start to the next, and how often at most. |
 | `then` | Steps that follow, each a `[[fault.then]]`. A step without `after` begins when the step before is over; with `after` it waits from the beginning of the step before. |
-| `name` | What `after = \"fault:NAME\"` calls it. |
+| `name` | What `after_fault = \"NAME\"` calls it, or `after = \"fault:NAME\"`, which is the same. |
 ";
 
 /// The page.

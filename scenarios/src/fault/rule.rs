@@ -213,6 +213,7 @@ pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<Asked> {
     ];
     keys.extend((!is_step).then(|| Asked::of("at", Form::Times)));
     keys.push(Asked::of("after", Form::Defined("trigger")));
+    keys.push(Asked::of("after_fault", Form::Text));
     keys.push(Asked::of("delay", Form::Times));
     if !is_step {
         keys.push(Asked::of("every", Form::Times));
@@ -227,7 +228,7 @@ pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<Asked> {
 
 /// Refuses keys that the fault does not have, and reads its parameters.
 fn fault(section: &Section<'_>, kind: &Kind, is_step: bool) -> Result<Fault<Draw>, LoadError> {
-    let waits = is_step || section.has("after");
+    let waits = is_step || section.has(Trigger::key(section));
     let mut allowed: Vec<&str> = keys(kind, is_step).iter().map(|asked| asked.key).collect();
     allowed.retain(|key| *key != "delay" || waits);
     allowed.extend(Keys::asked_by(kind.read));

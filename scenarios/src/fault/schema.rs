@@ -60,7 +60,9 @@ fn keys(kind: &Kind, is_step: bool) -> Json {
     schema["properties"]["kind"] = json!({ "const": kind.word });
     schema["description"] = kind.about.into();
     if !is_step {
-        schema["dependencies"] = json!({ "delay": ["after"], "times": ["every"] });
+        let waits =
+            json!({ "anyOf": [{ "required": ["after"] }, { "required": ["after_fault"] }] });
+        schema["dependencies"] = json!({ "delay": waits, "times": ["every"] });
     }
     schema
 }

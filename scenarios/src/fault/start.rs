@@ -35,8 +35,22 @@ impl Trigger {
         "fault:NAME",
     ];
 
-    /// Reads `after`; a probe is one that the server has.
+    /// The key under which a fault says what it waits for: `after_fault = NAME` is `after = "fault:NAME"`.
+    pub(super) fn key(section: &Section<'_>) -> &'static str {
+        if section.has("after_fault") { "after_fault" } else { "after" }
+    }
+
+    /// Reads `after` or `after_fault`; a probe is one that the server has.
     pub(super) fn read(section: &Section<'_>) -> Result<Option<Trigger>, LoadError> {
+        if let Some(name) = section.string("after_fault")? {
+            if section.has("after") {
+                return Err(section
+                    .complain("after_fault", "a fault waits for one thing, and this one for two")
+                    .remedy("remove `after` or `after_fault`")
+                    .into());
+            }
+            return Ok(Some(Trigger::Fault(name.value.to_owned())));
+        }
         let Some(found) = section.string("after")? else { return Ok(None) };
         let Ok(trigger) = found.value.parse::<Trigger>() else {
             return Err(section.unknown_word("trigger", &found, &Trigger::WORDS));

@@ -53,6 +53,9 @@ fn faults_that_never_come_are_refused() {
             ("kind = 'bit_rot'\ntarget = 'majority'", "would damage 2 of 3 copies"),
             ("kind = 'swap'", "would damage 2 of 3 copies"),
             ("kind = 'kill'\nafter = 'revision:soon'", "unknown trigger `revision:soon`"),
+            ("kind = 'kill'\nname = 'a'\nafter_fault = 'a'\ndelay = '1s'", "waits for itself"),
+            ("kind = 'kill'\nafter_fault = 'b'", "no fault is called `b`"),
+            ("kind = 'kill'\nafter_fault = 'b'\nafter = 'defrag'", "this one for two"),
             ("kind = 'kill'\nafter = 'fault:'", "unknown trigger `fault:`"),
         ],
     );

@@ -84,7 +84,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:7:1: unknown key `probe` in [[fault]]
               7 | probe = "x"
                 | ^^^^^
-              allowed: kind, target, name, at, after, every, times, then, for
+              allowed: kind, target, name, at, after, after_fault, every, times, then, for
               remedy: remove it
         "#]],
     );
@@ -94,7 +94,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:7:1: unknown key `for` in [[fault]]
               7 | for = "1s"
                 | ^^^
-              allowed: kind, target, name, at, after, every, times, then, how
+              allowed: kind, target, name, at, after, after_fault, every, times, then, how
               remedy: remove it
         "#]],
     );
@@ -431,12 +431,12 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\ndelay = \"1s\"",
         expect![[r#"
-        scenarios/x.toml:7:1: unknown key `delay` in [[fault]]
-          7 | delay = "1s"
-            | ^^^^^
-          allowed: kind, target, name, at, after, every, times, then, for
-          remedy: remove it
-    "#]],
+            scenarios/x.toml:7:1: unknown key `delay` in [[fault]]
+              7 | delay = "1s"
+                | ^^^^^
+              allowed: kind, target, name, at, after, after_fault, every, times, then, for
+              remedy: remove it
+        "#]],
     );
     refused_fault(
         "kind = \"kill\"\ntimes = 2",
@@ -450,12 +450,12 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\n[[fault.then]]\nkind = \"kill\"\nat = \"1s\"",
         expect![[r#"
-        scenarios/x.toml:9:1: unknown key `at` in [[fault.then]]
-          9 | at = "1s"
-            | ^^
-          allowed: kind, target, name, after, delay, for
-          remedy: remove it
-    "#]],
+            scenarios/x.toml:9:1: unknown key `at` in [[fault.then]]
+              9 | at = "1s"
+                | ^^
+              allowed: kind, target, name, after, after_fault, delay, for
+              remedy: remove it
+        "#]],
     );
 }
 

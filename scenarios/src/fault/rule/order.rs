@@ -37,14 +37,15 @@ pub(super) fn check(
         let Placed { section, rule, .. } = &all[at];
         let Some(begins_ns) = begins(&all, at, &mut earliest) else {
             return Err(section
-                .complain("after", "the fault waits for itself")
+                .complain(Trigger::key(section), "the fault waits for itself")
                 .remedy("wait for a fault that begins without this one")
                 .into());
         };
         missed(&all, &all[at])?;
         if begins_ns >= story.duration_ns {
             let (begins, whole) = (written(begins_ns), written(story.duration_ns));
-            let late = ["delay", "after", "kind"].into_iter().find(|key| section.has(key));
+            let late =
+                ["delay", Trigger::key(section), "kind"].into_iter().find(|key| section.has(key));
             let problem = format!(
                 "{} cannot begin before {begins}, and the traffic lasts {whole}",
                 rule.fault.word()
@@ -73,7 +74,7 @@ fn names(all: &[Placed<'_>]) -> Result<(), LoadError> {
             && !named.contains(&name.as_str())
         {
             return Err(section
-                .complain("after", format!("no fault is called `{name}`"))
+                .complain(Trigger::key(section), format!("no fault is called `{name}`"))
                 .allowed(name, &named)
                 .remedy("add `name` to the fault that is waited for")
                 .into());
@@ -102,7 +103,7 @@ fn missed(all: &[Placed<'_>], waiting: &Placed<'_>) -> Result<(), LoadError> {
     is_over.map_or(Ok(()), |when| {
         Err(waiting
             .section
-            .complain("after", format!("`{name}` has begun {when}"))
+            .complain(Trigger::key(&waiting.section), format!("`{name}` has begun {when}"))
             .remedy("remove `after` from a step, or let the fault wait from an earlier `at` on")
             .into())
     })
