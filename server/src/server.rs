@@ -79,15 +79,21 @@ pub async fn run_and_tell(
 ) -> Result<(), Fatal> {
     let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
     let clock = platform.clock.clone();
-    // Awaited a second time below, whether or not it is over by then.
-    let mut stop = std::pin::pin!(maybe_done(stop));
+    // Awaited a second time below, whether or not the stop has come by then.
+    let mut stop = std::pin::pin!(maybe_done(async {
+        stop.await;
+        clock.now()
+    }));
     let Err(fatal) = run_until(config, platform, &mut stop, listening).await else {
         tracing::info!("stopped");
         return Ok(());
     };
+    let reason = fatal.to_string();
     let overdue = async {
-        stop.await;
-        clock.sleep(STOP_TIMEOUT).await;
+        stop.as_mut().await;
+        let asked_at = stop.take_output().expect("the stop has come");
+        clock.sleep_until(asked_at + STOP_TIMEOUT).await;
+        tracing::error!(reason, "no word of the damage is left: the disk hangs");
     };
     tokio::select! {
         biased;
