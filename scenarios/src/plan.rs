@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::LoadError;
 use crate::error::Complaint;
-use crate::fault::{Fault, Group, ProcessFault, Start, Target, Trigger};
+use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
 use crate::settings::{
     ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
@@ -88,7 +88,7 @@ impl Plan {
         self.faults.iter().any(|planned| {
             matches!(
                 planned.fault,
-                Fault::Clock(_)
+                Fault::Clock(ClockFault::ClockDrift { .. })
                     | Fault::Process(ProcessFault::Pause | ProcessFault::SlowCpu { .. })
             )
         })
