@@ -5,8 +5,8 @@
 //! are built before the clock starts. A red night takes up to eight minutes more, to make its first failures small.
 //!
 //! A night is red when a guarantee broke, a cluster did not converge, the harness failed, a planted
-//! bug was missed, a kept plan failed, or no run of the sweep passed. A run that the judge could not
-//! decide is counted and listed, and does not make the night red.
+//! bug was missed, a kept plan failed, or the sweep shows too little: the judge could not decide a
+//! run, or the sweep has gaps (`record::Sweep::gaps`).
 
 mod canaries;
 mod clock;

@@ -4,6 +4,7 @@ use std::path::{Component, Path, PathBuf};
 
 use mettle_reports::html::{self, Lesson};
 use mettle_scenarios::Plan;
+use mettle_scenarios::planted::Plant;
 use serde::Serialize;
 
 use crate::error::HarnessError;
@@ -22,27 +23,29 @@ pub(super) fn report_below(folder: Option<&Path>, plan: &Plan) -> PathBuf {
 }
 
 fn report_name(plan: &Plan) -> String {
-    let mut name = format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed);
-    for plant in &plan.plants {
-        name = name + "-" + &plant.to_string().replace('@', "-");
-    }
-    name
+    planted(format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed), &plan.plants)
+}
+
+fn planted(name: String, plants: &[Plant]) -> String {
+    plants.iter().fold(name, |name, plant| name + "-" + &plant.to_string().replace('@', "-"))
 }
 
 /// Where the report of a kept plan goes when nobody says: `regressions-x` for `regressions/x.json`, and
-/// `shrunk-x` for `shrunk/x/plan.json`. A smaller plan must not replace the report that it came from.
-pub(super) fn kept_report_folder(file: &Path) -> PathBuf {
+/// `shrunk-x` for `shrunk/x/plan.json`. A smaller plan must not replace the report that it came from, and neither must
+/// a run with further bugs `woken`.
+pub(super) fn kept_report_folder(file: &Path, woken: &[Plant]) -> PathBuf {
     let name = |path: Option<&Path>| {
         let stem = path.and_then(Path::file_stem).unwrap_or_default();
         stem.to_string_lossy().into_owned()
     };
     let holder = file.parent();
-    if name(Some(file)) != "plan" {
-        return Path::new(REPORTS).join([name(holder), name(Some(file))].join("-"));
-    }
-    let above = name(holder.and_then(Path::parent));
-    let own = name(holder);
-    Path::new(REPORTS).join(if above == "reports" { own } else { [above, own].join("-") })
+    let (above, own) = (name(holder.and_then(Path::parent)), name(holder));
+    let folder = match name(Some(file)) {
+        stem if stem != "plan" => [own, stem].join("-"),
+        _ if above == "reports" => own,
+        _ => [above, own].join("-"),
+    };
+    Path::new(REPORTS).join(planted(folder, woken))
 }
 
 /// Refuses a folder that holds anything but a report.
@@ -112,10 +115,12 @@ mod tests {
     #[test]
     fn a_kept_plan_has_a_report_of_its_own() {
         let folder = |file: &str| {
-            let folder = kept_report_folder(Path::new(file));
+            let folder = kept_report_folder(Path::new(file), &[]);
             folder.strip_prefix(REPORTS).unwrap().to_str().unwrap().to_owned()
         };
         assert_eq!(folder("scenarios/regressions/wiped.json"), "regressions-wiped");
+        let woken = kept_report_folder(Path::new("reports/x/plan.json"), &["S5".parse().unwrap()]);
+        assert!(woken.ends_with("x-S5"), "{woken:?}");
         assert_eq!(folder("target/shrunk/faults-x-7/plan.json"), "shrunk-faults-x-7");
         assert_eq!(folder("target/reports/faults-x-7/plan.json"), "faults-x-7", "the same run");
     }

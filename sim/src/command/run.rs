@@ -56,7 +56,7 @@ fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     check_plants(&plan)?;
     console.say(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
     let file = Path::new(file);
-    let report = args.report_dir.clone().unwrap_or_else(|| kept_report_folder(file));
+    let report = args.report_dir.clone().unwrap_or_else(|| kept_report_folder(file, &args.plant));
     finish(plan, &report, &repro::planted(repro::kept(file), &args.plant), args, console)
 }
 
