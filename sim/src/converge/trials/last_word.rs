@@ -70,13 +70,19 @@ async fn read(run: &RunContext, mut client: Client, member: Member, broke_ns: u6
     let range = Request::Range(RangeRequest { key, ..RangeRequest::default() });
     let life = run.cluster.life(member);
     let called = client.call(member, range, owed_ns).await;
+    let after_ms = (run.environment.now_ns() - broke_ns) / MILLISECOND_NS;
+    let is_answered = matches!(called.response(), Some(Response::Range(_)));
     // A member may find old damage at any time, and end for it. Whether it may is judged elsewhere.
-    let has_run = run.cluster.life(member) == life && run.cluster.running().contains(&member);
-    if has_run {
-        run.looked(RULE);
+    let has_run = || run.cluster.life(member) == life && run.cluster.running().contains(&member);
+    if !is_answered && has_run() {
+        // Such a member refuses its calls first, and ends once it has left word on its disk.
+        run.sleep(Duration::from_nanos(election_ns)).await;
     }
-    if has_run && !matches!(called.response(), Some(Response::Range(_))) {
-        let after_ms = (run.environment.now_ns() - broke_ns) / MILLISECOND_NS;
+    if !has_run() {
+        return;
+    }
+    run.looked(RULE);
+    if !is_answered {
         let error = called.error().unwrap_or_default();
         let reason = format!(
             "a read at {member} has no answer {after_ms} ms after its connections broke: {error}"
