@@ -6,11 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
 
-/// So many seeds have to reach what is demanded; `cargo sim sweep` has the same figure.
+/// So many seeds of the whole swarm have to reach what is demanded, and give each rule a case. The rarest rule has a
+/// case in one seed of 16.
 const DEMANDED_FROM: u64 = 200;
-
-/// So many seeds have to give each rule a case; `cargo sim sweep` has this figure, too.
-const RULES_DEMANDED_FROM: u64 = 1000;
 
 /// One night.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -125,7 +123,7 @@ impl Sweep {
         let idle = idle.map(|name| format!("the fault {name} struck often, and changed nothing"));
         let absent = unreached.demanded.iter().filter(|_| *seeds >= DEMANDED_FROM);
         let absent = absent.map(|what| format!("none of {seeds} seeds had {what}"));
-        let rules = unreached.rules.iter().filter(|_| *seeds >= RULES_DEMANDED_FROM);
+        let rules = unreached.rules.iter().filter(|_| *seeds >= DEMANDED_FROM);
         let rules = rules.map(|name| format!("none of {seeds} seeds had a case for {name}"));
         none.into_iter().chain(idle).chain(absent).chain(rules).collect()
     }
@@ -188,7 +186,7 @@ mod tests {
         nights[5].sweep.undecided = 1;
         nights[6].sweep.unreached.faults_without_effect.insert("pause".to_owned());
         nights[7].sweep.seeds = DEMANDED_FROM;
-        nights[8].sweep = Sweep { seeds: RULES_DEMANDED_FROM, pass: 9, ..Sweep::default() };
+        nights[8].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
         nights[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
         assert!(nights.iter().all(|night| !night.is_green()));
     }

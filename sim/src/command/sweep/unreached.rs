@@ -29,8 +29,8 @@ pub(super) const EVERYTHING: &str = "swarm/everything";
 /// After so many runs of it, a sweep that misses something is unknown.
 const DEMANDED_FROM: u64 = 200;
 
-/// After so many runs every rule must have had a case. Some rules need several rare draws at once.
-const RULES_DEMANDED_FROM: u64 = 1000;
+/// After so many runs every rule must have had a case. The rarest has one in about 450 runs.
+const RULES_DEMANDED_FROM: u64 = 3000;
 
 /// The probe of a snapshot that has more than one chunk.
 const CHUNKED: &str = "snapshot takes another chunk";
@@ -147,11 +147,11 @@ mod tests {
         assert_eq!(unreached.missing(200), all);
         let probes = counts(&[(CHUNKED, 1)]);
         let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
-        assert!(Unreached::of(&probes, &none, &seen).missing(999).is_empty());
+        assert!(Unreached::of(&probes, &none, &seen).missing(2999).is_empty());
         let mut cases: BTreeMap<String, u64> =
             rule_names::all().map(|rule| (rule_names::checker(rule), 1)).collect();
         cases.remove("observe.logs_are_cut");
-        let missing = Unreached::of(&probes, &cases, &seen).missing(1000);
+        let missing = Unreached::of(&probes, &cases, &seen).missing(3000);
         assert_eq!(missing, ["a case for the rule observe.logs_are_cut"]);
     }
 
