@@ -3,7 +3,7 @@
 //! A backend keeps three tables in one file: records by revision, leases by id, and a few values by
 //! name. All of them are sealed ([`record::seal`]), so that no backend has to be
 //! trusted with what it gives back. It takes a [`Batch`] whole or not at all, and shows what it has as of one
-//! moment ([`ReadView`]). No type of a backend's library leaves the backend's file.
+//! moment ([`ReadView`]). No type of a backend's library leaves the backend's room.
 
 mod guard;
 mod journal;

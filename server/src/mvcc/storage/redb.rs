@@ -1,17 +1,18 @@
 //! The state in redb: a copy-on-write B-tree in one file.
 
+mod backend;
+
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use redb::{
-    BackendError, CompactionMode, Database, Durability, ReadOnlyTable, ReadTransaction,
-    ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableError, WriteTransaction,
+    CompactionMode, Database, Durability, ReadOnlyTable, ReadTransaction, ReadableDatabase,
+    ReadableTable, TableDefinition, TableError, WriteTransaction,
 };
 
-use super::summed::Summed;
+use self::backend::{Backend, Seen, is_damage};
 use super::{Batch, ReadView, ScanRange, Scanned, Storage, Visit, guarded};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
@@ -30,7 +31,7 @@ const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinit
 pub(super) struct Redb {
     /// Taken when dropped only.
     db: Option<Database>,
-    file_bytes: Arc<AtomicU64>,
+    seen: Arc<Seen>,
 }
 
 impl Redb {
@@ -39,15 +40,15 @@ impl Redb {
         file: Box<dyn StateFile>,
         cache_bytes: usize,
     ) -> Result<(Redb, bool), StoreError> {
-        let file_bytes = Arc::new(AtomicU64::new(file.size().map_err(StoreError::Storage)?));
-        let file = Summed::new(file).map_err(StoreError::Storage)?;
-        let measured = Measured { file, bytes: Arc::clone(&file_bytes) };
-        let db = Database::builder()
-            .set_cache_size(cache_bytes)
-            .set_check_integrity_on_open(!planted!("M30"))
-            .create_with_backend(measured)?;
+        let (backend, seen) = Backend::new(file).map_err(StoreError::Storage)?;
+        let db = seen.told(|| {
+            Ok(Database::builder()
+                .set_cache_size(cache_bytes)
+                .set_check_integrity_on_open(!planted!("M30"))
+                .create_with_backend(backend)?)
+        })?;
         let is_new = db.begin_read()?.list_tables()?.next().is_none();
-        Ok((Redb { db: Some(db), file_bytes }, is_new))
+        Ok((Redb { db: Some(db), seen }, is_new))
     }
 
     fn db(&self) -> &Database {
@@ -68,30 +69,34 @@ impl Drop for Redb {
 
 impl Storage for Redb {
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
-        let mut txn = self.db().begin_write()?;
-        if !is_durable {
-            txn.set_durability(Durability::None)?;
-        }
-        put_all(&txn, batch)?;
-        txn.commit()?;
-        Ok(())
+        self.seen.told(|| {
+            let mut txn = self.db().begin_write()?;
+            if !is_durable {
+                txn.set_durability(Durability::None)?;
+            }
+            put_all(&txn, batch)?;
+            txn.commit()?;
+            Ok(())
+        })
     }
 
     fn view(&self) -> Result<Arc<dyn ReadView>, StoreError> {
-        let txn = self.db().begin_read()?;
-        Ok(Arc::new(Tables { records: txn.open_table(RECORDS)?, txn }))
+        self.seen.told(|| {
+            let txn = self.db().begin_read()?;
+            let tables =
+                Tables { records: txn.open_table(RECORDS)?, txn, seen: Arc::clone(&self.seen) };
+            Ok(Arc::new(tables) as Arc<dyn ReadView>)
+        })
     }
 
     fn tighten(&mut self) -> Result<(), StoreError> {
-        self.db
-            .as_mut()
-            .expect("it is taken when dropped only")
-            .compact(CompactionMode::Balanced)?;
+        let db = self.db.as_mut().expect("it is taken when dropped only");
+        self.seen.told(|| Ok(db.compact(CompactionMode::Balanced)?))?;
         Ok(())
     }
 
     fn size(&self) -> u64 {
-        self.file_bytes.load(Ordering::Relaxed)
+        self.seen.bytes()
     }
 }
 
@@ -125,11 +130,12 @@ fn put_all(txn: &WriteTransaction, batch: &Batch<'_>) -> Result<(), StoreError> 
 struct Tables {
     records: ReadOnlyTable<RecordKey, &'static [u8]>,
     txn: ReadTransaction,
+    seen: Arc<Seen>,
 }
 
 impl ReadView for Tables {
     fn record(&self, revision: Revision, show: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
-        let sealed = self.records.get(key(revision))?;
+        let sealed = self.seen.told(|| Ok(self.records.get(key(revision))?))?;
         if let Some(sealed) = &sealed {
             show(sealed.value());
         }
@@ -137,34 +143,40 @@ impl ReadView for Tables {
     }
 
     fn records(&self, (from, to): ScanRange, visit: &mut Visit<'_>) -> Scanned {
-        for entry in self.records.range((of_bound(from), of_bound(to)))? {
-            let (at, sealed) = entry?;
-            let (main, sub) = at.value();
-            if !visit(Revision { main, sub }, sealed.value())? {
-                return Ok(false);
+        self.seen.told(|| {
+            for entry in self.records.range((of_bound(from), of_bound(to)))? {
+                let (at, sealed) = entry?;
+                let (main, sub) = at.value();
+                if !visit(Revision { main, sub }, sealed.value())? {
+                    return Ok(false);
+                }
             }
-        }
-        Ok(true)
+            Ok(true)
+        })
     }
 
     fn leases(&self) -> Result<Vec<(i64, Vec<u8>)>, StoreError> {
-        let table = match self.txn.open_table(LEASES) {
-            // No lease was ever granted.
-            Err(TableError::TableDoesNotExist(_)) => return Ok(vec![]),
-            table => table?,
-        };
-        let mut leases = Vec::new();
-        for entry in table.iter()? {
-            let (id, sealed) = entry?;
-            leases.push((id.value(), sealed.value().to_vec()));
-        }
-        Ok(leases)
+        self.seen.told(|| {
+            let table = match self.txn.open_table(LEASES) {
+                // No lease was ever granted.
+                Err(TableError::TableDoesNotExist(_)) => return Ok(vec![]),
+                table => table?,
+            };
+            let mut leases = Vec::new();
+            for entry in table.iter()? {
+                let (id, sealed) = entry?;
+                leases.push((id.value(), sealed.value().to_vec()));
+            }
+            Ok(leases)
+        })
     }
 
     fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        let table = self.txn.open_table(META)?;
-        let sealed = table.get(name)?;
-        Ok(sealed.map(|sealed| sealed.value().to_vec()))
+        self.seen.told(|| {
+            let table = self.txn.open_table(META)?;
+            let sealed = table.get(name)?;
+            Ok(sealed.map(|sealed| sealed.value().to_vec()))
+        })
     }
 }
 
@@ -174,42 +186,6 @@ fn key(Revision { main, sub }: Revision) -> RecordKey {
 
 fn of_bound(bound: Bound<Revision>) -> Bound<RecordKey> {
     bound.map(key)
-}
-
-/// Passes everything on and notes the file's length.
-struct Measured {
-    file: Summed,
-    bytes: Arc<AtomicU64>,
-}
-
-impl fmt::Debug for Measured {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.file.fmt(f)
-    }
-}
-
-impl StorageBackend for Measured {
-    fn len(&self) -> Result<u64, BackendError> {
-        Ok(self.file.size()?)
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        Ok(self.file.read(offset, out)?)
-    }
-
-    fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        self.file.set_len(len)?;
-        self.bytes.store(len, Ordering::Relaxed);
-        Ok(())
-    }
-
-    fn sync_data(&self) -> Result<(), BackendError> {
-        Ok(self.file.sync_data()?)
-    }
-
-    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        Ok(self.file.write(offset, bytes)?)
-    }
 }
 
 impl fmt::Debug for Redb {
@@ -222,12 +198,7 @@ impl From<redb::Error> for StoreError {
     fn from(error: redb::Error) -> Self {
         match error {
             redb::Error::Corrupted(reason) => StoreError::Corrupt(reason),
-            // The disk has answered; what it holds is no state file any more, or one without its end.
-            redb::Error::Io(error)
-                if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) =>
-            {
-                StoreError::Corrupt(error.to_string())
-            }
+            redb::Error::Io(error) if is_damage(&error) => StoreError::Corrupt(error.to_string()),
             redb::Error::Io(error) => StoreError::Storage(error),
             other => StoreError::Storage(io::Error::other(other)),
         }
@@ -256,6 +227,8 @@ from_redb!(
 
 #[cfg(test)]
 mod tests {
+    use std::io::ErrorKind;
+
     use super::*;
 
     #[test]
