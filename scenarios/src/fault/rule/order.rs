@@ -103,7 +103,7 @@ fn missed(all: &[Placed<'_>], waiting: &Placed<'_>) -> Result<(), LoadError> {
     is_over.map_or(Ok(()), |when| {
         Err(waiting
             .section
-            .complain(Trigger::key(&waiting.section), format!("`{name}` has begun {when}"))
+            .complain(Trigger::key(waiting.section), format!("`{name}` has begun {when}"))
             .remedy("remove `after` from a step, or let the fault wait from an earlier `at` on")
             .into())
     })
