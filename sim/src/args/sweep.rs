@@ -46,7 +46,7 @@ pub(crate) struct SweepArgs {
     /// Make this share of the passes twice, in other surroundings; both must come to the same
     #[arg(long, value_name = "PERCENT", default_value = "0%", hide_default_value = true)]
     pub(crate) same: Share,
-    /// Shrink the first failure of each kind while the sweep goes on, for at most 110 s each
+    /// Shrink each failure that keeps a report while the sweep goes on, for at most 110 s each
     #[arg(long)]
     pub(crate) shrink: bool,
     /// Write every run to this file as JUnit XML: a suite for each scenario, a case for each seed

@@ -3,6 +3,9 @@
 //! A bucket is what was broken, the sentence without what differs from run to run, and the kinds of
 //! faults in the plan. The example is the failure with the lowest seed: how many runs are made at a
 //! time does not matter. Only the example has a report, so that a bad night does not fill the disk.
+//!
+//! In a swarm nearly every plan has other kinds of faults, so one bug fills many buckets. Only the
+//! buckets that are found first keep a report.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt::Write as _;
@@ -17,6 +20,12 @@ use super::super::shrink::Shrunk;
 use super::ended::Ended;
 use super::shrunk::can_shrink;
 use super::tally::count;
+
+/// So many buckets with the same guarantee and sentence keep a report.
+const REPORTS_ALIKE: usize = 3;
+
+/// So many buckets of a sweep keep a report.
+const REPORTS_MAX: usize = 60;
 
 /// What the failures of a bucket have in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -43,7 +52,7 @@ pub(super) struct Failure {
     verdict: &'static str,
     checker: String,
     reason: String,
-    /// The folder of the second run's report: the example of a bucket has one.
+    /// The folder of the second run's report: the example of a bucket has one, if there is room.
     report: Option<String>,
     repro: String,
 }
@@ -86,6 +95,8 @@ pub(super) struct Buckets {
     failures: Vec<Failure>,
     /// How many there are of each kind, and the place of the example.
     kinds: BTreeMap<Kind, (u64, usize)>,
+    /// The buckets whose example may keep its report.
+    reported: Vec<Kind>,
     /// What came of `--shrink` so far.
     small: BTreeMap<Kind, Small>,
 }
@@ -104,6 +115,7 @@ impl Buckets {
             reason: finding.reason.clone(),
         };
         let kind = Kind::of(ended, &finding);
+        let unwanted = failure.report.take_if(|_| !self.admit(&kind));
         let own = self.failures.len();
         let place = match self.kinds.entry(kind) {
             Entry::Vacant(entry) => {
@@ -125,7 +137,20 @@ impl Buckets {
             }
         };
         self.failures.push(failure);
-        place
+        Place { spare: unwanted.or(place.spare), ..place }
+    }
+
+    /// Gives a bucket room for a report, if room is left. Answers whether the bucket has room.
+    fn admit(&mut self, kind: &Kind) -> bool {
+        if self.reported.contains(kind) {
+            return true;
+        }
+        let alike = self.reported.iter().filter(|other| other.bucket == kind.bucket).count();
+        let has_room = alike < REPORTS_ALIKE && self.reported.len() < REPORTS_MAX;
+        if has_room {
+            self.reported.push(kind.clone());
+        }
+        has_room
     }
 
     /// Keeps what came of the search for the smallest run of a bucket.
@@ -150,6 +175,19 @@ impl Buckets {
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));
         groups
     }
+}
+
+/// The line that tells of buckets without a report. A run that the harness could not make has none anyway.
+pub(super) fn unreported(groups: &[Group]) -> Option<String> {
+    let lacks = |group: &&Group| group.first.report.is_none() && group.first.verdict != "error";
+    let lacking = groups.iter().filter(lacks).count() as u64;
+    (lacking > 0).then(|| {
+        format!(
+            "no report for {} below: a sweep keeps {REPORTS_ALIKE} for one sentence and \
+             {REPORTS_MAX} in all; the command after `reproduce` writes the report",
+            count(lacking, "failure group")
+        )
+    })
 }
 
 impl Small {

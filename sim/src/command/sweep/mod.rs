@@ -125,7 +125,7 @@ fn run_all(
             (None, Work::Shrink(example)) => Ok(example.shrink()),
         },
         |_, done: Result<Done, Stopped>| {
-            let ended = match done {
+            let mut ended = match done {
                 Ok(Done::Run(ended)) => ended,
                 Ok(Done::Shrunk(kind, small)) => {
                     bar.suspend(|| console.say(&small.line(&kind)));
@@ -142,17 +142,13 @@ fn run_all(
                     return false;
                 }
             };
-            let place = tally.add(&ended);
+            let is_first = sort_in(tally, &mut ended);
             bounds.failed(tally.failed());
-            if let Some(line) = ended.failure_line().filter(|_| place.is_first) {
+            if let Some(line) = ended.failure_line().filter(|_| is_first) {
                 bar.suspend(|| console.say(&line));
                 if args.shrink {
                     waiting.add(&ended);
                 }
-            }
-            if let Some(folder) = place.spare {
-                // Left behind, it only takes room.
-                let _ = std::fs::remove_dir_all(folder);
             }
             if let Some(Err(error)) = keeper.as_mut().map(|keeper| keeper.keep(&ended)) {
                 unkept = Err(error);
@@ -169,6 +165,19 @@ fn run_all(
         keeper.map_or(Ok(()), |keeper| keeper.stop(stopped))?;
     }
     Ok(())
+}
+
+/// Counts a run, and removes the report that is spare then. Answers whether the run is the example of
+/// its bucket.
+fn sort_in(tally: &mut Tally, ended: &mut Ended) -> bool {
+    let place = tally.add(ended);
+    if let Some(folder) = place.spare {
+        // No line, no search and no kept file may name a report that is gone.
+        ended.report.take_if(|own| *own == folder);
+        // Left behind, it only takes room.
+        let _ = std::fs::remove_dir_all(folder);
+    }
+    place.is_first
 }
 
 /// The names of the scenarios, each with the hash over its file.

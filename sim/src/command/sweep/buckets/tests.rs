@@ -48,3 +48,34 @@ fn one_report_a_bucket_is_left() {
     let object = serde_json::to_value(&groups[0]).unwrap();
     assert_eq!((&object["checker"], &object["first"]["seed"]), (&"harness".into(), &4.into()));
 }
+
+#[test]
+fn three_buckets_of_a_sentence_keep_a_report() {
+    let mut buckets = Buckets::default();
+    let mut add = |seed: u64, reason: &str, fault: &str| buckets.add(&failed(seed, reason, fault));
+    for (seed, fault) in [(5, "kill"), (6, "pause"), (7, "partition")] {
+        assert_eq!(add(seed, "stuck", fault).spare, None);
+    }
+    let without = |seed: u64| Place { is_first: true, spare: Some(format!("reports/{seed}")) };
+    assert_eq!(add(8, "stuck", "wipe"), without(8));
+    assert_eq!(add(2, "stuck", "wipe"), without(2), "a lower seed makes no room");
+    assert_eq!(add(3, "stuck", "kill"), without(5), "a bucket keeps its room");
+    assert_eq!(add(9, "lost", "wipe").spare, None, "another sentence has its own room");
+    assert_eq!(buckets.groups().len(), 5);
+}
+
+#[test]
+fn a_sweep_keeps_sixty_reports_and_tells_of_the_rest() {
+    let mut buckets = Buckets::default();
+    for seed in 1..=62 {
+        buckets.add(&failed(seed, &"x".repeat(seed as usize), "kill"));
+    }
+    let mut groups = buckets.groups();
+    assert_eq!(unreported(&groups), None, "no command writes the report of an error");
+    for group in &mut groups {
+        group.first.verdict = "broken";
+    }
+    assert_eq!(groups.iter().filter_map(Group::to_shrink).count(), 60);
+    let line = unreported(&groups).unwrap();
+    assert!(line.starts_with("no report for 2 failure groups below"), "{line}");
+}

@@ -6,7 +6,7 @@ use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
 use super::super::bounds::Stopped;
-use super::super::buckets::{Failure, Group};
+use super::super::buckets::{Failure, Group, unreported};
 use super::super::unreached::Unreached;
 use super::count;
 
@@ -93,6 +93,7 @@ impl Summary {
             self.sim_seconds_per_cpu_second,
             self.peak_mb,
         ));
+        lines.extend(unreported(&self.buckets).map(|line| format!("  {line}")));
         lines.join("\n")
     }
 }
