@@ -61,7 +61,7 @@ pub(super) struct Failure {
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Group {
     #[serde(flatten)]
-    kind: Kind,
+    pub(super) kind: Kind,
     count: u64,
     /// The failure with the lowest seed.
     first: Failure,

@@ -113,16 +113,19 @@ fn run_all(
     let bar = bar(tally.left());
     let mut unkept = Ok(());
     let mut stopped = None;
-    let waiting = Waiting::default();
+    let waiting = Waiting::new(jobs);
     parent::each(
         waiting.between(runs),
         jobs,
-        |work| match (bounds.reached(), work) {
-            (Some(stopped), _) => Err(stopped),
-            (None, Work::Run(story, seed)) => {
-                Ok(Done::Run(Box::new(one(&stories[story], seed, args))))
+        |work| {
+            waiting.give_way();
+            match (bounds.reached(), work) {
+                (Some(stopped), _) => Err(stopped),
+                (None, Work::Run(story, seed)) => {
+                    Ok(Done::Run(Box::new(one(&stories[story], seed, args))))
+                }
+                (None, Work::Shrink(example)) => Ok(waiting.shrink(example)),
             }
-            (None, Work::Shrink(example)) => Ok(example.shrink()),
         },
         |_, done: Result<Done, Stopped>| {
             let mut ended = match done {

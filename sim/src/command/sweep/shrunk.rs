@@ -1,6 +1,7 @@
 //! `--shrink`: the example of each bucket is made small as soon as it is found, while the sweep goes on.
 //!
-//! One search at a time takes the place of a run. Examples for which there was no place are made small
+//! Somebody waits for the first search: it has all jobs, and no run begins meanwhile. Later, one search
+//! at a time takes the place of a run. Examples for which there was no place are made small
 //! at the end, and so are those of a sweep that goes on.
 
 use std::path::Path;
@@ -38,20 +39,18 @@ pub(super) enum Done {
 pub(super) struct Example {
     kind: Kind,
     report: String,
-}
-
-impl Example {
-    /// Looks for the smallest run that fails alike, one run at a time.
-    pub(super) fn shrink(self) -> Done {
-        let Example { kind, report } = self;
-        let small = small(&report, &kind.bucket.checker, 1);
-        Done::Shrunk(kind, small)
-    }
+    /// How many runs its search makes at a time.
+    jobs: usize,
 }
 
 /// Examples that wait for their search.
-#[derive(Default)]
-pub(super) struct Waiting(Mutex<Queue>);
+pub(super) struct Waiting {
+    queue: Mutex<Queue>,
+    /// How many runs the sweep makes at a time.
+    jobs: usize,
+    /// A search that has all jobs holds this lock.
+    all_jobs: Mutex<()>,
+}
 
 #[derive(Default)]
 struct Queue {
@@ -62,6 +61,24 @@ struct Queue {
 }
 
 impl Waiting {
+    /// Of a sweep that makes so many runs at a time.
+    pub(super) fn new(jobs: usize) -> Waiting {
+        Waiting { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
+    }
+
+    /// Looks for the smallest run that fails like the example.
+    pub(super) fn shrink(&self, example: Example) -> Done {
+        let Example { kind, report, jobs } = example;
+        let _held = (jobs > 1).then(|| self.all_jobs.lock());
+        let small = small(&report, &kind.bucket.checker, jobs);
+        Done::Shrunk(kind, small)
+    }
+
+    /// Waits while a search has all jobs.
+    pub(super) fn give_way(&self) {
+        drop(self.all_jobs.lock());
+    }
+
     /// A failure is the example of its bucket from now on.
     pub(super) fn add(&self, ended: &Ended) {
         let (Some((verdict, finding)), Some(report)) = (ended.finding(), &ended.report) else {
@@ -72,7 +89,7 @@ impl Waiting {
         if can_shrink(verdict) && !queue.begun.contains(&kind) {
             // The report of the example before is gone.
             queue.examples.retain(|example| example.kind != kind);
-            queue.examples.push(Example { kind, report: report.clone() });
+            queue.examples.push(Example { kind, report: report.clone(), jobs: 1 });
         }
     }
 
@@ -97,14 +114,17 @@ impl Waiting {
         if queue.is_busy || queue.examples.is_empty() {
             return None;
         }
-        let example = queue.examples.remove(0);
+        let mut example = queue.examples.remove(0);
+        if queue.begun.is_empty() {
+            example.jobs = self.jobs;
+        }
         queue.begun.push(example.kind.clone());
         queue.is_busy = true;
         Some(example)
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().expect("nobody panics with the queue")
+        self.queue.lock().expect("nobody panics with the queue")
     }
 }
 
@@ -135,7 +155,9 @@ pub(super) fn shrink_rest(
     }
     for group in &mut groups {
         let Some((report, checker)) = group.to_shrink().filter(|_| !stop.asked()) else { break };
-        group.shrunk = Some(small(report, checker, jobs));
+        let small = small(report, checker, jobs);
+        console.say(&small.line(&group.kind));
+        group.shrunk = Some(small);
     }
     Ok(())
 }
@@ -168,21 +190,25 @@ mod tests {
 
     #[test]
     fn one_example_of_each_bucket_takes_the_place_of_a_run() {
-        let waiting = Waiting::default();
+        let waiting = Waiting::new(2);
         let mut work = waiting.between((0..9).map(|seed| (0, seed)));
         let mut next = || match work.next() {
             Some(Work::Run(_, seed)) => format!("run {seed}"),
-            Some(Work::Shrink(example)) => example.report,
+            Some(Work::Shrink(example)) => format!("{} ×{}", example.report, example.jobs),
             None => "nothing".to_owned(),
         };
         assert_eq!(next(), "run 0");
         for ended in [broken(7, "kill"), broken(8, "pause"), broken(4, "kill")] {
             waiting.add(&ended);
         }
-        assert_eq!([next(), next()], ["reports/8", "run 1"], "one search at a time");
+        assert_eq!(
+            [next(), next()],
+            ["reports/8 ×2", "run 1"],
+            "one at a time, the first with all jobs"
+        );
         waiting.over();
         waiting.add(&broken(2, "pause"));
-        assert_eq!(next(), "reports/4", "the lowest seed is the example");
+        assert_eq!(next(), "reports/4 ×1", "the lowest seed is the example");
         waiting.over();
         assert_eq!(next(), "run 2", "each bucket once");
     }
