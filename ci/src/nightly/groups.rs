@@ -1,15 +1,23 @@
-//! Failures that say the same are one group: the checker, and its sentence without numbers and names.
+//! Failures that say the same are one group: the checker, and the clause that the sweep gives.
 
 use serde::{Deserialize, Serialize};
 
 use super::small::Small;
 
-/// A failure, as the JSON of a sweep lists it.
+/// Failures that say the same and had the same kinds of faults, as the JSON of a sweep lists them.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct Bucket {
+    pub(super) checker: String,
+    pub(super) clause: String,
+    pub(super) count: u64,
+    pub(super) first: Failure,
+}
+
+/// The example of a bucket.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct Failure {
     pub(super) seed: u64,
     pub(super) verdict: String,
-    pub(super) checker: Option<String>,
     pub(super) reason: String,
     pub(super) report: Option<String>,
     pub(super) repro: String,
@@ -20,7 +28,7 @@ pub(super) struct Failure {
 pub(super) struct Group {
     pub(super) verdict: String,
     pub(super) checker: String,
-    /// What they say, with `N` for whatever holds a digit.
+    /// The clause of their buckets.
     pub(super) sentence: String,
     pub(super) count: u64,
     pub(super) first_seed: u64,
@@ -42,93 +50,54 @@ impl Group {
     }
 }
 
-/// Adds a failure to its group; answers the group if the failure is its first.
-pub(super) fn add<'a>(groups: &'a mut Vec<Group>, failure: &Failure) -> Option<&'a mut Group> {
-    let checker = failure.checker.clone().unwrap_or_default();
-    let sentence = sentence(&failure.reason);
+/// Adds a bucket to its group; answers the group if the bucket is its first.
+pub(super) fn add<'a>(groups: &'a mut Vec<Group>, bucket: &Bucket) -> Option<&'a mut Group> {
+    let Bucket { checker, clause, count, first } = bucket;
     let same = |group: &&mut Group| {
-        (&group.verdict, &group.checker, &group.sentence) == (&failure.verdict, &checker, &sentence)
+        (&group.verdict, &group.checker, &group.sentence) == (&first.verdict, checker, clause)
     };
     if let Some(group) = groups.iter_mut().find(same) {
-        group.count += 1;
+        group.count += count;
         return None;
     }
     groups.push(Group {
-        verdict: failure.verdict.clone(),
-        checker,
-        sentence,
-        count: 1,
-        first_seed: failure.seed,
-        reason: failure.reason.clone(),
-        repro: failure.repro.clone(),
+        verdict: first.verdict.clone(),
+        checker: checker.clone(),
+        sentence: clause.clone(),
+        count: *count,
+        first_seed: first.seed,
+        reason: first.reason.clone(),
+        repro: first.repro.clone(),
         report: None,
         small: None,
     });
     groups.last_mut()
 }
 
-/// The first sentence of a reason. Each word with a digit in it (a number, a key, a client) is `N`,
-/// and a list of such words is one `N`.
-fn sentence(reason: &str) -> String {
-    let line = reason.lines().next().unwrap_or_default();
-    let first = line.split(". ").next().unwrap_or_default();
-    let mut words: Vec<String> = Vec::new();
-    for word in first.split_whitespace() {
-        let word = without_digits(word);
-        match words.last_mut() {
-            Some(last) if last.trim_end_matches(',') == "N" && word.starts_with('N') => {
-                *last = word;
-            }
-            _ => words.push(word),
-        }
-    }
-    let text = words.join(" ");
-    match text.char_indices().nth(200) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
-}
-
-fn without_digits(word: &str) -> String {
-    if !word.contains(|letter: char| letter.is_ascii_digit()) {
-        return word.to_owned();
-    }
-    let is_edge = |letter: char| "()[]{},;:.'\"`".contains(letter);
-    let begin = &word[..word.len() - word.trim_start_matches(is_edge).len()];
-    let end = &word[word.trim_end_matches(is_edge).len()..];
-    format!("{begin}N{end}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn numbers_keys_and_lists_do_not_matter() {
-        let one = "k0007/a by c307 was answered (at 1568), by m1, m2 and m3. Candidates: x\nmore";
-        let other = "k0040 by c1 was answered (at 3), by m2 and m5. Nothing else";
-        assert_eq!(sentence(one), "N by N was answered (at N), by N and N");
-        assert_eq!(sentence(one), sentence(other));
-        assert_eq!(sentence(""), "");
-        assert!(sentence(&"ä ".repeat(300)).ends_with('…'));
+    fn bucket(seed: u64, checker: &str, clause: &str) -> Bucket {
+        let object = serde_json::json!({
+            "checker": checker, "clause": clause, "faults": [format!("fault {seed}")], "count": 2,
+            "first": {
+                "seed": seed, "verdict": "broken", "reason": format!("revision {seed} is gone"),
+                "report": null, "repro": format!("--seed {seed}"),
+            },
+        });
+        serde_json::from_value(object).unwrap()
     }
 
     #[test]
-    fn the_first_failure_of_a_group_stands_for_it() {
-        let failure = |seed, checker: &str| Failure {
-            seed,
-            verdict: "broken".into(),
-            checker: Some(checker.into()),
-            reason: format!("revision {seed} is gone"),
-            repro: format!("--seed {seed}"),
-            report: None,
-        };
+    fn the_first_bucket_of_a_group_stands_for_it() {
         let mut groups = Vec::new();
-        assert!(add(&mut groups, &failure(5, "header")).is_some());
-        assert!(add(&mut groups, &failure(6, "header")).is_none());
-        assert!(add(&mut groups, &failure(7, "session")).is_some());
+        assert!(add(&mut groups, &bucket(5, "header", "is gone")).is_some());
+        assert!(add(&mut groups, &bucket(6, "header", "is gone")).is_none());
+        assert!(add(&mut groups, &bucket(7, "session", "is gone")).is_some());
+        assert!(add(&mut groups, &bucket(8, "header", "came back")).is_some());
         let counts: Vec<_> = groups.iter().map(|it| (it.count, it.first_seed)).collect();
-        assert_eq!(counts, [(2, 5), (1, 7)]);
+        assert_eq!(counts, [(4, 5), (2, 7), (2, 8)]);
         assert_eq!(groups[0].repro, "--seed 5");
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::clock::Clock;
-use super::groups::{self, Failure};
+use super::groups::{self, Bucket};
 use super::record::{Night, Unreached};
 use super::{FOLDER, screen, steps};
 
@@ -34,7 +34,7 @@ struct Summary {
     runs_per_core_hour: f64,
     sim_seconds_per_cpu_second: f64,
     peak_mb: f64,
-    failures: Vec<Failure>,
+    buckets: Vec<Bucket>,
     faults: Vec<Fault>,
     unreached: Unreached,
 }
@@ -66,10 +66,12 @@ pub(super) fn sweep(
         let reports = format!("{FOLDER}/reports");
         let mut words = vec!["sweep", "scenarios/swarm", "--seeds", &range, "--same", "5%"];
         words.extend(["--report-dir", &reports]);
-        let summary: Summary = steps::simulator(root, sweeper, &words)?;
+        let mut summary: Summary = steps::simulator(root, sweeper, &words)?;
         add(night, &summary);
-        for failure in &summary.failures {
-            sort_out(root, night, failure, &mut kept_bytes);
+        // Not every bucket has a report: a bucket with a report stands for its group.
+        summary.buckets.sort_by_key(|bucket| (bucket.first.report.is_none(), bucket.first.seed));
+        for bucket in &summary.buckets {
+            sort_out(root, night, bucket, &mut kept_bytes);
         }
         next = to;
         night.sweep.seeds = next - seeds.start;
@@ -137,10 +139,10 @@ fn both(one: &Unreached, other: &Unreached) -> Unreached {
     }
 }
 
-/// Counts a failure in its group, and leaves its report if it is the first and there is room.
-fn sort_out(root: &Path, night: &mut Night, failure: &Failure, kept_bytes: &mut u64) {
-    let group = groups::add(&mut night.groups, failure);
-    let Some(written) = &failure.report else { return };
+/// Counts a bucket in its group, and leaves its report if it is the first and there is room.
+fn sort_out(root: &Path, night: &mut Night, bucket: &Bucket, kept_bytes: &mut u64) {
+    let group = groups::add(&mut night.groups, bucket);
+    let Some(written) = &bucket.first.report else { return };
     let report = root.join(written);
     if let (Some(group), Ok(place)) = (group, Path::new(written).strip_prefix(FOLDER)) {
         let bytes = size_of(&report);
@@ -196,13 +198,9 @@ mod tests {
             let report = format!("{FOLDER}/reports/x-{seed}");
             std::fs::create_dir_all(root.join(&report)).unwrap();
             std::fs::write(root.join(&report).join("index.html"), "page").unwrap();
-            let report = Some(report);
-            sort_out(
-                &root,
-                &mut night,
-                &Failure { seed, report, ..Failure::default() },
-                &mut bytes,
-            );
+            let first =
+                groups::Failure { seed, report: Some(report), ..groups::Failure::default() };
+            sort_out(&root, &mut night, &Bucket { first, ..Bucket::default() }, &mut bytes);
             root.join(FOLDER).join(format!("reports/x-{seed}")).is_dir()
         };
         assert_eq!((fail(1), fail(2)), (true, false));
