@@ -24,6 +24,7 @@ pub(super) enum Sweeper {
 
 impl Sweeper {
     /// Builds the one that makes most runs in so many hours, its build included in the thought.
+    /// `cargo sim` is built already.
     fn build(root: &Path, hours: f64) -> Result<Sweeper, String> {
         if hours >= 3.0 {
             match tune(root) {
@@ -33,10 +34,14 @@ impl Sweeper {
                 }
             }
         }
-        let command = if hours >= 1.0 { "sim-lto" } else { "sim" };
-        builds(cargo(root).args([command, "list"])).then_some(Sweeper::Cargo(command)).ok_or_else(
-            || format!("the simulator does not build: see what `cargo {command} list` says"),
-        )
+        optimised(hours).map_or(Ok(Sweeper::Cargo("sim")), |word| Sweeper::of_cargo(root, word))
+    }
+
+    /// Builds the simulator behind a command of cargo.
+    fn of_cargo(root: &Path, word: &'static str) -> Result<Sweeper, String> {
+        builds(cargo(root).args([word, "list"])).then_some(Sweeper::Cargo(word)).ok_or_else(|| {
+            format!("the simulator does not build: see what `cargo {word} list` says")
+        })
     }
 
     fn command(&self, root: &Path) -> Command {
@@ -55,6 +60,12 @@ impl Sweeper {
     }
 }
 
+/// The command of a second build, if that build pays in so many hours. `sim-lto` takes ten minutes to
+/// build, and a sixth less time a run.
+fn optimised(hours: f64) -> Option<&'static str> {
+    (hours >= 2.0).then_some("sim-lto")
+}
+
 fn builds(command: &mut Command) -> bool {
     command.stdout(Stdio::null()).status().is_ok_and(|status| status.success())
 }
@@ -63,10 +74,8 @@ fn builds(command: &mut Command) -> bool {
 /// latter can be built.
 pub(super) fn build(root: &Path, hours: f64) -> Result<(Sweeper, bool), String> {
     screen::say("nightly: builds the simulator; the clock starts when all is built");
-    let mut sweeper = Sweeper::build(root, 0.0)?;
-    if hours >= 1.0 {
-        sweeper = Sweeper::build(root, hours)?;
-    }
+    Sweeper::of_cargo(root, "sim")?;
+    let sweeper = Sweeper::build(root, hours)?;
     screen::say("nightly: builds the test of real processes, which takes minutes the first time");
     Ok((sweeper, builds(cargo(root).args(PROCESSES).args(["--no-run", "--quiet"]))))
 }
@@ -180,5 +189,13 @@ mod tests {
         let text = "running 2 tests\ntest a ... ok\ntest b ... FAILED\n\n\
                     test result: FAILED. 1 passed; 1 failed; finished in 0.1s\n";
         assert_eq!(told(text), "test b ... FAILED\nFAILED. 1 passed; 1 failed");
+    }
+
+    #[test]
+    fn a_night_below_two_hours_builds_no_second_simulator() {
+        assert_eq!((optimised(1.9), optimised(2.0)), (None, Some("sim-lto")));
+        // No cargo can start in a folder that is not there.
+        let sweeper = Sweeper::build(Path::new("/no/such/folder"), 1.9);
+        assert!(matches!(sweeper, Ok(Sweeper::Cargo("sim"))));
     }
 }
