@@ -154,10 +154,11 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
     let mut part = Part {
         name: "real processes".to_owned(),
         repro: format!("cargo {}", PROCESSES.join(" ")),
+        outcome: Outcome::Fail,
         ..Part::default()
     };
     if !are_built {
-        "cargo cannot build the test here".clone_into(&mut part.note);
+        "the tests do not compile; the command shows why".clone_into(&mut part.note);
         return part;
     }
     screen::progress("real processes");
@@ -197,5 +198,13 @@ mod tests {
         // No cargo can start in a folder that is not there.
         let sweeper = Sweeper::build(Path::new("/no/such/folder"), 1.9);
         assert!(matches!(sweeper, Ok(Sweeper::Cargo("sim"))));
+    }
+
+    #[test]
+    fn tests_that_cannot_be_built_or_started_fail() {
+        for are_built in [false, true] {
+            let part = processes(Path::new("/no/such/folder"), are_built);
+            assert_eq!(part.outcome, Outcome::Fail, "{}", part.note);
+        }
     }
 }
