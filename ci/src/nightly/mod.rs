@@ -13,6 +13,7 @@ mod clock;
 mod groups;
 mod junit;
 mod page;
+mod plans;
 mod record;
 mod screen;
 mod seeds;
@@ -88,7 +89,7 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
         ..Night::default()
     };
     screen::say(&night.title());
-    night.plans = steps::plans(root);
+    night.plans = plans::run(root);
     night.processes = steps::processes(root, with_processes);
     night.canaries = canaries::run(root, seeds.start, &clock)?;
     sweep::sweep(root, &sweeper, seeds, &clock, &mut night)?;

@@ -1,13 +1,12 @@
-//! The parts of a night that take as long as they take: builds, kept plans, real processes.
+//! The parts of a night that take as long as they take: builds and real processes.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::record::{Outcome, Part};
-use super::{FOLDER, screen};
+use super::screen;
 use crate::cargo::cargo;
 use crate::tune::tune;
 
@@ -100,10 +99,20 @@ pub(super) fn simulator<T: DeserializeOwned>(
     sweeper: &Sweeper,
     words: &[&str],
 ) -> Result<T, String> {
+    answer(root, sweeper, words).map(|(object, _)| object)
+}
+
+/// The JSON of a command, and whether its exit code was 0.
+pub(super) fn answer<T: DeserializeOwned>(
+    root: &Path,
+    sweeper: &Sweeper,
+    words: &[&str],
+) -> Result<(T, bool), String> {
     let output = sweeper.command(root).args(words).arg("--json").output();
     let output = output.map_err(|cause| format!("the simulator cannot be started: {cause}"))?;
-    serde_json::from_slice(&output.stdout)
-        .map_err(|_| format!("cargo sim {} gave no result: {}", words.join(" "), end(&output)))
+    let object = serde_json::from_slice(&output.stdout)
+        .map_err(|_| format!("cargo sim {} gave no result: {}", words.join(" "), end(&output)))?;
+    Ok((object, output.status.success()))
 }
 
 /// The last lines of what a command had to say.
@@ -111,42 +120,6 @@ fn end(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(5)..].join("\n")
-}
-
-/// Every plan that was kept for a bug of ours must pass.
-pub(super) fn plans(root: &Path) -> Vec<Part> {
-    let entries = std::fs::read_dir(root.join("scenarios/regressions")).into_iter().flatten();
-    let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names: Vec<String> = names.filter(|name| is_plan(name)).collect();
-    names.sort();
-    let count = names.len();
-    let one = |(done, name): (usize, String)| {
-        screen::progress(&format!("kept plans: {done} of {count}"));
-        plan(root, &name)
-    };
-    names.into_iter().enumerate().map(one).collect()
-}
-
-fn is_plan(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|ending| ending == "json")
-}
-
-fn plan(root: &Path, name: &str) -> Part {
-    let file = format!("scenarios/regressions/{name}");
-    let report = format!("{FOLDER}/reports/{}", name.trim_end_matches(".json"));
-    let verdict = sim::<Value>(root, &["run", &file, "--report-dir", &report]);
-    let text = |key: &str| verdict.as_ref().ok().and_then(|it| it[key].as_str()).unwrap_or("");
-    let outcome = if text("verdict") == "pass" { Outcome::Pass } else { Outcome::Fail };
-    if outcome == Outcome::Pass {
-        // A report that cannot be removed costs space only, and the next night empties the folder.
-        let _ = std::fs::remove_dir_all(root.join(report));
-    }
-    let note = match &verdict {
-        Ok(_) if outcome == Outcome::Pass => String::new(),
-        Ok(_) => format!("{}: {}", text("checker"), text("reason")),
-        Err(error) => error.clone(),
-    };
-    Part { name: name.to_owned(), outcome, note, repro: format!("cargo sim run {file}") }
 }
 
 /// Real processes on this machine.
