@@ -7,6 +7,9 @@ use super::record::{Night, Outcome, Part};
 /// The file: a test case for each part, each canary and each group of failures.
 pub(super) fn text(night: &Night) -> String {
     let mut cases = Vec::new();
+    if let Some(why) = night.cut_short() {
+        cases.push(("night", "comes to its end".to_owned(), Some(why), false));
+    }
     let gaps = night.sweep.gaps();
     let gaps = (!gaps.is_empty()).then(|| gaps.join("\n"));
     if night.groups.is_empty() || gaps.is_some() {

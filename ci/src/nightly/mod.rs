@@ -6,10 +6,13 @@
 //!
 //! A night is red when a guarantee broke, a cluster did not converge, the harness failed, a planted
 //! bug was missed, a kept plan failed, or the sweep shows too little: the judge could not decide a
-//! run, or the sweep has gaps (`record::Sweep::gaps`).
+//! run, or the sweep has gaps (`record::Sweep::gaps`). An error that ends the night early makes it red too.
+//!
+//! The files of a night are written as it goes, and say `unfinished` until its end.
 
 mod canaries;
 mod clock;
+mod files;
 mod groups;
 mod junit;
 mod page;
@@ -21,6 +24,7 @@ mod small;
 mod steps;
 mod sweep;
 
+use std::ops::Range;
 use std::path::Path;
 
 use clap::Args;
@@ -76,10 +80,8 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
     }
     std::fs::create_dir_all(&reports)
         .map_err(|cause| format!("{} cannot be made: {cause}", reports.display()))?;
-    let (sweeper, with_processes) = steps::build(root, args.hours)?;
-
-    let clock = Clock::start(args.hours);
     let mut night = Night {
+        is_unfinished: true,
         date,
         commit: steps::commit(root),
         seed_base: base,
@@ -88,23 +90,28 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
         hours: args.hours,
         ..Night::default()
     };
+    // The files of the night before must not pass for those of this night.
+    files::write(&folder, &mut night)?;
+    night.error = parts(root, seeds, &mut night).err();
+    night.is_unfinished = false;
+    let written = files::write(&folder, &mut night);
+    screen::summary(&night);
+    written.map(|()| night)
+}
+
+/// Builds the programs and makes the parts of a night, one after the other.
+fn parts(root: &Path, seeds: Range<u64>, night: &mut Night) -> Result<(), String> {
+    let (sweeper, with_processes) = steps::build(root, night.hours)?;
+    let clock = Clock::start(night.hours);
     screen::say(&night.title());
     night.plans = plans::run(root);
     night.processes = steps::processes(root, with_processes);
     night.canaries = canaries::run(root, seeds.start, &clock)?;
-    sweep::sweep(root, &sweeper, seeds, &clock, &mut night)?;
+    night.seconds = clock.seconds();
+    files::write(&root.join(FOLDER), night)?;
+    let swept = sweep::sweep(root, &sweeper, seeds, &clock, night);
+    // The failures of earlier chunks count, also after an error.
     small::shrink(root, &sweeper, &mut night.groups);
     night.seconds = clock.seconds();
-    night.verdict = night.judge().to_owned();
-
-    let write = |name: &str, text: String| {
-        let path = folder.join(name);
-        std::fs::write(&path, text)
-            .map_err(|cause| format!("{} cannot be written: {cause}", path.display()))
-    };
-    write(&format!("{}.json", night.date), night.json())?;
-    write("junit.xml", junit::text(&night))?;
-    write("index.html", page::text(&night, &page::kept(&folder)))?;
-    screen::summary(&night);
-    Ok(night)
+    swept
 }

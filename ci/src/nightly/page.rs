@@ -44,9 +44,11 @@ pub(super) fn text(night: &Night, nights: &[Night]) -> String {
 
 fn head(night: &Night) -> String {
     let Night { verdict, date, sweep, .. } = night;
+    let why = night.cut_short();
+    let why = why.map_or(String::new(), |why| format!("<p class=\"bad\">{}</p>", escaped(&why)));
     format!(
         "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Night {date}</h1>\
-         <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p></div></header>\n",
+         <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p>{why}</div></header>\n",
         night.seconds / 60.0,
         sweep.runs,
         sweep.failed,
@@ -79,7 +81,8 @@ fn trends(nights: &[Night]) -> String {
     let count = nights.len();
     let nights = if count == 1 { "1 night".to_owned() } else { format!("{count} nights") };
     format!(
-        "<section><h2>Trend <span class=\"quiet\">over {nights}; red nights are red</span></h2>\
+        "<section><h2>Trend <span class=\"quiet\">over {nights}; red nights are red, \
+         unfinished ones amber</span></h2>\
          <div class=\"trends\">{runs}{failures}{speed}</div></section>\n"
     )
 }

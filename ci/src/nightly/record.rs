@@ -14,8 +14,12 @@ const DEMANDED_FROM: u64 = 200;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Night {
-    /// `green` or `red`.
+    /// `green`, `red`, or `unfinished` while nothing has failed so far.
     pub(super) verdict: String,
+    /// Whether the night still runs, or was ended from outside.
+    pub(super) is_unfinished: bool,
+    /// What ended the night before its time.
+    pub(super) error: Option<String>,
     pub(super) date: String,
     pub(super) commit: Option<String>,
     pub(super) seed_base: String,
@@ -135,11 +139,23 @@ impl Night {
         let failed = |part: &Part| part.outcome == Outcome::Fail;
         let is_red = self.sweep.failed > 0
             || self.sweep.undecided > 0
-            || !self.sweep.gaps().is_empty()
+            || self.error.is_some()
+            || (!self.is_unfinished && !self.sweep.gaps().is_empty())
             || self.canaries.iter().any(|canary| !canary.caught)
             || self.plans.iter().any(failed)
             || failed(&self.processes);
-        if is_red { "red" } else { "green" }
+        match (is_red, self.is_unfinished) {
+            (true, _) => "red",
+            (false, true) => "unfinished",
+            (false, false) => "green",
+        }
+    }
+
+    /// Why the night did not come to its end, if it did not.
+    pub(super) fn cut_short(&self) -> Option<String> {
+        let error = self.error.as_ref().map(|error| format!("The night ended early: {error}"));
+        let unfinished = "The night is unfinished: it still runs, or it was stopped.";
+        error.or_else(|| self.is_unfinished.then(|| unfinished.to_owned()))
     }
 
     pub(super) fn is_green(&self) -> bool {
@@ -177,7 +193,7 @@ mod tests {
     #[test]
     fn a_night_is_red_for_each_reason_alone() {
         assert!(good().is_green());
-        let mut nights = vec![good(); 9];
+        let mut nights = vec![good(); 10];
         nights[0].sweep.failed = 1;
         nights[1].sweep.pass = 0;
         nights[2].canaries.push(Canary::default());
@@ -188,7 +204,18 @@ mod tests {
         nights[7].sweep.seeds = DEMANDED_FROM;
         nights[8].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
         nights[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
-        assert!(nights.iter().all(|night| !night.is_green()));
+        nights[9].error = Some("no result".to_owned());
+        assert!(nights.iter().all(|night| night.judge() == "red"));
+    }
+
+    #[test]
+    fn an_unfinished_night_is_never_green() {
+        let mut night = Night { is_unfinished: true, ..good() };
+        assert_eq!(night.judge(), "unfinished");
+        night.sweep.pass = 0;
+        assert_eq!(night.judge(), "unfinished", "a gap may still close");
+        night.sweep.failed = 1;
+        assert_eq!(night.judge(), "red");
     }
 
     #[test]

@@ -93,6 +93,7 @@ fn text(night: &Night) -> String {
         let more = if others.is_empty() { "" } else { "; the page has more" };
         lines.push(format!("  too little {gap}{more}"));
     }
+    lines.extend(night.cut_short().map(|why| format!("  {why}")));
     lines.push(format!("  page       {FOLDER}/index.html"));
     lines.join("\n")
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::clock::Clock;
 use super::groups::{self, Bucket};
 use super::record::{Night, Unreached};
-use super::{FOLDER, screen, steps};
+use super::{FOLDER, files, screen, steps};
 
 /// What all kept reports together may take, in bytes.
 const REPORTS_BYTES: u64 = 1_000_000_000;
@@ -47,6 +47,7 @@ struct Fault {
 }
 
 /// Runs fresh seeds until the night is over. The first chunk is made whatever the time.
+/// The files of the night are written after each chunk.
 pub(super) fn sweep(
     root: &Path,
     sweeper: &steps::Sweeper,
@@ -55,6 +56,8 @@ pub(super) fn sweep(
     night: &mut Night,
 ) -> Result<(), String> {
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
+    let names =
+        faults(&std::fs::read_to_string(root.join("scenarios/FAULTS.md")).unwrap_or_default());
     let began = clock.seconds();
     let (mut next, mut size, mut kept_bytes) = (seeds.start, cores, 0);
     while next < seeds.end && size > 0 {
@@ -78,16 +81,21 @@ pub(super) fn sweep(
         let per_second = (next - seeds.start) as f64 / (clock.seconds() - began).max(0.001);
         let reports = night.sweep.failed + night.sweep.undecided;
         size = chunk(cores, per_second * clock.left() * MARGIN, night.sweep.runs, reports);
+        note_faults(night, &names);
+        night.seconds = clock.seconds();
+        files::write(&root.join(FOLDER), night)?;
     }
-    let names =
-        faults(&std::fs::read_to_string(root.join("scenarios/FAULTS.md")).unwrap_or_default());
+    Ok(())
+}
+
+/// Notes the faults that never struck so far, and those that never had an effect.
+fn note_faults(night: &mut Night, names: &[String]) {
     let struck = &night.sweep.faults;
-    let never = names.into_iter().filter(|name| struck.get(name).is_none_or(|it| it.0 == 0));
+    let never = names.iter().filter(|name| struck.get(*name).is_none_or(|it| it.0 == 0));
     let idle = struck.iter().filter(|(_, (fired, effect))| *fired >= FIRED_ENOUGH && *effect == 0);
     let idle = idle.map(|(name, _)| name.clone()).collect();
-    night.sweep.unreached.faults = never.collect();
+    night.sweep.unreached.faults = never.cloned().collect();
     night.sweep.unreached.faults_without_effect = idle;
-    Ok(())
 }
 
 fn progress(night: &Night, clock: &Clock) -> String {
