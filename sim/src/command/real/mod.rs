@@ -17,6 +17,7 @@ use super::report_folder::{absolute, report_folder};
 use super::repro;
 use super::run::drawn_seed;
 use super::shown::show;
+use super::sweep::count;
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
@@ -38,7 +39,8 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
         programs.server.display(),
         first.seed
     ));
-    let mut worst = None;
+    let left_out = left_out(&plans);
+    let mut codes = Vec::new();
     let run = |plan: Plan| Run::make(args, &path, plan, &programs);
     parent::each(plans, args.jobs.into(), run, |_, run| {
         let code = match run.and_then(|run| run.tell(args.runs == 1, console)) {
@@ -48,10 +50,32 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
                 EXIT_HARNESS
             }
         };
-        worst = worst.max(Some(severity(code)));
+        codes.push(code);
         true
     });
-    Ok(worst.map_or(EXIT_HARNESS, |(_, code)| code))
+    if !left_out.is_empty() {
+        console.say(&format!("  left out   {}", left_out.join("\n             ")));
+    }
+    if args.runs > 1 {
+        console.say(&sum(&codes));
+    }
+    Ok(codes.into_iter().max_by_key(|code| severity(*code)).unwrap_or(EXIT_HARNESS))
+}
+
+/// The verdicts of all runs in one line, from their exit codes.
+fn sum(codes: &[u8]) -> String {
+    let words = [
+        (Status::Pass.exit_code(), "pass"),
+        (Status::Broken.exit_code(), "broken"),
+        (Status::NoConvergence.exit_code(), "no convergence"),
+        (Status::Unknown.exit_code(), "unknown"),
+        (EXIT_HARNESS, "error"),
+    ];
+    let counts = words.map(|(wanted, word)| {
+        let runs: u64 = codes.iter().map(|code| u64::from(*code == wanted)).sum();
+        format!("{runs} {word}")
+    });
+    format!("{}: {}", count(codes.len() as u64, "run"), counts.join(", "))
 }
 
 /// An error of the harness hides what the run would have shown; then the first exit codes are the worst.
@@ -101,7 +125,6 @@ struct Run {
     repro: String,
     /// The folder of the members' data, if it was kept.
     data: Option<PathBuf>,
-    left_out: Vec<String>,
 }
 
 impl Run {
@@ -117,7 +140,6 @@ impl Run {
         let data = std::env::temp_dir().join(name);
         let wrong = |cause| HarnessError::DataFolder { path: data.clone(), cause };
         std::fs::create_dir_all(&data).map_err(wrong)?;
-        let left_out = left_out(&plan);
         let mut job = RunJob::new(plan);
         job.report = Some(absolute(&report)?);
         job.runner.clone_from(&programs.runner);
@@ -133,20 +155,17 @@ impl Run {
             std::fs::remove_dir_all(&data).map_err(wrong)?;
         }
         let data = (!passed).then_some(data);
-        Ok(Run { verdict, cost, report, repro, data, left_out })
+        Ok(Run { verdict, cost, report, repro, data })
     }
 
     /// Shows the run: as a page if it is the only one or no pass, and as a line otherwise.
     fn tell(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
-        let Run { verdict, cost, report, repro, data, left_out } = self;
+        let Run { verdict, cost, report, repro, data } = self;
         if is_only || data.is_some() {
             show(verdict, *cost, report, repro, console)?;
         } else {
             console.say(&line(verdict));
             console.object(verdict)?;
-        }
-        if is_only && !left_out.is_empty() {
-            console.say(&format!("  left out   {}", left_out.join("\n             ")));
         }
         if let Some(data) = data {
             console.say(&format!("  members    their data and logs: {}", data.display()));
@@ -176,10 +195,10 @@ fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
     }
 }
 
-/// The faults of a plan that no real machine can do, each kind once, with how many and why.
-fn left_out(plan: &Plan) -> Vec<String> {
+/// The faults of all plans that no real machine can do, each kind once, with how many and why.
+fn left_out(plans: &[Plan]) -> Vec<String> {
     let mut kinds: Vec<(&Fault, &str, u64)> = Vec::new();
-    for planned in &plan.faults {
+    for planned in plans.iter().flat_map(|plan| &plan.faults) {
         let Err(why) = can_do(planned) else { continue };
         let word = planned.fault.word();
         match kinds.iter_mut().find(|(fault, known, _)| (fault.word(), *known) == (word, why)) {
@@ -203,14 +222,21 @@ mod tests {
                     [[fault]]\nkind = 'kill'\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
         let plan = planner::plan(&scenario, 1, &[]);
-        let [line] = &left_out(&plan)[..] else { panic!("{:?}", left_out(&plan)) };
+        let lines = left_out(&[plan.clone(), plan.clone()]);
+        let [line] = &lines[..] else { panic!("{lines:?}") };
         assert_eq!(plan.floor.faults_fired - 3, attainable(plan.clone()).floor.faults_fired);
-        assert_eq!(line, "power_loss ×3: the machine keeps its power, and what was not synced");
+        assert_eq!(line, "power_loss ×6: the machine keeps its power, and what was not synced");
     }
 
     #[test]
     fn the_worst_run_gives_the_exit_code() {
         let worst = |codes: &[u8]| codes.iter().map(|code| severity(*code)).max().unwrap().1;
         assert_eq!((worst(&[0, 3, 1, 2]), worst(&[0, 0]), worst(&[1, 4])), (1, 0, 4));
+    }
+
+    #[test]
+    fn the_last_line_counts_verdicts() {
+        let line = "5 runs: 2 pass, 1 broken, 0 no convergence, 1 unknown, 1 error";
+        assert_eq!(sum(&[0, 3, 1, 0, 4]), line);
     }
 }
