@@ -3,6 +3,8 @@
 //! A broken guarantee is a verdict, not an error. After an error nothing is known of the cluster,
 //! and the command ends with [`EXIT_HARNESS`].
 
+mod similar;
+
 use std::io;
 use std::path::PathBuf;
 
@@ -146,7 +148,7 @@ pub enum HarnessError {
     #[error("cannot read a report: {cause}")]
     ReportUnreadable { cause: io::Error },
     /// A file of the report to be replayed cannot be read.
-    #[error("{}: {cause}\n  remedy: name a folder under target/reports", .path.display())]
+    #[error("{}: {cause}\n  remedy: {}", .path.display(), similar::remedy(.path))]
     NoReport { path: PathBuf, cause: io::Error },
     /// The verdict of the report to be replayed is none.
     #[error("{}: {cause}\n  remedy: take a report folder as it was written", .path.display())]
