@@ -117,7 +117,7 @@ impl fmt::Display for Plant {
 
 /// A word that names no planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown bug `{0}`; allowed are {names}, each alone or as R2@m1", names = NAMES.join(", "))]
+#[error("unknown bug `{0}`; allowed are {names}; only `--plant` takes a member too, as R2@m1", names = NAMES.join(", "))]
 pub struct UnknownBug(pub String);
 
 impl FromStr for Bug {

@@ -116,6 +116,8 @@ fn plants_are_written_as_they_are_read() {
         assert_eq!(text.parse::<Plant>().unwrap().to_string(), text);
     }
     assert_eq!("R2@2".parse::<Plant>().unwrap().to_string(), "R2@m2");
+    let refusal = "R2@m1".parse::<crate::planted::Bug>().unwrap_err().to_string();
+    assert!(refusal.ends_with("only `--plant` takes a member too, as R2@m1"), "{refusal}");
     for text in ["R3", "R2@m0", "R2@", "@m1", ""] {
         assert!(text.parse::<Plant>().is_err(), "{text}");
     }
