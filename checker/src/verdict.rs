@@ -1,6 +1,6 @@
 //! Verdicts: legal, broken with evidence, or unknown with the limit that was reached.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// The name of the check that a recording does not contradict itself.
 pub(crate) const ASSUMPTIONS: &str = "assumptions";
@@ -116,7 +116,8 @@ pub struct Figures {
     pub fail: u64,
     /// Indeterminate operations.
     pub unknown: u64,
-    /// Revisions replayed.
+    /// Revisions replayed. It is 0 where no order was replayed, and JSON has `null` then.
+    #[serde(serialize_with = "null_for_nought")]
     pub revisions: i64,
     /// Indeterminate writes that evidence or search assigned to a revision.
     pub placed: u64,
@@ -126,4 +127,9 @@ pub struct Figures {
     pub watchers: u64,
     /// Watch events.
     pub events: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn null_for_nought<S: Serializer>(count: &i64, to: S) -> Result<S::Ok, S::Error> {
+    (*count != 0).then_some(*count).serialize(to)
 }

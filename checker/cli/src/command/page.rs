@@ -38,16 +38,16 @@ pub(crate) fn page(judged: &Judged) -> String {
         }
     }
     let figures = &report.figures;
+    let revisions = match (figures.revisions, &report.verdict) {
+        // Registers have no revisions, and a search finds an order without them.
+        (0, Verdict::Legal) => String::new(),
+        (0, _) => "order not established; ".to_owned(),
+        (count, _) => format!("{count} revisions; "),
+    };
     let _ = writeln!(
         page,
-        "  {} operations ok, {} failed, {} unknown ({} placed); {} revisions; {} watchers, {} events",
-        figures.ok,
-        figures.fail,
-        figures.unknown,
-        figures.placed,
-        figures.revisions,
-        figures.watchers,
-        figures.events,
+        "  {} operations ok, {} failed, {} unknown ({} placed); {revisions}{} watchers, {} events",
+        figures.ok, figures.fail, figures.unknown, figures.placed, figures.watchers, figures.events,
     );
     page
 }

@@ -53,7 +53,7 @@ fn legal_is_0() {
     let path = file("legal.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
     let (code, out, err) = mettle_check(&[&path]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    assert!(out.contains(": legal\n"), "{out}");
+    assert!(out.contains(": legal\n") && out.contains(" revisions; "), "{out}");
     let marked = [b"\xef\xbb\xbf", &std::fs::read(&path).expect("written")[..]].concat();
     assert_eq!(mettle_check(&[&file("marked.ndjson", &marked)]).0, 0, "a byte order mark");
     let (code, out, _) = mettle_check(&["--json", &path]);
@@ -75,6 +75,7 @@ fn broken_is_1() {
     let (code, out, _) = mettle_check(&[&path]);
     assert_eq!(code, 1, "{out}");
     assert!(out.contains("(linearizability, revision "), "{out}");
+    assert!(out.contains("; order not established; ") && !out.contains(" 0 revisions"), "{out}");
     assert!(out.contains("    #") && out.contains("  get "), "{out}");
     let html = folder().join("broken.html").display().to_string();
     let (code, _, err) = mettle_check(&[&path, "--html", &html]);
@@ -88,6 +89,7 @@ fn broken_is_1() {
     let (code, out, _) = mettle_check(&[&path, "--json"]);
     let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
     assert_eq!((code, &json["checker"]), (1, &"linearizability".into()));
+    assert_eq!(json["figures"].get("revisions"), Some(&serde_json::Value::Null));
 }
 
 #[test]
