@@ -21,7 +21,7 @@ const AUTO: &str = "auto";
 #[derive(Parser)]
 #[command(name = "mettle-check", version)]
 pub(crate) struct Args {
-    /// Files, `-` for standard input, or report folders of etcd's robustness tests
+    /// Files, `-` for standard input, or report folders of `cargo sim` or of etcd's robustness tests
     #[arg(required = true, value_name = "HISTORY")]
     pub(crate) files: Vec<PathBuf>,
     /// The format, where the content does not show it

@@ -31,7 +31,7 @@ pub(super) trait Importer: Sync {
     /// Reads a stream that shows this format or was named as this format.
     fn read(&self, from: Opened<'_>) -> Result<Input, ReadError>;
 
-    /// Reads a folder; None if histories of this format are never folders.
+    /// Reads a folder; None if this format has nothing to say of it.
     fn read_folder(&self, folder: &Folder<'_>) -> Option<Result<Input, ReadError>> {
         let _ = folder;
         None

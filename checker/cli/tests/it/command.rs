@@ -63,6 +63,17 @@ fn legal_is_0() {
 }
 
 #[test]
+fn a_report_folder_of_the_simulator_is_its_history() {
+    let report = folder().join("own-report");
+    std::fs::create_dir_all(&report).expect("a folder");
+    let path = file("own-report/history.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
+    let report = report.display().to_string();
+    let (code, out, err) = mettle_check(&[&report]);
+    assert_eq!((code, err.as_str()), (0, ""), "{out}");
+    assert_eq!(out, mettle_check(&[&path]).1.replace(&path, &report));
+}
+
+#[test]
 fn broken_is_1() {
     let mut history = recorded();
     for record in &mut history.records {

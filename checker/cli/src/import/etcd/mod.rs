@@ -167,7 +167,8 @@ fn clients(folder: &Path) -> Result<Vec<PathBuf>, ReadError> {
     match reports.len() {
         1 => Ok(reports.swap_remove(0).1),
         0 => {
-            let remedy = "a report of etcd's robustness tests has client-1, client-2 and so on";
+            let remedy = "a report of etcd's robustness tests has client-1, client-2 and so on; \
+                          a report of `cargo sim` has history.ndjson";
             Err(bad(&name, None, "has no client-* folder", remedy))
         }
         count => {
