@@ -15,6 +15,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
+use anstream::{AutoStream, ColorChoice};
 use clap::Parser;
 use mettle_check::import;
 
@@ -106,7 +107,8 @@ fn say(args: &Args, judged: &Judged) {
     if let Err(error) = &judged.outcome {
         complain(&error.to_string());
     }
-    let text = if args.json { json::line(judged) } else { page::page(judged) };
+    let is_coloured = AutoStream::choice(&io::stdout()) != ColorChoice::Never;
+    let text = if args.json { json::line(judged) } else { page::page(judged, is_coloured) };
     let mut out = io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }

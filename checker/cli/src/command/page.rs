@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use anstyle::{AnsiColor, Style};
 use mettle_check::import::Input;
 use mettle_check::rows::rows_of;
 use mettle_checker::Verdict;
@@ -14,10 +15,21 @@ use super::judged::Judged;
 /// The width of the sentence, in characters.
 const WIDTH: usize = 98;
 
+/// The colour of a verdict's word.
+fn colour(verdict: &Verdict) -> Style {
+    let colour = match verdict {
+        Verdict::Legal => AnsiColor::Green,
+        Verdict::Broken(_) => AnsiColor::Red,
+        Verdict::Unknown(_) => AnsiColor::Yellow,
+    };
+    colour.on_default().bold()
+}
+
 /// The output for one file; empty if the file cannot be read.
-pub(crate) fn page(judged: &Judged) -> String {
+pub(crate) fn page(judged: &Judged, is_coloured: bool) -> String {
     let Ok((input, report)) = &judged.outcome else { return String::new() };
-    let mut page = format!("{}: {}\n", judged.file, report.verdict.name());
+    let style = if is_coloured { colour(&report.verdict) } else { Style::new() };
+    let mut page = format!("{}: {style}{}{style:#}\n", judged.file, report.verdict.name());
     let told = match &report.verdict {
         Verdict::Legal => None,
         Verdict::Broken(violation) => {

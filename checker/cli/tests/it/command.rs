@@ -74,6 +74,20 @@ fn a_report_folder_of_the_simulator_is_its_history() {
 }
 
 #[test]
+fn the_verdict_has_a_colour_where_colours_are_wanted() {
+    let path = file("coloured.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
+    let first_line = |wishes: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mettle-check"));
+        command.arg(&path).env_clear().envs(wishes.iter().map(|wish| (wish, "1")));
+        let out = String::from_utf8(command.output().expect("it starts").stdout).expect("text");
+        out.lines().next().expect("a verdict").replace(&path, "")
+    };
+    assert_eq!(first_line(&["CLICOLOR_FORCE"]), ": \x1b[1m\x1b[32mlegal\x1b[0m");
+    assert_eq!(first_line(&["CLICOLOR_FORCE", "NO_COLOR"]), ": legal");
+    assert_eq!(first_line(&[]), ": legal", "a pipe is no terminal");
+}
+
+#[test]
 fn broken_is_1() {
     let mut history = recorded();
     for record in &mut history.records {
