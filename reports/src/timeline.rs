@@ -68,6 +68,8 @@ pub struct RoleChange {
     pub term: u64,
     /// Whom it takes for the leader; 0 for nobody.
     pub leader: u32,
+    /// How often its process has started; `None` for real processes, whose starts nobody tells.
+    pub life: Option<u32>,
 }
 
 /// How far a member's log had come. In JSON a list of the four numbers, since there are thousands.

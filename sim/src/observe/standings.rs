@@ -15,6 +15,8 @@ const STEP_NS: u64 = 50_000_000;
 pub struct Standings {
     names: BTreeMap<u64, Member>,
     latest: BTreeMap<Member, Standing>,
+    /// How often each member has started.
+    lives: BTreeMap<Member, u32>,
     roles: Vec<RoleChange>,
     progress: Vec<Progress>,
     /// The place of each member's last step in `progress`.
@@ -49,6 +51,7 @@ impl Standings {
     /// A member starts: it is nothing yet.
     pub fn starts(&mut self, member: Member) {
         self.latest.remove(&member);
+        *self.lives.entry(member).or_default() += 1;
     }
 
     /// Takes the changes of roles so far.
@@ -88,6 +91,7 @@ impl Standings {
                 role: now.role,
                 term: now.term,
                 leader: self.names.get(&now.leader).map_or(0, |leader| u32::from(*leader)),
+                life: self.lives.get(&member).copied(),
             });
             news.push(self.role(&now));
         }
@@ -165,6 +169,21 @@ mod tests {
         );
         standings.starts(M2);
         assert_eq!(standings.of(M2), None);
+    }
+
+    #[test]
+    fn a_role_names_the_start_that_it_belongs_to() {
+        let mut standings = named();
+        let follows = Standing { role: "follower", term: 7, ..Standing::default() };
+        standings.starts(M2);
+        standings.stands(1, M2, follows.clone());
+        // The second life ends before it says anything.
+        standings.starts(M2);
+        standings.starts(M2);
+        standings.stands(2, M2, follows.clone());
+        standings.stands(3, M1, follows);
+        let lives: Vec<_> = standings.take_roles().iter().map(|role| role.life).collect();
+        assert_eq!(lives, [Some(1), Some(3), None]);
     }
 
     #[test]

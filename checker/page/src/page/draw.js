@@ -203,10 +203,15 @@ const fitting = (choices, room) => choices.find((words) => pen.measureText(words
 function drawRole(now, row) {
   const left = Math.max(toX(now.at), GUTTER), right = toX(now.end), middle = row.y + row.h / 2;
   if (right < GUTTER || left > view.width) return;
-  const { role, term, leader, overruled, end } = now;
+  const { role, term, leader, life, overruled, end } = now;
+  const lived = life ? ` · life ${life}` : "";
+  const choices = [`${role} t${term}${lived}`, `t${term}${lived}`, `t${term}`];
   if (role === "follower") {
-    const whom = leader ? `follows m${leader}, ` : "";
-    label(fitting([`${whom}term ${term}`, `t${term}`], right - left), left, right, middle, ink.quiet);
+    if (leader) choices.unshift(`follows m${leader} t${term}${lived}`);
+    // Followers have no colour, so a line parts one term from the next.
+    pen.fillStyle = ink.pause;
+    if (left > GUTTER) pen.fillRect(left, row.y, 1, row.h);
+    label(fitting(choices, right - left), left, right, middle, ink.quiet);
     return;
   }
   const leads = role === "leader";
@@ -222,7 +227,7 @@ function drawRole(now, row) {
     pen.strokeStyle = ink.unknown; pen.strokeRect(from + 0.5, row.y + 0.5, right - from - 1, row.h - 1);
   }
   const until = overruled < end ? toX(overruled) : right;
-  const words = fitting([`${role}, term ${term}`, `${role} t${term}`, `t${term}`], until - left);
+  const words = fitting(choices, until - left);
   label(words, left, until, middle, leads ? ink["leader-ink"] : role === "candidate" ? ink["on-doubt"] : ink.ink);
 }
 

@@ -66,9 +66,9 @@ for (const fault of faults) {
 }
 for (const { member, at_ns: at, reason } of run.stops) members[member - 1]?.stops.push({ at, reason });
 // What each member took itself for, until it changed its mind or went down. Two may lead at once.
-for (const { at_ns: at, member, role, term, leader } of run.roles) {
+for (const { at_ns: at, member, role, term, leader, life } of run.roles) {
   const newer = role === "leader" ? run.leaders.find((other) => other.term > term) : null;
-  members[member - 1]?.was.push({ at, role, term, leader, end: RUN.end, overruled: newer?.at_ns ?? RUN.end });
+  members[member - 1]?.was.push({ at, role, term, leader, life, end: RUN.end, overruled: newer?.at_ns ?? RUN.end });
 }
 for (const { was, down } of members) was.forEach((now, place) => {
   const ends = down.filter((fault) => fault.meanwhile === "down" && fault.start > now.at).map((fault) => fault.start);

@@ -186,7 +186,9 @@ function describeMember({ member, time }) {
   const words = down ? `${down.words} from ${clock(down.start)} to ${clock(down.end)}`
     : now ? `${now.role}${now.role === "follower" && now.leader ? ` of m${now.leader}` : ""} in term ${now.term} since ${clock(now.at)}`
       + (now.overruled < time ? ", and does not know that it leads no more" : "") : "";
-  const parts = [make("b", { textContent: `m${member.number}` }), ` ${words}`];
+  // A member that is down is told with the life that it had last.
+  const life = member.was.findLast((now) => now.at <= time)?.life;
+  const parts = [make("b", { textContent: `m${member.number}${life ? ` · life ${life}` : ""}` }), ` ${words}`];
   const step = member.steps.findLast((step) => step.at <= time);
   if (step) parts.push(make("div", { className: "dim", textContent: `entries committed up to ${step.commit}, durable up to ${step.durable}` }));
   if (stop) parts.push(make("div", { textContent: "stopped: " + stop.reason }));
