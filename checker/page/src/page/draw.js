@@ -5,7 +5,7 @@ const FONT = "12px system-ui, -apple-system, 'Segoe UI', Roboto, sans-serif";
 let ink = {};
 function readColours() {
   const style = getComputedStyle(document.documentElement);
-  for (const name of ["bg", "card", "ink", "quiet", "line", "faint", "ok", "read", "fail", "unknown", "bad", "doubt", "leader",
+  for (const name of ["bg", "card", "ink", "quiet", "line", "faint", "ok", "read", "fail", "unknown", "bad", "inside", "doubt", "leader",
     "leader-ink", "on-ok", "on-doubt", "on-bad", "watch", "network", "process", "disk", "clock", "client", "operator", "down",
     "pause"]) {
     ink[name] = style.getPropertyValue("--" + name).trim();
@@ -440,15 +440,6 @@ function drawMap() {
     mapPen.beginPath();
     mapPen.moveTo(place(at) - 4, 0); mapPen.lineTo(place(at) + 4, 0); mapPen.lineTo(place(at), 6); mapPen.fill();
   }
-  mapPen.fillStyle = ink.bad;
-  mapPen.globalAlpha = 0.5;
-  for (const at of time ? found : []) mapPen.fillRect(place(at) - 0.5, 0, 1, height);
-  mapPen.globalAlpha = 1;
-  const violation = time ? RUN.violation : RUN.revision;
-  if (violation !== null) {
-    mapPen.fillStyle = ink.bad;
-    mapPen.fillRect(place(violation) - 1, 0, 2, height);
-  }
   if (RUN.part && time) {
     // What is not in this page can be counted, not looked at.
     mapPen.fillStyle = hatch(ink.line);
@@ -464,4 +455,14 @@ function drawMap() {
   mapPen.globalAlpha = 1;
   mapPen.strokeStyle = ink.quiet;
   mapPen.strokeRect(left + 0.5, 0.5, Math.max(right - left - 1, 2), whole - 1);
+  // Findings lie on top, so that they keep their colour outside the window.
+  for (const at of time ? found : []) {
+    mapPen.fillStyle = inkOfFound(at);
+    mapPen.fillRect(place(at) - 1, 0, 2, height);
+  }
+  const violation = time ? RUN.violation : RUN.revision;
+  if (violation !== null) {
+    mapPen.fillStyle = isObserved(RUN.checker ?? "") ? ink.inside : ink.bad;
+    mapPen.fillRect(place(violation) - 1.5, 0, 3, height);
+  }
 }

@@ -69,6 +69,9 @@ function legend() {
   if (faults.some((fault) => fault.instant)) entry("fault without length", (context) => {
     context.fillStyle = ink.process; context.beginPath(); context.moveTo(13, 1); context.lineTo(19, 7); context.lineTo(13, 13); context.lineTo(7, 7); context.fill();
   });
+  const stroke = (colour) => (context) => { context.fillStyle = colour; context.fillRect(12, 0, 3, 14); };
+  if (found.some(isInside)) entry("in the map: found inside the members", stroke(ink.inside));
+  if (!found.every(isInside)) entry("in the map: found from outside", stroke(ink.bad));
   if (needed) entry("fault that is not needed", (context) => { context.globalAlpha = 0.28; fill(ink.process)(context); });
   if (faults.length) entry("down or paused", (context) => { context.fillStyle = hatch(ink.down); context.fillRect(2, 2, 22, 10); });
   if (evidence.length) entry(RUN.verdict === "unknown" ? "in question" : "evidence", (context) => { context.strokeStyle = marking(); context.lineWidth = 2; context.strokeRect(3, 3, 20, 8); });

@@ -1,6 +1,8 @@
 // Marks what contradicts each other, the moment it showed, and what is held.
 /** What is in question is no contradiction. */
 const marking = () => RUN.verdict === "unknown" ? ink.doubt : ink.bad;
+/** What was seen inside the members is orange; what clients saw is red. */
+const inkOfFound = (at) => isInside(at) ? ink.inside : ink.bad;
 function drawEvidence() {
   pen.lineWidth = 1.6;
   for (const record of evidence) {
@@ -36,8 +38,8 @@ function drawBadges() {
 /** A tooth at the axis for each moment at which something was found. */
 function drawFound() {
   if (axis !== "time") return;
-  pen.fillStyle = ink.bad;
   for (const at of found) {
+    pen.fillStyle = inkOfFound(at);
     const x = toX(at);
     if (x < GUTTER - 4 || x > view.width) continue;
     pen.beginPath(); pen.moveTo(x - 4, rows.axis.h - 4); pen.lineTo(x + 4, rows.axis.h - 4); pen.lineTo(x, rows.axis.h + 3); pen.fill();

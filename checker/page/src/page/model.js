@@ -75,9 +75,15 @@ for (const { was, down } of members) was.forEach((now, place) => {
   now.end = Math.min(now.end, was[place + 1]?.at ?? RUN.end, ...ends);
 });
 for (const [at, member, commit, durable] of run.progress) members[member - 1]?.steps.push({ at, commit, durable });
-/** The moments at which each checker found something first, in the order of time. */
-const found = [...new Set([...new Map(RUN.findings.filter((finding) => finding.at_ns !== null)
-  .map((finding) => [finding.checker, finding.at_ns]).reverse()).values()])].sort((a, b) => a - b);
+/** Whether a checker looks inside the members. */
+const isObserved = (checker) => checker.startsWith("observe.");
+/** Each checker with the moment at which it found something first. */
+const firstFound = [...new Map(RUN.findings.filter((finding) => finding.at_ns !== null)
+  .map((finding) => [finding.checker, finding.at_ns]).reverse())];
+/** Those moments in the order of time. */
+const found = [...new Set(firstFound.map(([, at]) => at))].sort((a, b) => a - b);
+/** Whether all that was found at one of those moments was seen inside the members. */
+const isInside = (moment) => firstFound.every(([checker, at]) => at !== moment || isObserved(checker));
 
 /** A time with the digits that `step` calls for, cut off as in every sentence; in a log without times the number of
  *  the event. */

@@ -43,7 +43,6 @@ function fillFindings() {
   // seen inside the members, and a doubt last.
   const groups = new Map();
   for (const finding of further) groups.set(finding.checker, [...(groups.get(finding.checker) ?? []), finding]);
-  const isObserved = (checker) => checker.startsWith("observe.");
   const rank = ([checker, [{ verdict }]]) => verdict === "unknown" ? 3 : checker === first.checker ? 2 : Number(isObserved(checker));
   for (const [checker, list] of [...groups].sort((a, b) => rank(a) - rank(b))) {
     const times = list.length > 1 ? ` ×${list.length}` : "";
