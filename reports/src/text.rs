@@ -23,6 +23,8 @@ const FURTHER_MAX: usize = 3;
 const MOMENT: usize = 16;
 /// Where the value of a row begins.
 const VALUE: usize = 13;
+/// The way from a failure to its fix.
+const GUIDE: &str = "ci/nightly/README.md";
 
 /// The styles of the page.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +104,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
-    page.line(&page.word(verdict.verdict, &format!(": {}", first.checker)));
+    page.end(verdict.verdict, &first.checker);
     page.text
 }
 
@@ -119,6 +121,15 @@ fn seen_by_clients(findings: &[Finding]) -> Option<&Finding> {
 fn brief(finding: &Finding, count: usize) -> String {
     let times = if count > 1 { format!(" ×{count}") } else { String::new() };
     format!("{}{times}: {}", finding.checker, finding.reason.lines().next().unwrap_or_default())
+}
+
+fn capitals(verdict: Status) -> &'static str {
+    match verdict {
+        Status::Pass => "PASS",
+        Status::Broken => "BROKEN",
+        Status::NoConvergence => "NO CONVERGENCE",
+        Status::Unknown => "UNKNOWN",
+    }
 }
 
 struct Page<'a> {
@@ -150,12 +161,7 @@ impl Page<'_> {
     /// The verdict in capitals, and something behind it.
     fn word(&self, verdict: Status, rest: &str) -> String {
         let style = self.screen.palette.verdict(verdict);
-        let word = match verdict {
-            Status::Pass => "PASS",
-            Status::Broken => "BROKEN",
-            Status::NoConvergence => "NO CONVERGENCE",
-            Status::Unknown => "UNKNOWN",
-        };
+        let word = capitals(verdict);
         format!("{style}{word}{style:#}{rest}")
     }
 
@@ -298,6 +304,15 @@ impl Page<'_> {
         if let Some(report) = &summary.report {
             self.whole("report", &format!("{}/index.html", report.trim_end_matches('/')));
         }
+    }
+
+    /// The verdict once more. The guide stands behind it where there is room, and so costs no line.
+    fn end(&mut self, verdict: Status, checker: &str) {
+        let guided = format!(": {checker}  (guide: {GUIDE})");
+        let has_room = capitals(verdict).len() + guided.len() <= self.screen.width;
+        let rest =
+            if has_room && verdict != Status::Unknown { guided } else { format!(": {checker}") };
+        self.line(&self.word(verdict, &rest));
     }
 
     /// What to do next.

@@ -57,7 +57,7 @@ fn a_failure_shows_reason_evidence_and_command() {
           reproduce  cargo sim run scenarios/faults/leader-partition.toml --seed 7 --plant C3 --plant R2@m1
           smaller    cargo sim shrink target/reports/faults-leader-partition-7
           why        cargo sim why target/reports/faults-leader-partition-7
-        BROKEN: linearizable
+        BROKEN: linearizable  (guide: ci/nightly/README.md)
     "#]]
     .assert_eq(&page(&broken(), Some(&history()), &PLAIN));
 }
@@ -98,7 +98,7 @@ fn what_clients_saw_stands_below_what_was_seen_inside_the_members() {
           reproduce  cargo sim run scenarios/faults/leader-partition.toml --seed 7 --plant C3 --plant R2@m1
           smaller    cargo sim shrink target/reports/faults-leader-partition-7
           why        cargo sim why target/reports/faults-leader-partition-7
-        BROKEN: observe.one_leader_per_term
+        BROKEN: observe.one_leader_per_term  (guide: ci/nightly/README.md)
     "#]].assert_eq(&page(&summary, Some(&history()), &PLAIN));
 }
 
@@ -121,4 +121,10 @@ fn colours_add_nothing_but_colours() {
     }
     stripped.push_str(rest);
     assert_eq!(stripped, page(&broken(), Some(&history()), &PLAIN));
+}
+
+#[test]
+fn the_guide_is_left_out_where_it_would_take_a_line() {
+    let page = page(&broken(), None, &Screen { width: 50, ..PLAIN });
+    assert!(page.ends_with("\nBROKEN: linearizable\n"), "{page}");
 }
