@@ -108,6 +108,19 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.text
 }
 
+/// The run in one line, without a line feed: the verdict, and of a failure who found it and the
+/// report.
+pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
+    let mut page = Page { text: String::new(), screen };
+    page.head(&summary.verdict);
+    let mut parts = vec![page.text.trim_end()];
+    if let Some(first) = summary.verdict.findings.first() {
+        parts.push(&first.checker);
+        parts.extend(summary.report.as_deref());
+    }
+    parts.join("  ")
+}
+
 /// The contradiction that clients saw, where what counts was seen inside the members.
 fn seen_by_clients(findings: &[Finding]) -> Option<&Finding> {
     let by_clients = |finding: &&Finding| {

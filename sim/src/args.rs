@@ -31,6 +31,9 @@ pub(crate) struct RunArgs {
     /// After a failure on a terminal, do not look for a smaller run
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    /// One line for the run, and no search for a smaller one
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) quiet: bool,
     #[command(flatten)]
     pub(crate) log: LogArgs,
 }

@@ -17,17 +17,32 @@ const WIDTH_MIN: usize = 40;
 pub(crate) struct Console {
     json: bool,
     silent: bool,
+    quiet: bool,
 }
 
 impl Console {
     /// With `json`, standard output is left to one object.
     pub(crate) fn new(json: bool) -> Console {
-        Console { json, silent: false }
+        Console { json, silent: false, quiet: false }
     }
 
     /// Says nothing: another command has a page of its own.
     pub(crate) fn silent() -> Console {
-        Console { json: false, silent: true }
+        Console { json: false, silent: true, quiet: false }
+    }
+
+    /// Says only what [`Console::say_or`] gives in short.
+    pub(crate) fn quiet() -> Console {
+        Console { quiet: true, ..Console::silent() }
+    }
+
+    /// Says a page, or on a quiet console its short form.
+    pub(crate) fn say_or(self, page: &str, short: &str) {
+        if self.quiet {
+            Console::new(false).say(short);
+        } else {
+            self.say(page);
+        }
     }
 
     /// Says something to a person.

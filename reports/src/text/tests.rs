@@ -3,7 +3,7 @@
 
 use expect_test::expect;
 
-use super::{Palette, Screen, page};
+use super::{Palette, Screen, one_line, page};
 use crate::fixture::{broken, history, passed};
 use crate::verdict::{Finding, Status};
 
@@ -127,4 +127,14 @@ fn colours_add_nothing_but_colours() {
 fn the_guide_is_left_out_where_it_would_take_a_line() {
     let page = page(&broken(), None, &Screen { width: 50, ..PLAIN });
     assert!(page.ends_with("\nBROKEN: linearizable\n"), "{page}");
+}
+
+#[test]
+fn one_line_names_the_report_only_of_a_failure() {
+    assert_eq!(one_line(&passed(), &PLAIN), "PASS  faults/leader-partition  seed 7");
+    assert_eq!(
+        one_line(&broken(), &PLAIN),
+        "BROKEN  faults/leader-partition  seed 7  planted C3 R2@m1  linearizable  \
+         target/reports/faults-leader-partition-7"
+    );
 }

@@ -22,7 +22,7 @@ const SHRINK: Duration = Duration::from_secs(20);
 
 /// Runs a scenario once, or the plan that a file of JSON holds.
 pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
-    let console = Console::new(args.json);
+    let console = if args.quiet { Console::quiet() } else { Console::new(args.json) };
     if Path::new(&args.scenario).extension().is_some_and(|ending| ending == "json") {
         return run_plan(args, console);
     }
@@ -82,7 +82,7 @@ fn finish(
         return Err(HarnessError::NoReportLeft { reason });
     }
     let has_failed = matches!(verdict.verdict, Status::Broken | Status::NoConvergence);
-    if has_failed && !args.no_shrink && !args.json && console::is_terminal() {
+    if has_failed && !args.no_shrink && !args.json && !args.quiet && console::is_terminal() {
         shrunk(&verdict, report, console);
     }
     Ok(verdict.verdict.exit_code())

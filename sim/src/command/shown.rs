@@ -35,6 +35,7 @@ pub(super) fn show(
         history::read_file(&report.join("history.ndjson"), Limits::default()).ok()
     };
     let screen = Screen { palette: Palette::coloured(), width: console::width() };
-    console.say(text::page(&summary, history.as_ref(), &screen).trim_end());
+    let page = text::page(&summary, history.as_ref(), &screen);
+    console.say_or(page.trim_end(), &text::one_line(&summary, &screen));
     console.object(&summary.line())
 }

@@ -42,6 +42,10 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     for more in ["", " --only log"] {
         says(&format!("replay {report}{more}"))?;
     }
+    let quiet = says(&format!("{} --quiet", example[0].words))?;
+    if quiet.lines().count() != 1 || !quiet.contains(report) {
+        return Err(format!("--quiet says other than one line with the report:\n{quiet}").into());
+    }
     let page = std::fs::read_to_string(root().join(report).join("index.html"))?;
     let next = format!("cargo sim shrink {report}");
     if page.contains(&next) { Ok(()) } else { Err(format!("the page does not say {next}").into()) }
