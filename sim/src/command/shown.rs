@@ -36,6 +36,42 @@ pub(super) fn show(
     };
     let screen = Screen { palette: Palette::coloured(), width: console::width() };
     let page = text::page(&summary, history.as_ref(), &screen);
+    let page = match std::path::absolute(report) {
+        Ok(folder) if console::is_terminal() => linked(&page, report, &folder),
+        _ => page,
+    };
     console.say_or(page.trim_end(), &text::one_line(&summary, &screen));
     console.object(&summary.line())
+}
+
+/// Makes the path of the report's page a link (OSC 8). `folder` is `report` from the root on. The
+/// console takes the link out together with the colours.
+fn linked(page: &str, report: &Path, folder: &Path) -> String {
+    let shown = format!("{}/index.html", report.display().to_string().trim_end_matches('/'));
+    let escaped = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() || b"/-._~".contains(byte) {
+            char::from(*byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    let file = folder.join("index.html");
+    let address: String = file.as_os_str().as_encoded_bytes().iter().map(escaped).collect();
+    page.replace(&shown, &format!("\x1b]8;;file://{address}\x1b\\{shown}\x1b]8;;\x1b\\"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_the_page_is_a_link_that_can_be_taken_out() {
+        let page = "report r/index.html\nwhy r\n";
+        let linked = linked(page, Path::new("r/"), Path::new("/a b/r"));
+        assert_eq!(
+            linked,
+            "report \x1b]8;;file:///a%20b/r/index.html\x1b\\r/index.html\x1b]8;;\x1b\\\nwhy r\n"
+        );
+        assert_eq!(anstream::adapter::strip_str(&linked).to_string(), page);
+    }
 }
