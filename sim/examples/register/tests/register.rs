@@ -100,3 +100,21 @@ fn clients_see_that_a_member_forgets_to_sync() {
     let smallest = failure.smallest.expect("it was made small");
     assert!(smallest.faults <= 2 && smallest.operations <= 4, "{failure}");
 }
+
+#[test]
+fn the_invariant_sees_that_a_member_forgets_to_sync() {
+    // The disks keep nothing that was not synced, so a member that is struck starts empty.
+    let scenario = POWER.replace("[floor]", "keep = \"none\"\n[floor]");
+    let failure = mettle_sim::scenario(&scenario)
+        .system(Members { forget_to_sync: true })
+        .workload(|_| PutsAndGets)
+        .invariant(NothingForgotten)
+        .seeds(0..3)
+        .find()
+        .expect("a member forgets what it accepted");
+    assert_eq!(failure.checker, "observe.accepted_values_survive", "{failure}");
+    assert!(failure.reason.ends_with("and starts with 0"), "{failure}");
+    // The message tells the fault with its time, and the page is there.
+    assert!(failure.to_string().contains(" s  power_loss"), "{failure}");
+    assert!(failure.report.join("index.html").is_file(), "{failure}");
+}
