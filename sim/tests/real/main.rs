@@ -1,4 +1,4 @@
-//! `cargo sim real` on three processes of `mettled`, and what is left when it is interrupted: nothing.
+//! `cargo sim real` on three processes of `mettled` or etcd, and what is left when it is interrupted: nothing.
 #![cfg(not(madsim))]
 #![allow(clippy::disallowed_methods, reason = "real processes take real time")]
 
@@ -11,8 +11,15 @@ use serde_json::Value;
 /// How long members may take to start, and to be gone.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The command on a scenario of this folder. All that it writes goes to a folder of this name.
-fn real(name: &str) -> (Command, PathBuf) {
+/// The scenario of this folder.
+const SHORT: &str = "sim/tests/real/short.toml";
+
+/// How often each fault of that scenario fires, and how often it is skipped.
+const FAULTS: [(&str, u64, u64); 4] =
+    [("kill", 1, 0), ("partition", 1, 0), ("pause", 1, 0), ("clock_step", 0, 1)];
+
+/// The command on a scenario and a server. All that it writes goes to a folder of this name.
+fn real(name: &str, scenario: &str, server: &Path) -> (Command, PathBuf) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("real-{name}"));
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).expect("the folder for tests can be written");
@@ -21,8 +28,8 @@ fn real(name: &str) -> (Command, PathBuf) {
     command
         .current_dir(root)
         .env("TMPDIR", &folder)
-        .args(["real", "sim/tests/real/short.toml", "--seed", "1", "--json", "--server"])
-        .arg(mettled())
+        .args(["real", scenario, "--seed", "1", "--json", "--server"])
+        .arg(server)
         .arg("--report-dir")
         .arg(folder.join("report"))
         .stdin(Stdio::null());
@@ -38,22 +45,12 @@ fn mettled() -> PathBuf {
 
 #[test]
 fn three_processes_pass_a_scenario() {
-    let (mut command, folder) = real("passes");
+    let (mut command, folder) = real("passes", SHORT, &mettled());
     let Output { status, stdout, stderr } = command.output().unwrap();
     let said = String::from_utf8_lossy(&stderr);
     let verdict: Value = serde_json::from_slice(&stdout).unwrap();
-    // A machine that runs tests may be busy, and then a real server is slow.
-    let checker = verdict["checker"].as_str().unwrap_or_default();
-    let was_slow = checker.starts_with("service.");
-    assert!(status.success() || was_slow, "{status}\n{said}");
-    let faults = verdict["faults"].as_array().unwrap();
-    let counts = faults.iter().map(|fault| {
-        // A count of 0 is left out.
-        let count = |key: &str| fault[key].as_u64().unwrap_or_default();
-        (fault["name"].as_str().unwrap(), count("fired"), count("skipped"))
-    });
-    let expected = [("kill", 1, 0), ("partition", 1, 0), ("pause", 1, 0), ("clock_step", 0, 1)];
-    assert_eq!(counts.collect::<Vec<_>>(), expected);
+    assert!(status.success() || was_slow(&verdict), "{status}\n{said}");
+    assert_eq!(faults(&verdict), FAULTS);
     assert!(said.contains("clock_step ×1: the clock is the machine's own"), "{said}");
     assert!(folder.join("report/index.html").is_file());
     let left: Vec<_> = std::fs::read_dir(&folder).unwrap().flatten().collect();
@@ -62,8 +59,45 @@ fn three_processes_pass_a_scenario() {
 }
 
 #[test]
+fn members_and_runs_can_be_chosen() {
+    let (mut command, folder) = real("chosen", "smoke/basic-1", &mettled());
+    let Output { stdout, stderr, .. } =
+        command.args(["--members", "3", "--runs", "2"]).output().unwrap();
+    let (lines, said) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    assert_eq!(lines.lines().count(), 2, "{said}");
+    for (seed, line) in (1_u64..).zip(lines.lines()) {
+        let verdict: Value = serde_json::from_str(line).unwrap();
+        assert_eq!(verdict["seed"], seed);
+        assert!(verdict["verdict"] == "pass" || was_slow(&verdict), "{said}");
+        let plan = read(&folder.join(format!("report/smoke-basic-1-{seed}/plan.json")));
+        assert_eq!(plan["members"], 3);
+    }
+}
+
+/// The verdict need not be a pass: etcd 3.4 is known to break `watch.bookmarkable`.
+#[test]
+fn a_real_etcd_is_struck_and_stays_linearizable() {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut programs = std::env::split_paths(&path).map(|folder| folder.join("etcd"));
+    let Some(etcd) = programs.find(|program| program.is_file()) else {
+        eprintln!("no etcd is on the PATH, so none was run");
+        return;
+    };
+    let (mut command, folder) = real("etcd", SHORT, &etcd);
+    let Output { status, stderr, .. } = command.output().unwrap();
+    let said = String::from_utf8_lossy(&stderr);
+    assert!(matches!(status.code(), Some(0..=3)), "the harness failed: {status}\n{said}");
+    let verdict = read(&folder.join("report/verdict.json"));
+    assert!(verdict["operations"]["ok"].as_u64().unwrap() >= 50, "{said}");
+    assert_eq!(faults(&verdict), FAULTS);
+    assert!(verdict["examined"]["linearizability"].as_u64().unwrap() > 0, "{said}");
+    let findings = verdict["findings"].as_array().unwrap();
+    assert!(findings.iter().all(|found| found["checker"] != "linearizability"), "{said}");
+}
+
+#[test]
 fn nothing_is_left_of_a_run_that_is_interrupted() {
-    let (mut command, folder) = real("interrupted");
+    let (mut command, folder) = real("interrupted", SHORT, &mettled());
     let mut child: Child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     wait_until("three members run", || members(&folder) == 3);
     child.kill().unwrap();
@@ -71,6 +105,28 @@ fn nothing_is_left_of_a_run_that_is_interrupted() {
     wait_until("no member runs, and no data is left", || {
         members(&folder) == 0 && std::fs::read_dir(&folder).unwrap().next().is_none()
     });
+}
+
+/// A machine that runs tests may be busy, and then a real server is slow.
+fn was_slow(verdict: &Value) -> bool {
+    verdict["checker"].as_str().is_some_and(|checker| checker.starts_with("service."))
+}
+
+/// Each fault of a run: its name, how often it fired, and how often it was skipped.
+fn faults(verdict: &Value) -> Vec<(&str, u64, u64)> {
+    let faults = verdict["faults"].as_array().expect("a verdict counts its faults");
+    let counts = faults.iter().map(|fault| {
+        // A count of 0 is left out.
+        let count = |key: &str| fault[key].as_u64().unwrap_or_default();
+        (fault["name"].as_str().expect("a fault has a name"), count("fired"), count("skipped"))
+    });
+    counts.collect()
+}
+
+/// A file of a report.
+fn read(file: &Path) -> Value {
+    let text = std::fs::read_to_string(file).expect("the run has written its report");
+    serde_json::from_str(&text).expect("the file is JSON")
 }
 
 /// How many servers run with data in this folder.
