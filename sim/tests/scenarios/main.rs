@@ -8,14 +8,18 @@
     reason = "this program is not simulated; it starts those that are"
 )]
 
+mod commands;
 mod guide;
 mod kept;
+mod named;
+mod session;
 mod shrunk;
 #[path = "../simulated/mod.rs"]
 mod simulated;
 mod simulator;
 mod tape;
 mod why;
+mod workspace;
 
 use mettle_server::probe::NAMES;
 use std::path::{Path, PathBuf};
@@ -49,6 +53,10 @@ fn main() -> ExitCode {
         simulator::planted(&own.map(Bug::name).collect::<Vec<_>>())
     }));
     trials.push(Trial::test("the first failure of README can be looked at", guide::first_failure));
+    for session in &commands::SESSIONS {
+        trials.push(Trial::test(format!("commands: {}", session.name), move || session.run()));
+    }
+    trials.push(Trial::test("commands: all that README names is run", named::all_are_run));
     trials.push(Trial::test("what is left of a shrunk run is needed", shrunk::is_needed));
     trials.push(Trial::test("why names the fault that decided", why::names_the_instant));
     trials.push(Trial::test("a fork leaves the past as it was", why::the_past_stays));

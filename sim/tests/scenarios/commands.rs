@@ -1,0 +1,232 @@
+//! Every command and every flag of `cargo sim` that README names, with tiny arguments.
+//!
+//! `named` fails when README names a command or a flag that no line here has.
+
+use super::session::Sign::{Beside, File, Json, Out, That};
+use super::session::{Line, Session, value_at};
+
+/// Each session is a trial.
+pub(super) static SESSIONS: [Session; 8] = [
+    Session { name: "without a run", lines: WITHOUT_A_RUN },
+    Session { name: "run and replay", lines: RUN_AND_REPLAY },
+    Session { name: "same", lines: SAME },
+    Session { name: "shares of a sweep", lines: SHARES },
+    Session { name: "bounds of a sweep", lines: BOUNDS },
+    Session { name: "a sweep that shrinks", lines: SWEEP_SHRINKS },
+    Session { name: "after a failure", lines: AFTER_A_FAILURE },
+    Session { name: "planted and ablate", lines: PLANTED },
+];
+
+const WITHOUT_A_RUN: &[Line] = &[
+    Line { words: "list", code: 0, signs: &[Out("One member, no faults"), Out("[catches R2")] },
+    Line { words: "list --probes", code: 0, signs: &[Out("\nwal synced\n")] },
+    Line {
+        words: "new faults/mine",
+        code: 0,
+        signs: &[File("scenarios/faults/mine.toml", "kind = \"partition\"")],
+    },
+    Line {
+        words: "plan faults/mine --seed 7",
+        code: 0,
+        signs: &[Out("faults/mine  seed 7  3 members"), Out("partition of ")],
+    },
+    Line {
+        words: "plan faults/mine --seed 7 --json",
+        code: 0,
+        signs: &[Json("/seed", "7"), Json("/members", "3")],
+    },
+    Line { words: "faults", code: 0, signs: &[Out("power_loss"), Out("slow_disk")] },
+    Line { words: "faults slow_disk", code: 0, signs: &[Out("[[fault]]\nkind = \"slow_disk\"")] },
+    Line { words: "schema", code: 0, signs: &[That("it is scenarios/schema.json", is_the_schema)] },
+];
+
+const RUN_AND_REPLAY: &[Line] = &[
+    Line {
+        words: "run smoke/basic-1 --seed 1 --verbose",
+        code: 0,
+        signs: &[Beside(" m1  log   ")],
+    },
+    Line {
+        words: "run smoke/basic-3 --seed 2 --json --report-dir passed",
+        code: 0,
+        signs: &[
+            Json("/verdict", "\"pass\""),
+            Json("/seed", "2"),
+            File("passed/index.html", "basic-3"),
+        ],
+    },
+    Line {
+        words: "replay passed",
+        code: 0,
+        signs: &[Out("same hash and same verdict as recorded")],
+    },
+    Line {
+        words: "replay passed --at 2s",
+        code: 0,
+        signs: &[
+            Out("at 2."),
+            That("all members are shown", |page| shown(page) == ["m1", "m2", "m3"]),
+        ],
+    },
+    Line {
+        words: "replay passed --event 1000 --member m2",
+        code: 0,
+        signs: &[
+            That("the run stops soon after event 1000", stops_at_event_1000),
+            That("only m2 is shown", |page| shown(page) == ["m2"]),
+        ],
+    },
+    Line {
+        words: "replay passed --from 3s --to 4s --member m2 --only raft,disk",
+        code: 0,
+        signs: &[
+            Out(" m2  raft "),
+            Out(" m2  disk "),
+            That("no other event is listed", is_in_window),
+        ],
+    },
+];
+
+const SAME: &[Line] = &[
+    Line {
+        words: "same smoke/basic-1 --seed 3",
+        code: 0,
+        signs: &[Out("seed=3 (twice): same: event hash")],
+    },
+    Line {
+        words: "same smoke/basic-1 --seeds 1..3",
+        code: 0,
+        signs: &[Out("2 runs the same, 0 different")],
+    },
+];
+
+const SHARES: &[Line] = &[
+    Line {
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100% --jobs 1 --json",
+        code: 0,
+        signs: &[Json("/pass", "2"), Json("/repeated", "2"), Beside("1 at a time")],
+    },
+    Line {
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100%",
+        code: 0,
+        signs: &[Out("goes on where kept/1 ends: 2 runs made before")],
+    },
+    Line { words: "merge kept/1", code: 3, signs: &[Out("share 2/2 is missing")] },
+    Line {
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --keep kept/2 --same 100% --junit 2.xml",
+        code: 0,
+        signs: &[Out("1 run: 1 pass"), File("2.xml", "name=\"seed 2\"")],
+    },
+    Line {
+        words: "merge kept/1 kept/2 --junit all.xml --json",
+        code: 0,
+        signs: &[
+            Json("/pass", "3"),
+            Json("/seeds", "\"1..4\""),
+            File("all.xml", "tests=\"3\" failures=\"0\""),
+        ],
+    },
+];
+
+const BOUNDS: &[Line] = &[
+    Line {
+        words: "sweep smoke/basic-1 --fresh --seed-base a-commit --hours 0.0001 --jobs 1 --json",
+        code: 0,
+        signs: &[
+            Json("/stopped/hours", "0.0001"),
+            That("the seeds are those of a text", has_seeds_of_a_text),
+        ],
+    },
+    Line {
+        words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --jobs 1 --json",
+        code: 1,
+        signs: &[Json("/stopped/max_failures", "1"), Json("/failures/0/seed", "1")],
+    },
+];
+
+const SWEEP_SHRINKS: &[Line] = &[Line {
+    words: "sweep planted/ack-before-durable --seeds 1..2 --plant R2 --shrink --report-dir failed",
+    code: 1,
+    signs: &[
+        File("failed/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
+        Out("cargo sim run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
+        File("target/shrunk/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
+    ],
+}];
+
+const AFTER_A_FAILURE: &[Line] = &[
+    Line {
+        words: "run planted/ack-before-durable --seed 1 --plant R2 --json --report-dir failed",
+        code: 1,
+        signs: &[Json("/verdict", "\"broken\"")],
+    },
+    Line {
+        words: "replay failed --before-violation --checker linearizability",
+        code: 0,
+        signs: &[Beside("before linearizability: "), Out(" s, after event ")],
+    },
+    Line {
+        words: "shrink failed --checker linearizability --max-seconds 1",
+        code: 1,
+        signs: &[Out("\n  linearizability"), Out("; the same command goes on")],
+    },
+    Line {
+        words: "why failed --checker linearizability --max-seconds 2 --json",
+        code: 1,
+        signs: &[Json("/checker", "\"linearizability\""), Json("/plants", "[\"R2\"]")],
+    },
+];
+
+const PLANTED: &[Line] = &[
+    Line {
+        words: "planted R2 --max-seeds 1 --json",
+        code: 0,
+        signs: &[Json("/bugs/0/caught", "true"), Json("/bugs/0/clean", "true")],
+    },
+    Line {
+        words: "planted R2 --starts 1 --max-seeds 1 --scenario planted/ack-before-durable --json",
+        code: 0,
+        signs: &[
+            Json("/bugs/0/measured/starts/1/caught/seed", "1"),
+            File("target/planted/planted-ack-before-durable.json", "\"R2\""),
+        ],
+    },
+    Line {
+        words: "ablate R2 --max-seeds 1 --json",
+        code: 0,
+        // The observer sees this bug before the first fault.
+        signs: &[Json("/bugs/0/seed", "1"), Beside("none is needed")],
+    },
+];
+
+fn is_the_schema(text: &str) -> bool {
+    text.trim_end() == include_str!("../../../scenarios/schema.json").trim_end()
+}
+
+/// The members that have a column on the page of a run that stopped.
+fn shown(page: &str) -> Vec<&str> {
+    page.lines().nth(1).unwrap_or_default().split_whitespace().collect()
+}
+
+/// Whatever is awake at the stop still does its work, so some events may follow.
+fn stops_at_event_1000(page: &str) -> bool {
+    let last_word = page.lines().next().and_then(|head| head.rsplit(' ').next());
+    let events = last_word.and_then(|word| word.parse::<u64>().ok());
+    events.is_some_and(|events| (1000..1200).contains(&events))
+}
+
+/// Each event lies between 3 s and 4 s, is at m2 or at no member, and is about raft or disk.
+fn is_in_window(listing: &str) -> bool {
+    listing.lines().all(|line| {
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let [time, "m2" | "-", "raft" | "disk", ..] = columns[..] else { return false };
+        time.starts_with("3.") || time == "4.000000"
+    })
+}
+
+/// The first seed of a day has 14 digits. That of a text has 15, and ends with six zeros as well.
+fn has_seeds_of_a_text(summary: &str) -> bool {
+    let seeds = value_at(summary, "/seeds").unwrap_or_default();
+    let first = seeds.as_str().and_then(|seeds| seeds.split("..").next());
+    first.is_some_and(|first| first.len() == 15 && first.ends_with("000000"))
+}
