@@ -1,23 +1,25 @@
-//! README's failing run and what is done with it, typed as it stands there.
+//! The console lines of the guides, typed as they stand there: a failing run, and a first scenario.
 
 use std::process::Command;
 
 use libtest_mimic::Failed;
 
 use super::simulated::{output, root, simulator, told};
+use super::workspace::Workspace;
 
 /// Exit code of a broken guarantee.
 const BROKEN: i32 = 1;
 /// The heading of the example.
 const EXAMPLE: &str = "## A bug, caught, made small and explained";
 
-/// A command of the example, and the lines that README quotes of its answer.
+/// A command of a guide, and the lines that the guide quotes of its answer.
 struct Typed<'r> {
     words: &'r str,
     quoted: Vec<&'r str>,
 }
 
-/// Every command of the example answers, and says what README quotes of it.
+/// Every command of the example answers, and says what README quotes of it. The guide of the night goes on
+/// with the same report folders, so its commands follow in this trial.
 pub(super) fn first_failure() -> Result<(), Failed> {
     let readme = std::fs::read_to_string(root().join("README.md"))?;
     let example = readme.split_once(EXAMPLE).ok_or("README has no example")?.1;
@@ -32,13 +34,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     for folder in [report, shrunk] {
         let _ = std::fs::remove_dir_all(root().join(folder));
     }
-    for Typed { words, quoted } in &example {
-        let said = says(words)?;
-        let missing = quoted.iter().find(|line| !holds(&said, line));
-        if let Some(line) = missing {
-            return Err(format!("{words}\nREADME quotes: {line}\nit says:\n{said}").into());
-        }
-    }
+    all_answer(&example, says)?;
     for more in ["", " --only log"] {
         says(&format!("replay {report}{more}"))?;
     }
@@ -48,20 +44,52 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     }
     let page = std::fs::read_to_string(root().join(report).join("index.html"))?;
     let next = format!("cargo sim shrink {report}");
-    if page.contains(&next) { Ok(()) } else { Err(format!("the page does not say {next}").into()) }
+    if !page.contains(&next) {
+        return Err(format!("the page does not say {next}").into());
+    }
+    let night = std::fs::read_to_string(root().join("ci/nightly/README.md"))?;
+    all_answer(&typed(&night), says)
+}
+
+/// The commands of the guide to scenarios pass. Their sweep makes two runs, since more take too long.
+pub(super) fn first_scenario() -> Result<(), Failed> {
+    let guide = std::fs::read_to_string(root().join("scenarios/README.md"))?;
+    let guide = guide.replace("--seeds 1..20", "--seeds 1..3");
+    let workspace = Workspace::new("first scenario")?;
+    all_answer(&typed(&guide), |words| Ok(workspace.run(words, 0)?.out))?;
+    workspace.remove()
+}
+
+/// Runs the commands in their order. Each one has to say what its guide quotes.
+fn all_answer(
+    commands: &[Typed<'_>],
+    answer: impl Fn(&str) -> Result<String, Failed>,
+) -> Result<(), Failed> {
+    if commands.is_empty() {
+        return Err("the guide has no line that begins with `$ cargo sim`".into());
+    }
+    for Typed { words, quoted } in commands {
+        let said = answer(words)?;
+        let missing = quoted.iter().find(|line| !holds(&said, line));
+        if let Some(line) = missing {
+            return Err(format!("{words}\nthe guide quotes: {line}\nit says:\n{said}").into());
+        }
+    }
+    Ok(())
 }
 
 /// The commands of `cargo sim` in a text, in their order.
 fn typed(text: &str) -> Vec<Typed<'_>> {
     let mut all: Vec<Typed<'_>> = Vec::new();
-    let mut is_code = false;
+    let mut is_answer = false;
     for line in text.lines() {
-        if line.starts_with("```") {
-            is_code = !is_code;
-        } else if let Some(words) = line.strip_prefix("$ cargo sim ") {
+        if let Some(words) = line.strip_prefix("$ cargo sim ") {
             let words = words.split(" #").next().unwrap_or(words).trim();
             all.push(Typed { words, quoted: Vec::new() });
-        } else if let Some(last) = all.last_mut().filter(|_| is_code) {
+            is_answer = true;
+        } else if line.starts_with("```") || line.starts_with("$ ") {
+            is_answer = false;
+        } else if let Some(last) = all.last_mut().filter(|_| is_answer) {
             last.quoted.push(line);
         }
     }

@@ -53,6 +53,7 @@ fn main() -> ExitCode {
         simulator::planted(&own.map(Bug::name).collect::<Vec<_>>())
     }));
     trials.push(Trial::test("the first failure of README can be looked at", guide::first_failure));
+    trials.push(Trial::test("the first scenario of its guide runs", guide::first_scenario));
     for session in &commands::SESSIONS {
         trials.push(Trial::test(format!("commands: {}", session.name), move || session.run()));
     }
