@@ -1,14 +1,15 @@
-//! A shrunk run of a planted bug: each fault and each operation that is left is needed.
+//! A shrunk run of a planted bug: all that is left is needed, and its test and its scenario fail.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 
 use libtest_mimic::Failed;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
+use serde_json::Value;
 
-use super::simulated::{output, root, simulator, told};
+use super::simulated::{output, root, simulator, succeeds, told};
 
 /// An acknowledged write is lost when the power fails: that takes a write, a fault and a reader.
 const RUN: [&str; 6] = ["run", "planted/ack-before-durable", "--seed", "1", "--plant", "R2"];
@@ -21,8 +22,8 @@ pub(super) fn is_needed() -> Result<(), Failed> {
         (folder.join("failed"), folder.join("smallest"), folder.join("tried"));
     breaks(Command::new(simulator()?).args(RUN).arg("--report-dir").arg(&failed))?;
     let mut shrink = Command::new(simulator()?);
-    shrink.arg("shrink").arg(&failed).args(["--checker", CHECKER, "--report-dir"]);
-    breaks(shrink.arg(&smallest))?;
+    shrink.arg("shrink").arg(&failed).args(["--checker", CHECKER, "--json", "--report-dir"]);
+    let printed: Value = serde_json::from_slice(&breaks(shrink.arg(&smallest))?.stdout)?;
     let plan = std::fs::read_to_string(smallest.join("plan.json"))?;
     let plan = Plan::parse("plan.json", &plan, NAMES)?;
     let buckets = buckets(&smallest)?;
@@ -31,6 +32,9 @@ pub(super) fn is_needed() -> Result<(), Failed> {
     if plan.faults.is_empty() || plan.faults.len() > 2 {
         return Err(format!("{} faults are left of 7", plan.faults.len()).into());
     }
+    test_fails(&smallest.join("test.rs"), &folder)?;
+    let scenario = printed["scenario_repro"].as_str().ok_or("no scenario fails alike")?;
+    scenario_fails(scenario, bucket, &folder.join("scenario"))?;
     for (what, less) in one_less(&plan) {
         let file = folder.join("less.json");
         std::fs::write(&file, less.print())?;
@@ -40,6 +44,34 @@ pub(super) fn is_needed() -> Result<(), Failed> {
         }
     }
     Ok(std::fs::remove_dir_all(folder)?)
+}
+
+/// Compiles the printed test as a test of `sim`, and runs it. Its `cargo sim` finds the simulator built.
+fn test_fails(source: &Path, folder: &Path) -> Result<(), Failed> {
+    let program = folder.join("printed");
+    let mut rustc = Command::new("rustc");
+    rustc.args(["--test", "--edition", "2024", "--crate-name", "printed", "-D", "warnings"]);
+    rustc.env("CARGO_MANIFEST_DIR", root().join("sim"));
+    succeeds(rustc.arg(source).arg("-o").arg(&program))?;
+    let mut test = Command::new(program);
+    let ended = output(test.env("TMPDIR", folder))?;
+    let said = told(&test, &ended);
+    if ["1 failed", "BROKEN", CHECKER].iter().all(|words| said.contains(words)) {
+        return Ok(());
+    }
+    Err(format!("the printed test does not fail by {CHECKER}: {said}").into())
+}
+
+/// Runs the printed command of the scenario. A shell reads it, since its path may stand in quotes.
+fn scenario_fails(printed: &str, bucket: &Bucket, report: &Path) -> Result<(), Failed> {
+    let words = printed.strip_prefix("cargo sim ").ok_or("the command is not `cargo sim`")?;
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(format!("\"$0\" {words} --report-dir \"$1\""));
+    breaks(shell.arg(simulator()?).arg(report))?;
+    if buckets(report)?.contains(bucket) {
+        return Ok(());
+    }
+    Err(format!("{printed} does not find {bucket}").into())
 }
 
 /// The plan without each of its faults and without each of its operations.
@@ -65,7 +97,7 @@ fn buckets(report: &Path) -> Result<Vec<Bucket>, Failed> {
 }
 
 /// Runs a command that has to find a broken guarantee.
-fn breaks(command: &mut Command) -> Result<(), Failed> {
+fn breaks(command: &mut Command) -> Result<Output, Failed> {
     let output = output(command)?;
-    if output.status.code() == Some(1) { Ok(()) } else { Err(told(command, &output).into()) }
+    if output.status.code() == Some(1) { Ok(output) } else { Err(told(command, &output).into()) }
 }
