@@ -171,3 +171,43 @@ fn run_tidy(root: &std::path::Path) -> bool {
     }
     findings.is_empty()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The words after `cargo ci` of each command in a line. A row of a table may list further verbs in its
+    /// first cell.
+    fn commands(line: &str) -> Vec<&str> {
+        if let Some(words) = line.strip_prefix("$ cargo ci ") {
+            return vec![words];
+        }
+        let cell = line.strip_prefix("| ").and_then(|row| row.split(" | ").next());
+        let cell = cell.filter(|cell| cell.starts_with("`cargo ci ")).unwrap_or_default();
+        let verbs = cell.split('`').skip(3).step_by(2);
+        let whole = line.split('`').filter_map(|code| code.strip_prefix("cargo ci "));
+        whole.chain(verbs.filter(|verb| !verb.starts_with("cargo "))).collect()
+    }
+
+    /// A word as a person types it: without brackets, and with a value where a letter stands for one.
+    fn typed(word: &str) -> &str {
+        match word.trim_matches(['[', ']']) {
+            "H" | "S" => "8",
+            "I/N" => "1/2",
+            word => word,
+        }
+    }
+
+    #[test]
+    fn every_command_of_the_guides_can_be_typed() {
+        let guides = [include_str!("../../README.md"), include_str!("../nightly/README.md")];
+        let all: Vec<&str> = guides.into_iter().flat_map(str::lines).flat_map(commands).collect();
+        assert!(all.len() >= 15 && all.contains(&"all"), "{all:?}");
+        for command in all {
+            let words = command.split_whitespace().map(typed);
+            if let Err(error) = Arguments::try_parse_from(["ci"].into_iter().chain(words)) {
+                panic!("cargo ci {command}: {error}");
+            }
+        }
+    }
+}
