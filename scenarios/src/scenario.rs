@@ -3,6 +3,7 @@
 mod in_vain;
 mod possible;
 mod schema;
+mod taped;
 
 use std::path::Path;
 
@@ -14,9 +15,10 @@ use crate::number::Number;
 use crate::reader::{Keys, Section, Source};
 use crate::settings::{
     Cluster, ClusterSettings, DiskSettings, FloorRule, LimitSettings, NetworkSettings,
-    ServiceSettings, Traffic,
+    ServiceSettings, Traffic, TrafficTable,
 };
 use crate::swarm::Swarm;
+use crate::tape::Tape;
 use crate::time::Draw;
 
 pub use schema::schema;
@@ -53,7 +55,9 @@ pub struct Scenario {
     pub duration_ns: u64,
     /// What clients do.
     pub traffic: Traffic<Draw>,
-    /// What each seed draws beside that.
+    /// What clients and watchers do, step by step; drawn in each run when absent.
+    pub tape: Option<Tape>,
+    /// What each seed draws beside the traffic.
     pub swarm: Option<Swarm>,
     /// The faults.
     pub faults: Vec<FaultRule>,
@@ -128,13 +132,13 @@ fn read(
     let Cluster { members, settings: cluster, converge_ns } = Cluster::load(&root)?;
     let network =
         Keys::read(root.section("network", "[network]")?.as_ref(), NetworkSettings::read)?;
-    let (duration_ns, traffic) =
+    let TrafficTable { duration_ns, drawn, traffic } =
         Keys::read(root.section("traffic", "[traffic]")?.as_ref(), Traffic::read)?;
     let unrestricted = root.flag("unrestricted")?.unwrap_or(false);
     let story = Story { members: members.most() as u32, duration_ns, unrestricted };
     let faults = FaultRule::all(&root, story)?;
     let swarm = root.section("swarm", "[swarm]")?;
-    let scenario = Scenario {
+    let mut scenario = Scenario {
         name: name.to_owned(),
         title,
         why: why.trim().to_owned(),
@@ -150,9 +154,11 @@ fn read(
         floor: Keys::read(root.section("floor", "[floor]")?.as_ref(), FloorRule::read)?,
         duration_ns,
         traffic,
+        tape: None,
         swarm: swarm.map(|section| Keys::read(Some(&section), Swarm::read)).transpose()?,
         faults,
     };
+    scenario.tape = taped::read(&root, &scenario, drawn)?;
     possible::check(&root, &scenario)?;
     in_vain::check(&root, &scenario)?;
     if let Some(guarantees) = guarantees {

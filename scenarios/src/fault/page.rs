@@ -21,6 +21,7 @@ Every fault has `kind`, and may have:
 | `every`, `times` | From one start to the next, and how often at most. |
 | `then` | Steps that follow, each a `[[fault.then]]`. A step without `after` begins when the step before is over; with `after` it waits from the beginning of the step before. |
 | `name` | What `after_fault = \"NAME\"` calls it, or `after = \"fault:NAME\"`, which is the same. |
+| `id` | The number that keys its coins in a run. `cargo sim shrink` writes it, so that they fall as in the plan. All faults of a file have one, or none has. |
 ";
 
 /// The page.

@@ -1,6 +1,7 @@
 //! One `[[fault]]` of a scenario: a fault, its target, its start and its steps, read and checked.
 
 mod check;
+mod ids;
 mod order;
 
 use super::kind::Lasts;
@@ -13,6 +14,8 @@ use crate::time::Draw;
 const MOST_REPEATS: u64 = 1000;
 /// Most faults of one scenario.
 const MOST_FAULTS: usize = 200;
+/// The ids that a file may give.
+const IDS: std::ops::RangeInclusive<u64> = 1..=1_000_000_000;
 /// Most steps of one sequence.
 pub(super) const MOST_STEPS: usize = 16;
 
@@ -25,6 +28,8 @@ pub struct FaultRule {
     pub target: Target,
     /// What `fault:NAME` calls it.
     pub name: Option<String>,
+    /// Its id in a plan; the planner gives one when absent.
+    pub id: Option<u32>,
     /// When, the first time; a fault with `after` waits from then on. No step has one.
     pub at: Draw,
     /// What must happen before it begins.
@@ -66,6 +71,7 @@ impl FaultRule {
             .iter()
             .map(|section| FaultRule::load(section, story))
             .collect::<Result<_, _>>()?;
+        ids::check(root, &sections, &rules)?;
         order::check(&sections, &rules, story)?;
         Ok(rules)
     }
@@ -86,6 +92,7 @@ impl FaultRule {
             fault,
             target: target(section, kind)?,
             name: section.has("name").then(|| section.required("name")).transpose()?,
+            id: section.number("id", IDS)?.map(|id| id as u32),
             at: section.draw("at")?.unwrap_or(usual_at),
             after,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
@@ -114,6 +121,7 @@ impl FaultRule {
             fault,
             target: target(section, kind)?,
             name: section.has("name").then(|| section.required("name")).transpose()?,
+            id: section.number("id", IDS)?.map(|id| id as u32),
             at: Draw::exactly(0),
             after: Trigger::read(section)?,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
@@ -140,6 +148,7 @@ impl FaultRule {
             fault,
             target,
             name: None,
+            id: None,
             at: Draw::between(duration_ns / 20, duration_ns * 8 / 10),
             after: waits.then_some(Trigger::LeaderElected),
             delay: Draw::exactly(0),
@@ -161,6 +170,7 @@ impl FaultRule {
             fault,
             target,
             name: None,
+            id: None,
             at,
             after: None,
             delay,
@@ -210,6 +220,7 @@ pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<Asked> {
         Asked::needed("kind", Form::Text),
         Asked::of("target", Form::Defined(aimed)).usually(kind.usual_target.to_string()),
         Asked::of("name", Form::Text),
+        Asked::of("id", Form::Whole(IDS)),
     ];
     keys.extend((!is_step).then(|| Asked::of("at", Form::Times)));
     keys.push(Asked::of("after", Form::Defined("trigger")));

@@ -1,6 +1,7 @@
 //! Takes typed values out of a TOML table, and complains with place and words when they do not fit.
 
 mod form;
+mod json;
 mod keys;
 mod numbers;
 mod words;

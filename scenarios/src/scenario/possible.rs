@@ -16,7 +16,8 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
         })
     };
     let election_ns = cluster.election_ms.least() * MILLISECOND;
-    if election_ns >= *duration_ns {
+    // A tape needs no answer: its usual floor asks for none.
+    if election_ns >= *duration_ns && scenario.tape.is_none() {
         let (election, whole) = (written(election_ns), written(*duration_ns));
         let problem =
             format!("no leader is elected before {election}, and the traffic lasts {whole}");

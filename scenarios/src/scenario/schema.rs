@@ -28,6 +28,8 @@ pub(super) fn keys() -> Vec<Asked> {
         settings("network", Keys::forms(NetworkSettings::read)),
         settings("disk", Keys::forms(DiskSettings::read)),
         settings("traffic", Keys::forms(Traffic::read)),
+        Asked::of("operation", Form::Defined("operations")),
+        Asked::of("watch", Form::Defined("watches")),
         Asked::of("fault", Form::Defined("faults")),
         settings("service", Keys::forms(ServiceSettings::read)),
         settings("floor", Keys::forms(FloorRule::read)),
@@ -44,8 +46,9 @@ pub fn schema() -> String {
         "uniqueItems": true,
         "description": "The seeds that `cargo test` runs.",
     });
+    let named = definitions().into_iter().chain(super::taped::definitions());
     let mut all: Map<String, Json> =
-        definitions().into_iter().map(|(name, schema)| (name.to_owned(), schema)).collect();
+        named.map(|(name, schema)| (name.to_owned(), schema)).collect();
     all.extend(fault::definitions());
     all.insert("seeds".to_owned(), seeds);
     let mut schema = table(&keys());

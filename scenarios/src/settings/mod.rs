@@ -27,3 +27,4 @@ pub use traffic::{
 pub use value::{Keyed, Random, Sources, Value, wide};
 
 pub(crate) use cluster::Cluster;
+pub(crate) use traffic::TrafficTable;

@@ -6,6 +6,7 @@ mod in_vain;
 mod keys;
 mod plans;
 mod refusals;
+mod taped;
 
 use crate::fault::{
     Crash, DiskFault, FailedSync, Fault, FileClass, Group, Link, ProcessFault, Target,
@@ -128,5 +129,5 @@ fn the_stories_of_the_readme_load() {
     let page = include_str!("../../README.md");
     let stories = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let read = stories.map(|story| parse("README.md", "readme", story, &PROBES).unwrap());
-    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1]);
+    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);
 }

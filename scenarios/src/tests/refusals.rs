@@ -84,7 +84,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:7:1: unknown key `probe` in [[fault]]
               7 | probe = "x"
                 | ^^^^^
-              allowed: kind, target, name, at, after, after_fault, every, times, then, for
+              allowed: kind, target, name, id, at, after, after_fault, every, times, then, for
               remedy: remove it
         "#]],
     );
@@ -94,7 +94,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:7:1: unknown key `for` in [[fault]]
               7 | for = "1s"
                 | ^^^
-              allowed: kind, target, name, at, after, after_fault, every, times, then, how
+              allowed: kind, target, name, id, at, after, after_fault, every, times, then, how
               remedy: remove it
         "#]],
     );
@@ -434,7 +434,7 @@ fn a_start_that_never_comes_is_refused() {
             scenarios/x.toml:7:1: unknown key `delay` in [[fault]]
               7 | delay = "1s"
                 | ^^^^^
-              allowed: kind, target, name, at, after, after_fault, every, times, then, for
+              allowed: kind, target, name, id, at, after, after_fault, every, times, then, for
               remedy: remove it
         "#]],
     );
@@ -453,7 +453,7 @@ fn a_start_that_never_comes_is_refused() {
             scenarios/x.toml:9:1: unknown key `at` in [[fault.then]]
               9 | at = "1s"
                 | ^^
-              allowed: kind, target, name, after, after_fault, delay, for
+              allowed: kind, target, name, id, after, after_fault, delay, for
               remedy: remove it
         "#]],
     );

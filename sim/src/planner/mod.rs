@@ -8,6 +8,7 @@
 mod capacity;
 mod chosen;
 mod moments;
+mod taped;
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,13 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         // Nobody else saw which of hundreds of writes without an answer were done.
         traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
     }
-    let watched = traffic.evidence || traffic.watchers > 0;
+    let fired = least_fired(&faults, members, scenario.unrestricted);
+    let floor = if let Some(tape) = &scenario.tape {
+        taped::cover(&mut traffic, tape);
+        taped::floor(&scenario.floor, fired)
+    } else {
+        scenario.floor.of(fired, traffic.evidence || traffic.watchers > 0)
+    };
     let mut plants = plants.to_vec();
     plants.sort_unstable();
     plants.dedup();
@@ -62,10 +69,10 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         disk,
         traffic,
         service: scenario.service.clone(),
-        floor: scenario.floor.of(least_fired(&faults, members, scenario.unrestricted), watched),
+        floor,
         faults,
         dropped: dropped(scenario, members, streams),
-        tape: None,
+        tape: scenario.tape.clone(),
     }
 }
 
@@ -226,22 +233,25 @@ fn expand(
         let next_ns = rule.every.map(|every| at_ns + every.draw(&mut starts));
         let id = number * IDS_PER_RULE + repeat;
         let until_ns = next_ns.unwrap_or(duration_ns).min(duration_ns);
+        let mut follows = None;
         for (step, rule) in (0u32..).zip(rule.steps()) {
             let stream = &mut match step {
                 0 => streams.open("plan fault", u64::from(number), u64::from(repeat)),
                 _ => streams.open("plan fault step", u64::from(id), u64::from(step)),
             };
             let duration_ns = rule.lasts.draw(stream);
-            let fault = id + step * IDS_PER_STEP;
-            let fault = rule.fault.draw(stream, &mut Open { streams, fault, drawn: Vec::new() });
+            let id = rule.id.unwrap_or(id + step * IDS_PER_STEP);
+            let fault =
+                rule.fault.draw(stream, &mut Open { streams, fault: id, drawn: Vec::new() });
             let waits = step > 0 || rule.after.is_some();
             let start = waits.then(|| Start {
-                follows: step.checked_sub(1).map(|before| id + before * IDS_PER_STEP),
+                follows,
                 after: rule.after.clone(),
                 delay_ns: rule.delay.draw(stream),
                 until_ns,
             });
-            let (id, target, name) = (id + step * IDS_PER_STEP, rule.target, rule.name.clone());
+            follows = Some(id);
+            let (target, name) = (rule.target, rule.name.clone());
             faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name, start });
         }
         let Some(next_ns) = next_ns else { break };

@@ -193,3 +193,17 @@ pub fn check(tape: &Tape) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::watch::Start;
+    use super::*;
+
+    #[test]
+    fn a_watch_needs_only_its_request() {
+        let watch = serde_json::json!({ "request": { "key": "a" } });
+        let watch = Watch { watcher: 0, ordinal: 1, member: 1, at_ns: 0, watch };
+        let plan = watch_plan(&watch).unwrap();
+        assert_eq!((plan.start, plan.listen_ns), (Start::Now, 5_000_000_000));
+    }
+}

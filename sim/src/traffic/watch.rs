@@ -27,23 +27,33 @@ pub struct WatchPlan {
     /// What to ask for; `stream` and `start_revision` are still 0.
     pub request: WatchCreateRequest,
     /// Where to begin.
+    #[serde(default)]
     pub start: Start,
     /// At which member; a tape has it beside the watch.
     #[serde(skip, default = "Member::first")]
     pub member: Member,
     /// How long to listen (ns).
+    #[serde(default = "usual_listen_ns")]
     pub listen_ns: u64,
     /// When to ask for progress, counted from the creation (ns, ascending).
+    #[serde(default)]
     pub progress_ns: Vec<u64>,
     /// Cancel politely at the end; otherwise just drop the stream.
+    #[serde(default)]
     pub cancel: bool,
     /// Watchers beside the first, on the same stream.
+    #[serde(default)]
     pub beside: Vec<Beside>,
     /// When to stop reading, and for how long.
     pub stops_reading: Option<Stop>,
     /// Ask for a leader: the stream is refused, or ends, where none is known.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_leader: bool,
+}
+
+/// How long a watch listens whose scenario does not say (ns).
+const fn usual_listen_ns() -> u64 {
+    5_000_000_000
 }
 
 /// A watcher on a stream that has one already.
@@ -53,8 +63,10 @@ pub struct Beside {
     /// What to ask for; `stream` and `start_revision` are still 0.
     pub request: WatchCreateRequest,
     /// Where to begin.
+    #[serde(default)]
     pub start: Start,
     /// When to ask, counted from the creation of the first (ns).
+    #[serde(default)]
     pub after_ns: u64,
     /// When to cancel it, counted from there as well; with the others when absent.
     pub cancel_after_ns: Option<u64>,
@@ -71,10 +83,11 @@ pub struct Stop {
 }
 
 /// Where a watch begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
     /// With what comes next (revision 0).
+    #[default]
     Now,
     /// At the revision of the last known compaction, which is still watchable.
     Compacted,

@@ -72,10 +72,20 @@ pub struct Traffic<T: Value = u64> {
     pub evidence: bool,
 }
 
+/// The whole of `[traffic]`.
+pub(crate) struct TrafficTable {
+    /// How long traffic and faults go on.
+    pub(crate) duration_ns: u64,
+    /// Whether operations and watches are drawn. They are not where the file lists any; false without a list leaves clients idle.
+    pub(crate) drawn: bool,
+    pub(crate) traffic: Traffic<Draw>,
+}
+
 impl Traffic<Draw> {
-    /// Reads how long the traffic lasts (ns), and what clients do.
-    pub(crate) fn read(keys: &mut Keys<'_>) -> Result<(u64, Traffic<Draw>), LoadError> {
+    /// Reads how long the traffic lasts, and what clients do.
+    pub(crate) fn read(keys: &mut Keys<'_>) -> Result<TrafficTable, LoadError> {
         let duration_ns = keys.time_above_zero("duration", 30 * SECOND)?;
+        let drawn = keys.flag("drawn", true)?;
         let traffic = Traffic {
             clients: keys.choice("clients", 1..=200, 4, Spread::Wide)?,
             depth: keys.choice("depth", 1..=64, 1, Spread::Wide)?,
@@ -95,10 +105,10 @@ impl Traffic<Draw> {
             progress_every_ns: keys.draw("progress_every", Draw::exactly(2 * SECOND))?,
             evidence: keys.flag("evidence", true)?,
         };
-        match keys.written() {
-            Some(section) => traffic.check(section).map(|()| (duration_ns, traffic)),
-            None => Ok((duration_ns, traffic)),
+        if let Some(section) = keys.written() {
+            traffic.check(section)?;
         }
+        Ok(TrafficTable { duration_ns, drawn, traffic })
     }
 
     /// Refuses keys that would mean nothing beside each other.
@@ -149,7 +159,7 @@ impl Traffic<Draw> {
 
 impl Default for Traffic<Draw> {
     fn default() -> Traffic<Draw> {
-        Keys::usual(Traffic::read).1
+        Keys::usual(Traffic::read).traffic
     }
 }
 

@@ -1,0 +1,64 @@
+//! What a scenario's tape asks of the rest of its plan: clients to play it, and a floor that it can reach.
+
+use mettle_checker::CHECKERS;
+use mettle_scenarios::settings::{Floor, FloorRule, Traffic};
+use mettle_scenarios::tape::Tape;
+
+/// Raises the numbers of clients, lanes and watchers to what the tape names.
+pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
+    for step in &tape.steps {
+        traffic.clients = traffic.clients.max(u64::from(step.name.client));
+        // An open loop makes the lanes that it needs.
+        if traffic.rate == 0 {
+            traffic.depth = traffic.depth.max(u64::from(step.name.lane) + 1);
+        }
+    }
+    for watch in &tape.watches {
+        traffic.watchers = traffic.watchers.max(u64::from(watch.watcher) + 1);
+    }
+}
+
+/// The floor of a plan in which so many faults are to fire. A tape may be as short as it likes, so
+/// only what the scenario writes is asked of its traffic.
+pub(super) fn floor(rule: &FloorRule, faults: usize) -> Floor {
+    let mut floor = rule.of(faults, false);
+    floor.ok_operations = rule.ok_operations.unwrap_or(0);
+    if floor.not_examined.is_empty() {
+        floor.not_examined = CHECKERS.map(str::to_owned).into();
+    }
+    floor
+}
+
+#[cfg(test)]
+mod tests {
+    use mettle_scenarios::{Plan, parse};
+
+    use super::*;
+
+    fn plan(floor: &str) -> Plan {
+        let text = format!(
+            "title = 't'\nwhy = 'w'\n[cluster]\n[[fault]]\nkind = 'kill'\n\
+             [[operation]]\nat = '2s'\nname = '7l2.1'\nput = {{ key = 'a' }}\n\
+             [[watch]]\nat = '1s'\nwatcher = 5\nwatch = {{ request = {{ key = 'a' }} }}\n{floor}"
+        );
+        super::super::plan(&parse("x", "x", &text, &[]).unwrap(), 1, &[])
+    }
+
+    #[test]
+    fn somebody_plays_all_of_a_tape() {
+        let Plan { traffic, tape, .. } = plan("");
+        assert_eq!((traffic.clients, traffic.depth, traffic.watchers), (7, 3, 6));
+        assert_eq!(tape.map(|tape| (tape.steps.len(), tape.watches.len())), Some((1, 1)));
+    }
+
+    #[test]
+    fn the_floor_of_a_tape_asks_for_its_faults_and_for_what_is_written() {
+        let usual = plan("").floor;
+        assert_eq!((usual.ok_operations, usual.faults_fired, usual.watch_events), (0, 1, 0));
+        assert_eq!(usual.not_examined, CHECKERS);
+        let own =
+            plan("[floor]\nok_operations = 1\nwatch_events = 2\nnot_examined = ['header']").floor;
+        assert_eq!((own.ok_operations, own.watch_events), (1, 2));
+        assert_eq!(own.not_examined, ["header"]);
+    }
+}
