@@ -1,0 +1,99 @@
+//! The fields of a plan as keys of TOML, in the words of a scenario.
+
+use std::fmt::Write as _;
+
+use mettle_scenarios::time::written;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+/// A key of TOML with its value.
+pub(super) type Key = (String, String);
+
+pub(super) fn table(text: &mut String, head: &str, keys: Vec<Key>) {
+    if keys.is_empty() {
+        return;
+    }
+    let _ = write!(text, "\n{head}\n");
+    for (key, value) in keys {
+        let _ = writeln!(text, "{key} = {value}");
+    }
+}
+
+/// The keys of a setting in which it is not like another one.
+pub(super) fn unlike(setting: &impl Serialize, usual: &impl Serialize) -> Vec<Key> {
+    keys(&value(setting), &value(usual))
+}
+
+fn keys(setting: &Value, usual: &Value) -> Vec<Key> {
+    let Value::Object(fields) = setting else { return Vec::new() };
+    let other = |name: &String| usual.get(name).unwrap_or(&Value::Null);
+    let unlike = fields.iter().filter(|(name, value)| other(name) != *value);
+    unlike.flat_map(|(name, value)| written_as(name, value, other(name))).collect()
+}
+
+/// How a scenario writes the field of a plan.
+fn written_as(name: &str, value: &Value, usual: &Value) -> Vec<Key> {
+    let one = |key: &str, value: String| vec![(key.to_owned(), value)];
+    match (name, value) {
+        ("latency" | "unsynced", _) => keys(value, usual),
+        ("read" | "write" | "sync", Value::Object(latency)) => {
+            one(name, time(latency["base_ns"].as_u64().unwrap_or(0)))
+        }
+        // A mix that is written is the whole mix.
+        ("weights", Value::Object(weights)) => {
+            let weights = weights.iter().filter(|(_, weight)| weight.as_u64() != Some(0));
+            let weights: Map<String, Value> =
+                weights.map(|(name, weight)| (name.clone(), weight.clone())).collect();
+            one(name, toml(&Value::Object(weights)))
+        }
+        (_, Value::Object(_)) => {
+            let keys =
+                keys(value, usual).into_iter().map(|(key, value)| format!("{key} = {value}"));
+            one(name, format!("{{ {} }}", keys.collect::<Vec<_>>().join(", ")))
+        }
+        ("mib_ns", _) => one("per_mib", time(value.as_u64().unwrap_or(0))),
+        ("event_ns", _) => one("per_event", time(value.as_u64().unwrap_or(0))),
+        ("record_ns", _) => one("per_record", time(value.as_u64().unwrap_or(0))),
+        ("least" | "most", _) => one(name, format!("\"{value}B\"")),
+        ("retention_s", _) => one("retention", value.to_string()),
+        ("room_bytes", _) => one("room", value.to_string()),
+        ("sector_bytes", _) => one("sector", format!("\"{value}\"")),
+        _ => match (name.strip_suffix("_ns"), name.strip_suffix("_ms"), value.as_u64()) {
+            (Some(key), _, Some(ns)) => one(key, time(ns)),
+            (_, Some(key), Some(ms)) => one(key, format!("\"{ms}ms\"")),
+            _ => one(name, toml(value)),
+        },
+    }
+}
+
+pub(super) fn time(ns: u64) -> String {
+    json(&written(ns))
+}
+
+pub(super) fn value(of: &impl Serialize) -> Value {
+    serde_json::to_value(of).expect("settings have only string keys")
+}
+
+/// A text in quotes; TOML reads what JSON writes, but for a bare DEL.
+pub(super) fn json(text: &str) -> String {
+    Value::from(text).to_string().replace('\u{7f}', "\\u007f")
+}
+
+/// A value on one line. TOML has no null, so such fields are left out.
+pub(super) fn toml(value: &Value) -> String {
+    match value {
+        Value::Object(fields) => {
+            let fields = fields.iter().filter(|(_, value)| !value.is_null());
+            let fields = fields.map(|(key, value)| format!("{key} = {}", toml(value)));
+            format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "))
+        }
+        Value::Array(all) => format!("[{}]", all.iter().map(toml).collect::<Vec<_>>().join(", ")),
+        Value::String(text) => json(text),
+        other => other.to_string(),
+    }
+}
+
+/// A key with its value.
+pub(super) fn key(name: &str, value: String) -> Key {
+    (name.to_owned(), value)
+}
