@@ -46,7 +46,15 @@ impl Proxy {
     async fn relay(&self, near: TcpStream, source: SocketAddr) {
         let Environment { net, platform, doors, .. } = &self.environment;
         let doors = doors[&self.member];
-        let Some(from) = caller(&self.cluster.processes(), source, doors.proxy) else { return };
+        let processes = self.cluster.processes();
+        // Peers dial a member that is down many times a second, and it is dear to ask who they are.
+        if !processes.iter().any(|(member, _)| *member == self.member) {
+            return;
+        }
+        // The kernel takes milliseconds for its list. Clients and relays share this thread, and must not wait.
+        #[allow(clippy::disallowed_methods, reason = "real processes are not simulated")]
+        let asked = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
+        let Ok(Some(from)) = asked.await else { return };
         let (from, to) = (Host::Member(from), Host::Member(self.member));
         if !net.dial(from, to).await || near.set_nodelay(true).is_err() {
             return;
