@@ -57,6 +57,8 @@ impl Server {
             .args(["--heartbeat-interval", &settings.heartbeat_ms.to_string()])
             .args(["--election-timeout", &settings.election_ms.to_string()])
             .args(["--snapshot-count", &settings.snapshot_count.to_string()])
+            // Our clients ping every 2 s. Without this etcd hangs up on an idle one, after three pings.
+            .args(["--grpc-keepalive-min-time", "1s"])
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
