@@ -115,6 +115,8 @@ pub enum Convergence {
     /// The run ended before the phase began (a panic, a stuck run).
     #[default]
     NotReached,
+    /// The run was cut short on purpose. It can show a failure, and it is never a pass.
+    CutShort,
     /// Progress through every member, equal revision and equal hashes, watchers caught up.
     Converged {
         /// How long it took (ns).

@@ -192,6 +192,9 @@ fn convergence(outcome: &Outcome) -> Option<Finding> {
         Convergence::NotReached | Convergence::Converged { .. } | Convergence::NotOwed { .. } => {
             None
         }
+        Convergence::CutShort => {
+            Some(finding(Status::Unknown, "converge", "the run was cut short".to_owned()))
+        }
         Convergence::Missed { reason } => {
             Some(finding(Status::NoConvergence, "converge", reason.clone()))
         }

@@ -36,6 +36,9 @@ pub(crate) struct ChildArgs {
     /// Write the report into this folder
     #[arg(long)]
     report: Option<PathBuf>,
+    /// Answer with what the clients did as well, where the plan does not say it
+    #[arg(long)]
+    tape: bool,
     /// The commands that the report names, as JSON
     #[arg(long, value_parser = commands)]
     commands: Option<Commands>,
@@ -176,7 +179,8 @@ fn live(
         start_ns: span.start_ns,
     });
     let unwritten = unwritten.map(|error| error.to_string());
-    Ok(Answer::Judged(Box::new(Judged { verdict, strikes: strikes.collect(), unwritten })))
+    let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
+    Ok(Answer::Judged(Box::new(Judged { verdict, strikes: strikes.collect(), unwritten, tape })))
 }
 
 /// What breaks the rules that a test brings.
@@ -238,7 +242,8 @@ fn simulate(
     custom: &Custom,
     trace: Trace,
 ) -> Result<Outcome, HarnessError> {
-    let (log, tape, custom) = (args.log.clone(), args.report.is_some(), custom.clone());
+    let (log, tape, custom) =
+        (args.log.clone(), args.tape || args.report.is_some(), custom.clone());
     let options = crate::run::RunOptions { log, trace, tape, fork: args.fork, custom };
     Ok(crate::run::run(plan, options))
 }

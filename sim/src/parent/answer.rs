@@ -1,6 +1,7 @@
 //! What a child tells its parent: one line of JSON on standard output.
 
 use mettle_reports::verdict::Verdict;
+use mettle_scenarios::tape::Tape;
 use serde::{Deserialize, Serialize};
 
 use crate::error::HarnessError;
@@ -35,6 +36,9 @@ pub(crate) struct Judged {
     /// Why the report that was asked for is not there or not whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unwritten: Option<String>,
+    /// What the clients did, for whoever asked with `--tape` about a plan without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tape: Option<Tape>,
 }
 
 impl Judged {

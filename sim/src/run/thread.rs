@@ -273,6 +273,10 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         timeline: Timeline { end_ns: end.sim_ns, ..Timeline::default() },
         ..Outcome::default()
     };
+    if let Some(run) = collected.run.get().filter(|_| trace.is_cut_short()) {
+        outcome.convergence = Convergence::CutShort;
+        outcome.timeline.end_ns = run.environment.now_ns();
+    }
     outcome.hash = EventHash {
         global: trace.hash(),
         members: Member::all(plan.members).map(|m| (m, trace.member_hash(m))).collect(),

@@ -16,6 +16,8 @@ pub struct Look {
     pub stop: Option<Stop>,
     /// Whom it shows there; every member when absent.
     pub of: Option<Member>,
+    /// The run is cut short after the first event at this moment or later (ns), and judged as far as it came.
+    pub cut_ns: Option<u64>,
 }
 
 impl Look {

@@ -64,6 +64,8 @@ pub struct Trace {
     state: Arc<Mutex<State>>,
     is_watched: bool,
     is_listed: bool,
+    /// Whether the stop is for the judge, and not for somebody who looks around.
+    cuts: bool,
 }
 
 /// Called when the run is to stop.
@@ -97,9 +99,11 @@ impl Trace {
 
     /// An empty trace of a run that somebody looks at.
     pub fn watched(keep: Keep, look: Look) -> Trace {
-        let Look { list, stop, of: _ } = look;
+        let Look { list, stop, of: _, cut_ns } = look;
         let is_listed = list.is_some();
         let is_watched = keep != Keep::Nothing || is_listed || stop.is_some();
+        let cuts = stop.is_none() && cut_ns.is_some();
+        let stop = stop.or(cut_ns.map(Stop::At));
         let state = State {
             keep,
             hash: Rolling::default(),
@@ -113,7 +117,7 @@ impl Trace {
             on_stop: None,
             has_stopped: false,
         };
-        Trace { state: Arc::new(Mutex::new(state)), is_watched, is_listed }
+        Trace { state: Arc::new(Mutex::new(state)), is_watched, is_listed, cuts }
     }
 
     /// Whether anybody looks at the run, now or in its report.
@@ -151,7 +155,12 @@ impl Trace {
 
     /// Whether the run was stopped, so that somebody can look around.
     pub fn has_stopped(&self) -> bool {
-        self.state().has_stopped
+        !self.cuts && self.state().has_stopped
+    }
+
+    /// Whether the run was cut short, to be judged as far as it came.
+    pub fn is_cut_short(&self) -> bool {
+        self.cuts && self.state().has_stopped
     }
 
     /// Whether the run is to stop before its end.
