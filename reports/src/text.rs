@@ -333,7 +333,8 @@ impl Page<'_> {
         let strong = self.screen.palette.strong;
         let commands = &summary.commands;
         self.whole("reproduce", &format!("{strong}{}{strong:#}", commands.again));
-        if summary.report.is_some() && summary.verdict.verdict != Status::Unknown {
+        let can_go_on = summary.report.is_some() && !commands.why.is_empty();
+        if can_go_on && summary.verdict.verdict != Status::Unknown {
             self.whole("smaller", &commands.shrink);
             self.whole("why", &commands.why);
         }

@@ -35,7 +35,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let repro = repro::replay(folder);
     let stop = stop(args, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).map(Member::new);
-    let look = Look { list: window(&args.look, stop.is_some()), stop, of };
+    let look = Look { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::new(plan);
     job.log = args.log.filter();
     job.says = if job.log.is_some() { Says::Beside } else { Says::Nothing };
@@ -63,7 +63,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     if is_looked_at {
         warn(same);
     } else {
-        show(&verdict, cost, folder, &repro, console)?;
+        show(&verdict, cost, folder, repro::commands(folder, &repro), console)?;
         console.say(same);
     }
     Ok(verdict.verdict.exit_code())

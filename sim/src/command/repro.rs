@@ -62,6 +62,11 @@ pub(super) fn commands(folder: &Path, again: &str) -> Commands {
     Commands { again: again.to_owned(), shrink, why, replay }
 }
 
+/// For a run of another server than the simulated Mettle: `shrink`, `why` and `replay` would run that one instead.
+pub(super) fn only(again: &str) -> Commands {
+    Commands { again: again.to_owned(), ..Commands::default() }
+}
+
 /// A path as one word of a shell, and not as an option.
 fn quoted(path: &Path) -> String {
     let mut path = path.display().to_string();

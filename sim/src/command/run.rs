@@ -77,7 +77,7 @@ fn finish(
     job.log = log;
     let (judged, cost) = parent::run_judged(&job);
     let Judged { verdict, unwritten, .. } = judged.map_err(|cause| cause.of_run(repro))?;
-    show(&verdict, cost, report, repro, console)?;
+    show(&verdict, cost, report, repro::commands(report, repro), console)?;
     if let Some(reason) = unwritten {
         return Err(HarnessError::NoReportLeft { reason });
     }

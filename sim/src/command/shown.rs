@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use mettle_checker::history::{self, Limits};
+use mettle_reports::commands::Commands;
 use mettle_reports::summary::RunSummary;
 use mettle_reports::text::{self, Palette, Screen};
 use mettle_reports::verdict::Verdict;
 
-use super::repro;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::Cost;
@@ -17,7 +17,7 @@ pub(super) fn show(
     verdict: &Verdict,
     cost: Cost,
     report: &Path,
-    again: &str,
+    commands: Commands,
     console: Console,
 ) -> Result<(), HarnessError> {
     let summary = RunSummary {
@@ -26,7 +26,7 @@ pub(super) fn show(
         cpu_seconds: cost.cpu_seconds,
         peak_mb: cost.peak_mb,
         report: Some(report.display().to_string()),
-        commands: repro::commands(report, again),
+        commands,
     };
     // Only findings need the words of their records; a page without them still names the ids.
     let history = if verdict.findings.is_empty() {

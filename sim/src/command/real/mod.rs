@@ -142,6 +142,7 @@ impl Run {
         std::fs::create_dir_all(&data).map_err(wrong)?;
         let mut job = RunJob::new(plan);
         job.report = Some(absolute(&report)?);
+        job.commands = Some(repro::only(&repro));
         job.runner.clone_from(&programs.runner);
         let server = programs.server.as_os_str();
         let words = ["--server".as_ref(), server, "--data".as_ref(), data.as_os_str()];
@@ -162,7 +163,7 @@ impl Run {
     fn tell(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let Run { verdict, cost, report, repro, data } = self;
         if is_only || data.is_some() {
-            show(verdict, *cost, report, repro, console)?;
+            show(verdict, *cost, report, repro::only(repro), console)?;
         } else {
             console.say(&line(verdict));
             console.object(verdict)?;
