@@ -1,29 +1,27 @@
 //! The run that a search begins with: it fails, and its plan says what every client does.
 
-use std::path::Path;
-
 use mettle_checker::CHECKERS;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 
-use super::super::report_folder::absolute;
 use super::found::{Found, wanted};
-use super::read;
 use super::search::Smallest;
 use crate::error::HarnessError;
-use crate::parent::{self, Judged, Program, RunJob};
+use crate::parent::{self, Program, RunJob};
 
 /// Runs the plan, and says what it is that a smaller one has to keep: the first thing that was found,
 /// or the first that this checker found.
 pub(super) fn begin(
     plan: Plan,
     checker: Option<&str>,
-    folder: &Path,
     program: Program,
 ) -> Result<(Bucket, Smallest), HarnessError> {
     let plan = Plan { floor: Floor::default(), dropped: Vec::new(), ..plan };
-    let (judged, taped) = reported(&plan, &folder.join("begin"), program)?;
+    let mut job = RunJob::by(program, plan.clone());
+    job.words.push("--tape".into());
+    let mut judged = parent::run_judged(&job).0?;
+    let taped = Plan { tape: judged.tape.take().or(plan.tape), ..plan };
     let bucket = wanted(&judged.verdict, checker)?.bucket();
     let found = Found::of(judged, &bucket).unwrap_or_default();
     let plan = Plan { floor: floor(&bucket), ..taped };
@@ -35,15 +33,4 @@ pub(super) fn begin(
 fn floor(bucket: &Bucket) -> Floor {
     let others = CHECKERS.iter().filter(|name| **name != bucket.checker);
     Floor { not_examined: others.map(|name| (*name).to_owned()).collect(), ..Floor::default() }
-}
-
-/// Runs a plan for its report, whose plan has a tape.
-fn reported(plan: &Plan, folder: &Path, program: Program) -> Result<(Judged, Plan), HarnessError> {
-    let mut job = RunJob::by(program, plan.clone());
-    job.report = Some(absolute(folder)?);
-    let judged = parent::run_judged(&job).0?.reported()?;
-    let taped = read(folder, program.probes)?;
-    // It is the report of a run that is still to be made smaller.
-    let _ = std::fs::remove_dir_all(folder);
-    Ok((judged, taped))
 }

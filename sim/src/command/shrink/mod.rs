@@ -75,12 +75,21 @@ pub(super) fn quietly(
     jobs: usize,
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
-    let plan = read(report, NAMES)?;
-    let folder = folder(&plan);
-    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program: Program::SIMULATOR };
-    let shrunk = smallest(plan, Some(checker), &folder, bounds, Console::silent())?;
+    let shrunk = of_plan(read(report, NAMES)?, checker, jobs, time)?;
     shrunk.teach(report)?;
     Ok(shrunk)
+}
+
+/// The same for a plan that has no report.
+pub(super) fn of_plan(
+    plan: Plan,
+    checker: &str,
+    jobs: usize,
+    time: Duration,
+) -> Result<Shrunk, HarnessError> {
+    let folder = folder(&plan);
+    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program: Program::SIMULATOR };
+    smallest(plan, Some(checker), &folder, bounds, Console::silent())
 }
 
 /// The same for a plan that a test runs by itself.
@@ -103,14 +112,14 @@ fn smallest(
     console: Console,
 ) -> Result<Shrunk, HarnessError> {
     console.say(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
-    let (bucket, begin) = begin::begin(plan, checker, folder, bounds.program)?;
+    let (bucket, begin) = begin::begin(plan, checker, bounds.program)?;
     console.say(&format!("looks for {bucket}"));
     let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds)?;
     if runs.known() > 0 {
         console.say(&format!("goes on: {} candidates are known from before", runs.known()));
     }
     runs.show(&begin);
-    let mut search = Search { smallest: begin.clone(), trials: &mut runs };
+    let mut search = Search::new(begin.clone(), &mut runs);
     let stopped = order::shrink(&mut search, &bucket).err();
     let smallest = search.smallest;
     let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };

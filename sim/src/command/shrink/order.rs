@@ -4,6 +4,9 @@
 //! faults and operations one by one, then settings. It goes round until a whole round changes nothing.
 //! So in the end the run passes, or fails in another way, without any single fault and without any
 //! single operation that is left.
+//!
+//! The first rounds cut each run short soon after its failure is due. The last ones make whole runs.
+//! Where much is left, changes are tried with other seeds too: the smallest run may have another seed than the first.
 
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
@@ -12,9 +15,9 @@ use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
     Clients, FaultTimes, Faults, Gaps, Habits, IdleFaults, OpenWords, Settings, Skipped, Steps,
-    Watches, recent, shown_by, until, usual,
+    Watches, recent, shown_by, sparse, until, usual,
 };
-use super::search::{Number, Part as _, Search, Smallest, Stop};
+use super::search::{Number, Part, Search, Smallest, Stop};
 
 /// How many elements are taken away at a time at most, after the first round.
 const LATER_PIECES: usize = 4;
@@ -25,6 +28,16 @@ const BUSY: usize = 500;
 /// The last moments before the failure showed (ns): often it needs no operation before these, or none at
 /// all. The longest is the whole run up to there.
 const RECENT_NS: [u64; 6] = [0, SECOND, 2 * SECOND, 4 * SECOND, 8 * SECOND, u64::MAX];
+
+/// So many faults and operations are read at a glance. Other seeds are tried only for more.
+const READABLE_FAULTS: usize = 3;
+const READABLE_STEPS: usize = 12;
+
+/// With so many seeds a change is tried then.
+const SEEDS: usize = 8;
+
+/// A run that is cut short goes on for so long after its failure is due (ns).
+const GRACE_NS: u64 = SECOND;
 
 /// A converge phase that takes longer is worth a shorter deadline.
 const LONG_CONVERGE_NS: u64 = 10 * SECOND;
@@ -93,12 +106,46 @@ const WATCHERS: Number = Number {
 
 /// Makes the plan of a search as small as it gets.
 pub(super) fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    if search.smallest.found.at_ns.is_none() {
+        return settle(search, bucket);
+    }
+    // The service is found wanting at a call, and that is known only when the call has ended.
+    let is_service = bucket.checker.starts_with("service.");
+    let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
+    search.cut_runs_short(GRACE_NS + waits_ns);
+    settle(search, bucket)?;
+    let left = search.smallest.plan.clone();
+    search.make_runs_whole()?;
+    rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
+}
+
+/// Goes round; and where much is left, tries other seeds and goes round again.
+fn settle(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    rounds(search, bucket, usize::MAX)?;
+    loop {
+        let before = search.smallest.plan.clone();
+        for (part, readable) in [(&Faults as &dyn Part, READABLE_FAULTS), (&Steps, READABLE_STEPS)]
+        {
+            if part.count(&search.smallest) > readable {
+                search.with_seeds(SEEDS, |search| search.thin_roughly(part))?;
+            }
+        }
+        if search.smallest.plan == before {
+            return Ok(());
+        }
+        rounds(search, bucket, usize::MAX)?;
+    }
+}
+
+/// Goes round until nothing changes. The first round takes up to `most` elements at a time.
+fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(), Stop> {
     let settings = Settings { usual: usual(search.smallest.plan.seed) };
-    let mut most = usize::MAX;
     loop {
         let before = search.smallest.plan.clone();
         calm(search)?;
         search.lower(DURATION)?;
+        search.clear(&Steps)?;
+        search.clear(&Watches)?;
         if bucket.checker != "converge" && takes_long(&search.smallest) {
             search.lower(CONVERGE)?;
         }
@@ -134,6 +181,19 @@ fn calm(search: &mut Search<'_>) -> Result<(), Stop> {
             return Ok(());
         }
         search.take(RECENT_NS.len(), |from, place| recent(from, RECENT_NS[place]))?;
+        search.clear(&Faults)?;
+        search.clear(&Watches)?;
+        if Steps.count(&search.smallest) <= BUSY {
+            return Ok(());
+        }
+        // A calm run costs a tenth of a busy one, so many seeds of a calm one come first.
+        let calmer = |from: &Smallest, place| match place {
+            0 => recent(from, SECOND),
+            _ => sparse(from, BUSY / 2),
+        };
+        if search.with_seeds(2 * SEEDS, |search| search.take(2, calmer))?.is_some() {
+            continue;
+        }
         search.thin_roughly(&Clients)?;
         search.thin_roughly(&Steps)?;
         if Steps.count(&search.smallest) == before {

@@ -51,7 +51,7 @@ struct Object<'a> {
     wall_seconds: f64,
     report: String,
     repro: String,
-    /// Runs a scenario that fails alike with operations of its own, if there is one.
+    /// Runs a scenario that fails alike, if there is one.
     scenario_repro: Option<String>,
 }
 
@@ -207,18 +207,24 @@ impl Ending<'_> {
     fn report(&mut self, program: Program) -> Result<Judged, HarnessError> {
         let shortest = self.smallest.plan.clone();
         let patient = Plan { converge_ns: self.begin.plan.converge_ns, ..shortest.clone() };
-        for plan in [patient, shortest] {
-            let mut job = RunJob::by(program, plan.clone());
+        let found = self.smallest.found.clone();
+        let smallest = |plan| Smallest { plan, found: found.clone() };
+        // A search that was stopped may know its smallest plan only from a run that was cut short.
+        for tried in [smallest(patient), smallest(shortest), self.begin.clone()] {
+            let mut job = RunJob::by(program, tried.plan.clone());
             job.report = Some(absolute(self.folder)?);
             let mut commands = repro::commands(self.folder, &self.again(program));
             if self.stopped.is_none() {
                 // There is nothing left to take away.
                 commands.shrink.clear();
             }
+            if program.test.is_some() {
+                commands = repro::only(&commands.again);
+            }
             job.commands = Some(commands);
             let judged = parent::run_judged(&job).0?.reported()?;
             if finding(&judged.verdict.findings, self.bucket).is_some() {
-                self.smallest.plan = plan;
+                self.smallest = tried;
                 return Ok(judged);
             }
         }

@@ -19,6 +19,7 @@ use super::search::{Candidate, Hit, Smallest, Stop, Trials};
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
+use crate::trace::Look;
 
 /// Steps for the order of a candidate's operations: what is left of a run has more writes of unknown outcome than the
 /// whole, and an order that is hard to find is not what a person wants to read.
@@ -115,14 +116,16 @@ impl Runs {
     }
 
     /// What a candidate comes to; nothing when the time was over before that was known.
-    fn one(&self, plan: Plan) -> Option<Ended> {
-        let hash = hash(plan.print().as_bytes());
+    fn one(&self, plan: Plan, beyond_ns: Option<u64>) -> Option<Ended> {
+        let cut_ns = beyond_ns.map(|beyond_ns| plan.duration_ns + beyond_ns);
+        let hash = hash(format!("{cut_ns:?} {}", plan.print()).as_bytes());
         if let Some(found) = self.journal.known(&hash) {
             return Some(Ended { hash, plan, found: Ok(found.clone()), is_new: false });
         }
         let mut job = RunJob::by(self.bounds.program, plan.clone());
         let left = self.bounds.time.map(|time| time.saturating_sub(self.begun.elapsed()));
         job.steps = Some(STEPS);
+        job.look = Some(Look { cut_ns, ..Look::default() }.argument());
         job.seconds = left.map(|left| left.as_secs() + 1);
         let (judged, _) = parent::run_judged(&job);
         if judged.is_err() && self.is_late() {
@@ -160,8 +163,13 @@ impl Runs {
 }
 
 impl Trials for Runs {
-    fn first(&mut self, candidates: usize, plan: Candidate<'_>) -> Result<Option<Hit>, Stop> {
-        let hit = self.first_failing(candidates, plan)?;
+    fn first(
+        &mut self,
+        candidates: usize,
+        plan: Candidate<'_>,
+        beyond_ns: Option<u64>,
+    ) -> Result<Option<Hit>, Stop> {
+        let hit = self.first_failing(candidates, plan, beyond_ns)?;
         if let Some(hit) = &hit {
             self.keep(&hit.smallest);
         }
@@ -175,6 +183,7 @@ impl Runs {
         &mut self,
         candidates: usize,
         plan: Candidate<'_>,
+        beyond_ns: Option<u64>,
     ) -> Result<Option<Hit>, Stop> {
         let left = self.bounds.runs.saturating_sub(self.tried);
         let places: Vec<usize> = (0..candidates).take(left as usize).collect();
@@ -188,7 +197,7 @@ impl Runs {
                     return ControlFlow::Break(());
                 }
                 let Some(plan) = plan(*place) else { return ControlFlow::Continue(None) };
-                this.one(plan)
+                this.one(plan, beyond_ns)
                     .map_or(ControlFlow::Break(()), |ended| ControlFlow::Continue(Some(ended)))
             },
             |place, ended| {

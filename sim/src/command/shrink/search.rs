@@ -53,8 +53,14 @@ pub(super) struct Hit {
 
 /// Runs candidates.
 pub(super) trait Trials {
-    /// The first of so many candidates that still fails, if one does.
-    fn first(&mut self, candidates: usize, plan: Candidate<'_>) -> Result<Option<Hit>, Stop>;
+    /// The first of so many candidates that still fails, if one does. With `beyond_ns` each run is cut short so long
+    /// after the end of its traffic.
+    fn first(
+        &mut self,
+        candidates: usize,
+        plan: Candidate<'_>,
+        beyond_ns: Option<u64>,
+    ) -> Result<Option<Hit>, Stop>;
 }
 
 /// Something of which a plan has several, and that can be taken away one by one.
@@ -78,10 +84,51 @@ pub(super) struct Number {
 /// A search on its way.
 pub(super) struct Search<'t> {
     pub(super) smallest: Smallest,
-    pub(super) trials: &'t mut dyn Trials,
+    trials: &'t mut dyn Trials,
+    /// Runs are cut short so long after the failure is due (ns); without this they are whole.
+    grace_ns: Option<u64>,
+    /// What was the smallest plan before, since runs are cut short; the oldest first.
+    earlier: Vec<Smallest>,
+    /// With so many seeds each change is tried, the plan's own first.
+    seeds: usize,
 }
 
-impl Search<'_> {
+impl<'t> Search<'t> {
+    /// Begins with a plan whose whole run fails.
+    pub(super) fn new(smallest: Smallest, trials: &'t mut dyn Trials) -> Search<'t> {
+        Search { smallest, trials, grace_ns: None, earlier: Vec::new(), seeds: 1 }
+    }
+
+    /// From now on a run is cut short so long after its failure is due. The converge phase is most of a small run.
+    pub(super) fn cut_runs_short(&mut self, grace_ns: u64) {
+        self.grace_ns = Some(grace_ns);
+    }
+
+    /// From now on runs are whole. The judge may read a whole history in another way than its beginning. So the search
+    /// goes back, in ever longer strides, to a plan whose whole run fails.
+    pub(super) fn make_runs_whole(&mut self) -> Result<(), Stop> {
+        self.grace_ns = None;
+        let mut all = std::mem::take(&mut self.earlier);
+        all.push(self.smallest.clone());
+        let last = all.len() - 1;
+        let strides = (0..usize::BITS).map(|power| (1 << power) - 1);
+        let mut back: Vec<usize> = strides.take_while(|back| *back + 1 < last).collect();
+        back.extend(last.checked_sub(1));
+        let plan = |place: usize| Some(all[last - back[place]].plan.clone());
+        let hit = self.trials.first(back.len(), &plan, None)?;
+        self.smallest = hit.map_or_else(|| all.swap_remove(0), |hit| hit.smallest);
+        Ok(())
+    }
+
+    /// Searches while each change is tried with so many seeds. A failure that needs a race is lost by almost any
+    /// change. The same story with other latencies may win the race again.
+    pub(super) fn with_seeds<T>(&mut self, seeds: usize, search: impl FnOnce(&mut Self) -> T) -> T {
+        self.seeds = seeds;
+        let result = search(self);
+        self.seeds = 1;
+        result
+    }
+
     /// Takes the first change after which the run still fails; answers its place.
     pub(super) fn take(
         &mut self,
@@ -89,10 +136,22 @@ impl Search<'_> {
         change: impl Fn(&Smallest, usize) -> Option<Plan> + Sync,
     ) -> Result<Option<usize>, Stop> {
         let from = &self.smallest;
-        let changed = |place| change(from, place).filter(|plan| *plan != from.plan);
-        let Some(hit) = self.trials.first(changes, &changed)? else { return Ok(None) };
-        self.smallest = hit.smallest;
-        Ok(Some(hit.place))
+        let changed = |place: usize| {
+            let plan = change(from, place % changes).filter(|plan| *plan != from.plan)?;
+            Some(Plan { seed: plan.seed.wrapping_add((place / changes) as u64), ..plan })
+        };
+        let late_ns = from.found.at_ns.map(|at_ns| at_ns.saturating_sub(from.plan.duration_ns));
+        let beyond_ns = late_ns.zip(self.grace_ns).map(|(late_ns, grace_ns)| late_ns + grace_ns);
+        let hit = self.trials.first(changes * self.seeds, &changed, beyond_ns)?;
+        let Some(hit) = hit else { return Ok(None) };
+        let before = std::mem::replace(&mut self.smallest, hit.smallest);
+        self.earlier.extend(self.grace_ns.map(|_| before));
+        Ok(Some(hit.place % changes))
+    }
+
+    /// Takes away all elements at once, if they can be missed.
+    pub(super) fn clear(&mut self, part: &dyn Part) -> Result<(), Stop> {
+        self.take(1, |from, _| part.without(from, 0..part.count(from))).map(drop)
     }
 
     /// Takes away as many elements as can be missed: up to `most` at a time, then half as many, and

@@ -20,7 +20,12 @@ struct Condition<F> {
 }
 
 impl<F: Fn(&Plan) -> bool> Trials for Condition<F> {
-    fn first(&mut self, candidates: usize, plan: Candidate<'_>) -> Result<Option<Hit>, Stop> {
+    fn first(
+        &mut self,
+        candidates: usize,
+        plan: Candidate<'_>,
+        _: Option<u64>,
+    ) -> Result<Option<Hit>, Stop> {
         for place in 0..candidates {
             self.tried += 1;
             if let Some(plan) = plan(place).filter(&self.fails) {
@@ -75,7 +80,7 @@ fn left(plan: &Plan) -> (BTreeSet<u32>, BTreeSet<u64>) {
 
 fn shrunk(fails: impl Fn(&Plan) -> bool) -> (Plan, usize) {
     let mut trials = Condition { fails, tried: 0 };
-    let mut search = Search { smallest: smallest(plan()), trials: &mut trials };
+    let mut search = Search::new(smallest(plan()), &mut trials);
     order::shrink(&mut search, &bucket()).unwrap();
     (search.smallest.plan, trials.tried)
 }
@@ -150,9 +155,58 @@ fn settings_that_do_not_matter_are_as_usual() {
     begin.limits.inbox_events = 3;
     begin.cluster.election_ms = 700;
     let mut trials = Condition { fails: |plan: &Plan| plan.cluster.election_ms < 1000, tried: 0 };
-    let mut search = Search { smallest: smallest(begin), trials: &mut trials };
+    let mut search = Search::new(smallest(begin), &mut trials);
     order::shrink(&mut search, &bucket()).unwrap();
     let plan = search.smallest.plan;
     assert_eq!(plan.cluster.election_ms, 700);
     assert_eq!((plan.limits, plan.traffic.weights), (usual(7).limits, usual(7).traffic.weights));
+}
+
+/// Runs that are cut short need step 990 alone; whole runs need step 980 as well.
+#[derive(Default)]
+struct Misleading {
+    whole_and_busy: usize,
+}
+
+impl Trials for Misleading {
+    fn first(
+        &mut self,
+        candidates: usize,
+        plan: Candidate<'_>,
+        beyond_ns: Option<u64>,
+    ) -> Result<Option<Hit>, Stop> {
+        for (place, plan) in (0..candidates).filter_map(|place| Some((place, plan(place)?))) {
+            let (_, steps) = left(&plan);
+            self.whole_and_busy += usize::from(beyond_ns.is_none() && steps.len() > 500);
+            if steps.contains(&990) && (beyond_ns.is_some() || steps.contains(&980)) {
+                return Ok(Some(Hit { place, smallest: timed(plan) }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The failure shows when the traffic ends.
+fn timed(plan: Plan) -> Smallest {
+    Smallest { found: Found { at_ns: Some(plan.duration_ns), ..Found::default() }, plan }
+}
+
+#[test]
+fn what_is_left_fails_as_a_whole_run() {
+    let mut trials = Misleading::default();
+    let mut search = Search::new(timed(plan()), &mut trials);
+    order::shrink(&mut search, &bucket()).unwrap();
+    assert_eq!(left(&search.smallest.plan), ([].into(), [980, 990].into()));
+    assert!(trials.whole_and_busy <= 2, "it went back too far: {}", trials.whole_and_busy);
+}
+
+#[test]
+fn a_race_that_is_lost_with_one_seed_is_won_with_another() {
+    let whole = plan();
+    let (plan, _) = shrunk(|plan| {
+        let (faults, _) = left(plan);
+        let wins = plan.seed % 4 == 1 || (plan.faults == whole.faults && plan.tape == whole.tape);
+        wins && faults.contains(&1007)
+    });
+    assert_eq!((left(&plan), plan.seed), (([1007].into(), [].into()), 9));
 }

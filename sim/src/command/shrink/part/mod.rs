@@ -8,6 +8,6 @@ mod time;
 pub(in super::super) use faults::without;
 pub(super) use faults::{Faults, IdleFaults, OpenWords};
 pub(super) use settings::{Habits, Settings, usual};
-pub(super) use tape::{Clients, Skipped, Steps, Watches, recent};
+pub(super) use tape::{Clients, Skipped, Steps, Watches, recent, sparse};
 pub(in super::super) use time::until;
 pub(super) use time::{FaultTimes, Gaps, shown_by};

@@ -3,22 +3,22 @@
 use std::ops::Range;
 
 use mettle_scenarios::Plan;
-use mettle_scenarios::settings::Traffic;
 use mettle_server::probe::NAMES;
 
 use super::super::search::{Part, Smallest};
 use crate::planner;
 
-/// What clients do besides their operations. Taken away, nobody does it.
+/// What clients do besides their operations, and the trials after the traffic. Taken away, nobody does it.
 pub(in super::super) struct Habits;
 
 /// Each stops one habit.
-const HABITS: [fn(&mut Traffic); 5] = [
-    |traffic| traffic.compact_every_ns = 0,
-    |traffic| traffic.evidence = false,
-    |traffic| traffic.watchers = 0,
-    |traffic| traffic.progress_every_ns = 0,
-    |traffic| traffic.calls.questions = 0,
+const HABITS: [fn(&mut Plan); 6] = [
+    |plan| plan.service.trials = false,
+    |plan| plan.traffic.calls.questions = 0,
+    |plan| plan.traffic.progress_every_ns = 0,
+    |plan| plan.traffic.compact_every_ns = 0,
+    |plan| plan.traffic.watchers = 0,
+    |plan| plan.traffic.evidence = false,
 ];
 
 /// Settings as usual, one or a few at a time.
@@ -94,7 +94,7 @@ fn changed(plan: &Plan, changes: &[impl Fn(&mut Plan)]) -> Plan {
 
 impl Habits {
     fn left(plan: &Plan) -> Vec<impl Fn(&mut Plan)> {
-        effective(plan, HABITS.iter().map(|stop| |plan: &mut Plan| stop(&mut plan.traffic)))
+        effective(plan, HABITS.iter())
     }
 }
 

@@ -43,6 +43,14 @@ pub(in super::super) fn recent(from: &Smallest, reach_ns: u64) -> Option<Plan> {
     Some(plan)
 }
 
+/// The plan with so many operations at most, from all parts of its time.
+pub(in super::super) fn sparse(from: &Smallest, most: usize) -> Option<Plan> {
+    with(from, |tape| {
+        let stride = tape.steps.len().div_ceil(most).max(1);
+        tape.steps = std::mem::take(&mut tape.steps).into_iter().step_by(stride).collect();
+    })
+}
+
 /// Clients, each with all that it does.
 pub(in super::super) struct Clients;
 
