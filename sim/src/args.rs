@@ -240,9 +240,15 @@ pub(crate) struct PlantedArgs {
     /// Make the first catch of each bug small, which takes two minutes at most
     #[arg(long, requires = "starts")]
     pub(crate) shrink: bool,
-    /// Write what was measured to scenarios/planted/TRACK_RECORD.md
+    /// Write what was measured to scenarios/planted/TRACK_RECORD.md, and keep the smallest runs beside it
     #[arg(long, requires = "starts", conflicts_with = "scenario")]
     pub(crate) record: bool,
+    /// Run the plans in scenarios/planted/plans instead: each must fail with its bug, and pass without
+    #[arg(long, conflicts_with_all = ["starts", "without_clean"])]
+    pub(crate) kept: bool,
+    /// Where a kept plan misses its bug, hunt the bug again and keep the smallest run
+    #[arg(long, requires = "kept")]
+    pub(crate) renew: bool,
 }
 
 /// `ablate`, and what `planted` shares with it

@@ -12,6 +12,7 @@
 //! | `why` | since when a failure was certain, and which faults decided it |
 //! | `planted` | every planted bug is caught |
 //! | `track_record` | how many runs it takes until each is caught |
+//! | `kept_plans` | the small run that is kept of each still catches it |
 //! | `ablate` | which fault alone catches which planted bug |
 //! | `list` | the scenarios there are |
 //! | `new` | a scenario file to begin with |
@@ -23,6 +24,7 @@ mod ablate;
 mod chosen;
 mod faults;
 mod hunt;
+mod kept_plans;
 mod list;
 mod moment;
 mod new;

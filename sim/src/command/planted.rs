@@ -10,6 +10,7 @@ use mettle_scenarios::planted::Bug;
 use serde::Serialize;
 
 use super::hunt::{Catch, CleanRuns, Hunt, hunt};
+use super::kept_plans::kept_plans;
 use super::track_record::track_record;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
@@ -43,6 +44,9 @@ struct Object<'a> {
 
 /// Hunts the bugs.
 pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
+    if args.kept {
+        return kept_plans(args);
+    }
     if let Some(starts) = args.starts {
         return track_record(args, starts);
     }

@@ -76,8 +76,8 @@ pub(super) struct Small {
     pub(super) complete: bool,
     /// Real time of the search.
     pub(super) seconds: f64,
-    /// Makes the run again.
-    pub(super) repro: String,
+    /// The folder of its report.
+    pub(super) report: PathBuf,
 }
 
 impl fmt::Display for Small {

@@ -10,8 +10,9 @@
 //! | `start` | the runs of one start, in order |
 //! | `small` | the smallest run that catches a bug |
 //! | `figures` | median and 95th percentile |
-//! | `page`, `etcd` | `scenarios/planted/TRACK_RECORD.md` |
+//! | `page`, `by_hand`, `etcd` | `scenarios/planted/TRACK_RECORD.md` |
 
+mod by_hand;
 mod etcd;
 mod figures;
 mod kept;
@@ -24,6 +25,7 @@ use mettle_scenarios::planted::Bug;
 use serde::Serialize;
 
 use super::chosen::one_scenario;
+use super::kept_plans;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
@@ -82,6 +84,14 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
             small::make_small(&hunt, &mut keeper)?;
         }
         let measured = keeper.measured(bug);
+        // What a search has left half done does not take the place of a kept plan.
+        if let Some(small) = &measured.small
+            && args.record
+            && small.report.exists()
+            && (small.complete || kept_plans::kept(bug).is_err())
+        {
+            kept_plans::keep(bug, &small.report)?;
+        }
         let figures = Figures::of(&measured);
         if !measured.starts.is_empty() {
             console.say(&format!("  {}", figures.line(bug, &measured)));

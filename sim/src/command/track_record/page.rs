@@ -7,6 +7,7 @@ use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
 
+use super::by_hand::beside_a_person;
 use super::etcd::{SHIPPED, SOURCE};
 use super::figures::{Figures, Runs, or_dash};
 use super::kept::{Keeper, Measured};
@@ -19,7 +20,7 @@ const PAGE: &str = "scenarios/planted/TRACK_RECORD.md";
 const ENOUGH: usize = 3;
 
 const HEAD: &str = "\
-| bug | what is done wrong | runs: median | runs: 95 % | starts | core s | caught by | smallest run |";
+| bug | what is done wrong | runs: median | runs: 95 % | starts | core s | caught by | smallest run | found in |";
 
 /// Writes the page.
 pub(super) fn write(keeper: &Keeper) -> Result<(), HarnessError> {
@@ -49,10 +50,12 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
          A start is a first seed; after 500 runs without a catch it ends as `>500`, and a start that was \
          stopped earlier says how far it came.\n\
          Figures marked with \\* come from fewer than {ENOUGH} starts. Core s is the processor time of the \
-         start in the middle. The smallest run is what `cargo sim shrink` leaves of the first catch.\n\n\
+         start in the middle. The smallest run is what `cargo sim shrink` leaves of the first catch, \
+         in 110 s at most; [plans](plans) has these runs, and `cargo sim planted --kept` tries them.\n\n\
          `cargo sim planted --starts {ENOUGH} --shrink --record` writes this page, and goes on when it was \
          stopped.\n\n\
-         {HEAD}\n|---|---|--:|--:|--:|--:|---|---|\n{rows}\n\n{}",
+         {HEAD}\n|---|---|--:|--:|--:|--:|---|---|--:|\n{rows}\n\n{}\n{}",
+        beside_a_person(),
         beside_etcd()
     )
 }
@@ -62,10 +65,11 @@ fn row(bug: Bug, measured: &Measured) -> String {
     let mark = if figures.starts < ENOUGH { "\\*" } else { "" };
     let runs = |runs: Option<Runs>| or_dash(runs.map(|runs| format!("{runs}{mark}")));
     let small = or_dash(measured.small.as_ref());
+    let took = or_dash(measured.small.as_ref().map(|small| format!("{:.0} s", small.seconds)));
     let mut row = format!("| {bug} | {} |", bug.wrong());
     let _ = write!(
         row,
-        " {} | {} | {} | {:.0} | {} | {small} |",
+        " {} | {} | {} | {:.0} | {} | {small} | {took} |",
         runs(figures.median),
         runs(figures.percentile_95),
         figures.starts,
@@ -109,7 +113,9 @@ mod tests {
         let page = page(before, measured);
         assert!(page.contains("\n| R2 | as it was |\n"));
         assert!(
-            page.contains("| C1 | The vote is not persisted | >44\\* | >44\\* | 1 | 100 |  | - |")
+            page.contains(
+                "| C1 | The vote is not persisted | >44\\* | >44\\* | 1 | 100 |  | - | - |"
+            )
         );
         assert!(page.contains("| R1 | The applied index is durable ahead of its data | - |"));
         assert_eq!(super::page(&page, |_| Measured::default()), page, "written again");

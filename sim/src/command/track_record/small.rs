@@ -17,12 +17,10 @@ pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), Har
     let measured = keeper.measured(hunt.bug);
     let first = measured.starts.values().find_map(|start| start.caught.as_ref());
     let (Some(caught), None) = (first, &measured.small) else { return Ok(()) };
-    let path = keeper.path().with_file_name(format!("{}.plan.json", hunt.bug));
-    std::fs::write(&path, plan_with(hunt.bug, hunt.scenario, caught.seed).print())
-        .map_err(|cause| HarnessError::MeasuredUnwritten { path: path.clone(), cause })?;
+    let plan = plan_with(hunt.bug, hunt.scenario, caught.seed);
     #[allow(clippy::disallowed_methods, reason = "the page shows real time")]
     let begin = Instant::now();
-    let shrunk = match shrink::quietly(&path, &caught.checker, hunt.jobs, TIME) {
+    let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs, TIME) {
         Ok(shrunk) if !hunt.stop.asked() => shrunk,
         Ok(_) => return Ok(()),
         Err(error) => {
@@ -35,7 +33,7 @@ pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), Har
         operations: shrunk.left.operations,
         complete: shrunk.complete,
         seconds: begin.elapsed().as_secs_f64(),
-        repro: shrunk.repro,
+        report: shrunk.report.into(),
     };
     keeper.keep_small(hunt.bug, small)
 }
