@@ -42,6 +42,11 @@ const WITHOUT_A_RUN: &[Line] = &[
 
 const RUN_AND_REPLAY: &[Line] = &[
     Line {
+        words: "run smoke/basic-1 --seed 1 --quiet",
+        code: 0,
+        signs: &[That("it is one line", |out| out.lines().count() == 1), Out("PASS")],
+    },
+    Line {
         words: "run smoke/basic-1 --seed 1 --verbose",
         code: 0,
         signs: &[Beside(" m1  log   ")],

@@ -2,6 +2,8 @@
 //!
 //! Timing changes with the server, and a plan may then pass for no good reason. That shows only where the old bug is
 //! planted again. The track record names such a bug in the row of its plan, as "planted S5".
+//!
+//! The plans and stories of `scenarios/planted/` are named after their bugs.
 
 use std::path::Path;
 use std::process::Command;
@@ -22,6 +24,19 @@ pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
     }
     let remedy = "remedy: renew the plan, as the end of scenarios/regressions/README.md says";
     Err(format!("the plan no longer catches {bug}\n{remedy}\n{}", told(&run, &ended)).into())
+}
+
+/// Every planted bug has a small plan that fails with the bug, and passes without.
+pub(super) fn of_planted_bugs() -> Result<(), Failed> {
+    succeeds(Command::new(simulator()?).args(["planted", "--kept"]))
+}
+
+/// A story that somebody wrote for the bug of its name passes, and fails with that bug.
+pub(super) fn by_hand(story: &Path) -> Result<(), Failed> {
+    let mut run = Command::new(simulator()?);
+    succeeds(run.arg("run").arg(story).args(["--seed", "1"]))?;
+    let ended = output(run.arg("--plant").arg(story.file_stem().unwrap_or_default()))?;
+    if ended.status.code() == Some(1) { Ok(()) } else { Err(told(&run, &ended).into()) }
 }
 
 /// The planted bug that the track record names beside a plan. Every plan has a row there.

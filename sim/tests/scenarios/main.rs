@@ -59,7 +59,14 @@ fn main() -> ExitCode {
     }
     trials.push(Trial::test("commands: all that README names is run", named::all_are_run));
     trials.push(Trial::test("what is left of a shrunk run is needed", shrunk::is_needed));
-    trials.push(Trial::test("why names the fault that decided", why::names_the_instant));
+    for (bug, checker) in why::KNOWN {
+        let name = format!("why names the instant of {bug}");
+        trials.push(Trial::test(name, move || why::names_the_instant(bug, checker)));
+    }
+    for path in files("planted/by-hand", "toml") {
+        trials.push(Trial::test(name_of(&path), move || kept::by_hand(&path)));
+    }
+    trials.push(Trial::test("kept plans of planted bugs catch them", kept::of_planted_bugs));
     trials.push(Trial::test("a fork leaves the past as it was", why::the_past_stays));
     trials.push(Trial::test("own tests in the simulated world", simulator::own_tests));
     libtest_mimic::run(&arguments, trials).exit_code()

@@ -9,68 +9,51 @@ use serde_json::Value;
 
 use super::simulated::{output, root, simulator, told};
 
-/// A planted bug, and the event of the trace that makes its failure certain.
-struct Known {
-    scenario: &'static str,
-    seed: &'static str,
-    bug: &'static str,
-    checker: &'static str,
-    event: &'static str,
-}
-
-const KNOWN: [Known; 2] = [
-    Known {
-        scenario: "planted/ack-before-durable",
-        seed: "1",
-        bug: "R2",
-        checker: "linearizability",
-        event: "power off m1",
-    },
-    Known {
-        scenario: "planted/sync-error-ignored",
-        seed: "1",
-        bug: "C15",
-        checker: "observe.committed_on_a_durable_quorum",
-        event: "sync_error begins",
-    },
+/// Bugs whose story in `scenarios/planted/by-hand/` has one fault, and who finds the failure that this fault brings
+/// about. Without the fault the run passes, and after it nothing is left to chance: its begin is the decisive instant.
+pub(super) const KNOWN: [(&str, &str); 11] = [
+    ("R1", "linearizability"),
+    ("R2", "linearizability"),
+    ("R9", "linearizability"),
+    ("C8", "observe.a_leader_that_hears_no_quorum_steps_down"),
+    ("C9", "service.leader"),
+    ("C15", "observe.committed_on_a_durable_quorum"),
+    ("C18", "linearizability"),
+    ("S4", "observe.a_leader_writes_what_is_committed"),
+    ("M25", "observe.only_who_asks_for_a_leader_is_told_of_none"),
+    ("M40", "service.local"),
+    ("M47", "service.leader"),
 ];
 
-/// How far from the event the named instant may be (ns).
+/// A fault that comes earlier, and decides nothing.
+const DECOY: &str = "\n[[fault]]\nkind = 'clock_offset'\ntarget = 'm1'\nat = '500ms'\nfor = '1s'\n";
+
+/// How far from the fault the named instant may be (ns).
 const NEAR_NS: u64 = 200_000_000;
 
-/// Shrinks each run first, since that makes the search cheap.
-pub(super) fn names_the_instant() -> Result<(), Failed> {
-    for Known { scenario, seed, bug, checker, event } in KNOWN {
-        let folder = root().join("target/reports/why-test").join(bug);
-        let (failed, smallest) = (folder.join("failed"), folder.join("smallest"));
-        let mut run = Command::new(simulator()?);
-        run.args(["run", scenario, "--seed", seed, "--plant", bug, "--report-dir"]).arg(&failed);
-        breaks(&mut run)?;
-        let mut shrink = Command::new(simulator()?);
-        shrink.arg("shrink").arg(&failed).args(["--checker", checker, "--report-dir"]);
-        breaks(shrink.arg(&smallest))?;
-        breaks(Command::new(simulator()?).arg("why").arg(&smallest).args(["--checker", checker]))?;
-        let answer: Value =
-            serde_json::from_str(&std::fs::read_to_string(smallest.join("why.json"))?)?;
-        let certain_ns = answer["certain_ns"].as_u64().ok_or("the failure was never certain")?;
-        let trace = trace(&smallest)?;
-        let is_event = |line: &&(u64, String)| line.1.contains(event);
-        let (event_ns, _) = trace.iter().find(is_event).ok_or("the event is not in the trace")?;
-        if certain_ns.abs_diff(*event_ns) > NEAR_NS {
-            return Err(format!(
-                "{bug} is certain from {certain_ns} ns, {event} was at {event_ns}"
-            )
-            .into());
-        }
-        if !answer["faults"]
-            .as_array()
-            .is_some_and(|all| all.iter().any(|one| one["decided"] == true))
-        {
-            return Err(format!("{bug}: no fault decided: {}", answer["faults"]).into());
-        }
-        std::fs::remove_dir_all(folder)?;
+/// Asks about the story of a bug, with a decoy in it.
+pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> {
+    let folder = root().join("target/reports/why-test").join(bug);
+    std::fs::create_dir_all(&folder)?;
+    let (story, report) = (folder.join("story.toml"), folder.join("report"));
+    let by_hand = root().join(format!("scenarios/planted/by-hand/{bug}.toml"));
+    std::fs::write(&story, std::fs::read_to_string(by_hand)? + DECOY)?;
+    let mut run = Command::new(simulator()?);
+    run.arg("run").arg(story).args(["--seed", "1", "--plant", bug, "--report-dir"]);
+    breaks(run.arg(&report))?;
+    breaks(Command::new(simulator()?).arg("why").arg(&report).args(["--checker", checker]))?;
+    let answer: Value = serde_json::from_str(&std::fs::read_to_string(report.join("why.json"))?)?;
+    let certain_ns = answer["certain_ns"].as_u64().ok_or("the failure was never certain")?;
+    let faults = answer["faults"].as_array().map_or(&[][..], Vec::as_slice);
+    let [decoy, fault] = faults else { return Err(format!("the faults: {faults:?}").into()) };
+    if decoy["decided"] != false || fault["decided"] != true {
+        return Err(format!("the wrong fault decided: {faults:?}").into());
     }
-    Ok(())
+    let known_ns = fault["start_ns"].as_u64().ok_or("the fault has no time")?;
+    if certain_ns.abs_diff(known_ns) > NEAR_NS {
+        return Err(format!("certain from {certain_ns} ns, the fault was at {known_ns}").into());
+    }
+    Ok(std::fs::remove_dir_all(folder)?)
 }
 
 /// Runs a recorded plan with other futures: every event before the fork is as recorded, byte for byte.
