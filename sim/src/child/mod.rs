@@ -156,9 +156,10 @@ fn live(
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let broken = own_rules(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
-    let most = if outcome.violations.is_empty() { u64::MAX } else { STEPS_WHEN_BROKEN };
-    let judgement = mettle_checker::check(&history, &options(plan, args.steps.min(most)));
     let service = served::service_of(plan, &outcome, &history);
+    let is_broken = !outcome.violations.is_empty() || service.iter().any(|it| it.finding.is_some());
+    let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
+    let judgement = mettle_checker::check(&history, &options(plan, args.steps.min(most)));
     let judged = judge::Judged {
         judgement: &judgement,
         service: &service,
@@ -199,8 +200,8 @@ fn own_rules(plan: &Plan, custom: &Custom, records: &[Record], facts: &[Told]) -
 /// after an hour.
 const STEPS: u64 = 20_000_000;
 
-/// Steps for a run in which the observer has seen a rule broken. The verdict stands, and members that differ leave a
-/// history in which the search may spend all that it is given.
+/// Steps for a run that has broken a rule of the observer or of the service. The verdict stands. Members that differ,
+/// and calls that nobody answers, leave a history in which the search may spend all that it is given.
 const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 
 /// A history of ours is whole: nobody but its clients asks anything of the cluster. A member whose disk
