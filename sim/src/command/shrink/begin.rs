@@ -29,8 +29,9 @@ pub(super) fn begin(
 }
 
 /// Too little can happen in no candidate: the smallest run is there for one guarantee, and once that is
-/// kept it passes.
+/// kept it passes. That guarantee still has to look at something; but the only event that `watch.range` saw may be one
+/// that must not come.
 fn floor(bucket: &Bucket) -> Floor {
-    let others = CHECKERS.iter().filter(|name| **name != bucket.checker);
+    let others = CHECKERS.iter().filter(|name| **name != bucket.checker || **name == "watch.range");
     Floor { not_examined: others.map(|name| (*name).to_owned()).collect(), ..Floor::default() }
 }
