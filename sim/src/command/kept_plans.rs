@@ -146,10 +146,8 @@ fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
         row.seeds += 1;
         let clean = Plan { seed, ..kept.clone() };
         let planted = Plan { plants: vec![Plant { bug: row.bug, member: None }], ..clean.clone() };
-        let Some(Catch { checker, .. }) = caught(parent::run(&RunJob::new(planted)).verdict?)
-        else {
-            continue;
-        };
+        let planted = RunJob { steps: Some(shrink::STEPS), ..RunJob::new(planted) };
+        let Some(Catch { checker, .. }) = caught(parent::run(&planted).verdict?) else { continue };
         row.checker = Some(checker);
         let verdict = parent::run(&RunJob::new(clean)).verdict?;
         return Ok((verdict.verdict != Status::Pass).then(|| {

@@ -43,6 +43,7 @@ pub(crate) use left::Left;
 pub(super) use part::{until, without};
 use result::Ending;
 pub(crate) use result::Shrunk;
+pub(super) use runs::STEPS;
 use runs::{Bounds, Runs};
 use search::Search;
 

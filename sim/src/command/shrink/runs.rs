@@ -23,7 +23,7 @@ use crate::trace::Look;
 
 /// Steps for the order of a candidate's operations: what is left of a run has more writes of unknown outcome than the
 /// whole, and an order that is hard to find is not what a person wants to read.
-const STEPS: u64 = 200_000;
+pub(in super::super) const STEPS: u64 = 200_000;
 
 /// How far a search may go.
 #[derive(Clone, Copy, Debug)]
