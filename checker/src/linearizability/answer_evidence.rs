@@ -1,5 +1,8 @@
 //! What the answers of the quorum show of keys that indeterminate writes could have changed. An
 //! order that contradicts an answer is no order, so this evidence binds.
+//!
+//! Answers from one member's own store may be wrong. They can be added all the same: they then lead the
+//! search to an order, but a search that finds none with them proves nothing.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -18,6 +21,7 @@ use crate::model::{KeyIndex, Span};
 pub(crate) struct AnswerEvidence<'a, 'b> {
     ops: &'b Ops<'a>,
     indeterminate: &'b IndeterminateWrites<'a>,
+    answers: Answers,
     /// Whether the recording has versions and creation revisions. Only then can puts be counted.
     pub(super) counted: bool,
     /// For each hole: the keys that an answer shows with that `mod_revision`.
@@ -29,6 +33,23 @@ pub(crate) struct AnswerEvidence<'a, 'b> {
     compared: OnceCell<bool>,
     /// Gathered on first use. If watchers saw everything, nothing uses it.
     keys: OnceCell<Keys<'a>>,
+}
+
+/// The answers that are taken as evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answers {
+    OfQuorum,
+    /// Those from one member's own store too.
+    All,
+}
+
+impl Answers {
+    fn each<'a>(self, ops: &Ops<'a>, mut with: impl FnMut(Source, Observation<'a>)) {
+        observations::each(ops, &mut with);
+        if self == Answers::All {
+            observations::each_of(ops, observations::locals(ops), with);
+        }
+    }
 }
 
 /// All keys that indeterminate writes could change, with their timelines.
@@ -49,13 +70,14 @@ pub(crate) struct Seen<'a> {
 }
 
 impl<'a> Keys<'a> {
-    /// Gathers the timelines from all answers of the quorum.
-    fn gather(ops: &Ops<'a>, indeterminate: &IndeterminateWrites<'a>, counted: bool) -> Self {
+    /// Gathers the timelines from the answers.
+    fn gather(evidence: &AnswerEvidence<'a, '_>) -> Self {
+        let AnswerEvidence { ops, indeterminate, answers, counted, .. } = *evidence;
         let mut keys = Keys::default();
         for key in 0..indeterminate.keys() {
             keys.enter(indeterminate.key(key));
         }
-        observations::each(ops, |source, observation| {
+        answers.each(ops, |source, observation| {
             keys.enter_observation(indeterminate, source, observation);
         });
         for source in observations::made(ops) {
@@ -158,11 +180,16 @@ impl<'a> Keys<'a> {
 }
 
 impl<'a, 'b> AnswerEvidence<'a, 'b> {
-    pub(crate) fn new(ops: &'b Ops<'a>, indeterminate: &'b IndeterminateWrites<'a>) -> Self {
+    pub(crate) fn new(
+        ops: &'b Ops<'a>,
+        indeterminate: &'b IndeterminateWrites<'a>,
+        answers: Answers,
+    ) -> Self {
         let counted = ops.recorded.version && ops.recorded.create_revision;
         let mut answer_evidence = AnswerEvidence {
             ops,
             indeterminate,
+            answers,
             counted,
             holes: BTreeMap::new(),
             births: BTreeMap::new(),
@@ -176,7 +203,7 @@ impl<'a, 'b> AnswerEvidence<'a, 'b> {
         let is_hole = |revision: i64| {
             revision > ops.base && revision <= ops.top && ops.mutator(revision).is_none()
         };
-        observations::each(ops, |source, observation| {
+        answers.each(ops, |source, observation| {
             let Observation::There { kv, keys_only, .. } = observation else { return };
             let hole = kv.mod_revision;
             if is_hole(hole) {
@@ -199,7 +226,7 @@ impl<'a, 'b> AnswerEvidence<'a, 'b> {
     }
 
     fn known(&self, key: &[u8]) -> Option<&KeyTimeline<'a>> {
-        self.keys.get_or_init(|| Keys::gather(self.ops, self.indeterminate, self.counted)).get(key)
+        self.keys.get_or_init(|| Keys::gather(self)).get(key)
     }
 
     /// Whether an answer shows that a key did not change at a hole.

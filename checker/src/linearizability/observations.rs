@@ -40,7 +40,20 @@ pub(crate) fn made<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'
 pub(crate) fn each<'a>(ops: &Ops<'a>, with: impl FnMut(Source, Observation<'a>)) {
     let seen = ops.observers.all().iter();
     let seen = seen.map(|&(revision, place)| Source { place, revision, mutator: false });
-    let sources = made(ops).chain(seen);
+    each_of(ops, made(ops).chain(seen), with);
+}
+
+/// The answers from one member's own store.
+pub(super) fn locals<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'b> {
+    ops.locals.all().iter().map(|&(revision, place)| Source { place, revision, mutator: false })
+}
+
+/// Calls `with` for every observation in these answers.
+pub(super) fn each_of<'a>(
+    ops: &Ops<'a>,
+    sources: impl Iterator<Item = Source>,
+    with: impl FnMut(Source, Observation<'a>),
+) {
     let mut walk = Walk { with, source: Source { place: 0, revision: 0, mutator: false } };
     for source in sources {
         walk.source = source;

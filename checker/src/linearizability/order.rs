@@ -1,9 +1,10 @@
 //! Decides whether the operations have an order, first with the evidence of watchers, then without
 //! it.
 
-use super::answer_evidence::AnswerEvidence;
+use super::answer_evidence::{AnswerEvidence, Answers};
 use super::indeterminate::IndeterminateWrites;
 use super::judged_range::{Bounds, JudgedRange};
+use super::observations::{self, Observation};
 use super::ops::Ops;
 use super::reasons::{self, Sentence};
 use super::replay::{Cause, Ending, Failure, Input, Placement, Replay};
@@ -117,7 +118,7 @@ fn replayed(
     budget: Budget,
 ) -> Ordered {
     let watch_evidence = WatchEvidence::new(ops, streams);
-    let answer_evidence = AnswerEvidence::new(ops, indeterminate);
+    let answer_evidence = AnswerEvidence::new(ops, indeterminate, Answers::OfQuorum);
     let answers =
         Input { ops, indeterminate, answer_evidence: &answer_evidence, watch_evidence: None };
     let holes = ops.holes().next().is_some();
@@ -141,6 +142,13 @@ fn replayed(
     let mut store = store;
     if watch_evidence.top <= ops.top + indeterminate.len() as i64 {
         let all = Input { watch_evidence: Some(&watch_evidence), ..answers };
+        if locals_lead(all) {
+            let led = AnswerEvidence::new(ops, indeterminate, Answers::All);
+            store = match Replay::new(Input { answer_evidence: &led, ..all }, store, budget).run() {
+                Ending::Placed(placement) => return Ordered::placed(placement, 0),
+                Ending::Refuted(_, _, store) | Ending::Exhausted(_, _, store) => store,
+            };
+        }
         (with, store) = match Replay::new(all, store, budget).run() {
             Ending::Placed(placement) => return Ordered::placed(placement, 0),
             Ending::Refuted(failure, steps, store) => (With::Refuted(failure, steps), store),
@@ -149,6 +157,29 @@ fn replayed(
     }
     let without = Replay::new(answers, store, budget).run();
     weigh(ops, indeterminate, with, without)
+}
+
+/// Whether an answer from a member's own store shows what a hole wrote, and nothing else does. The search
+/// would meet that answer only at its revision, perhaps hundreds of choices after the hole.
+///
+/// A recording that goes on needs every possible writer of a hole, so no such answer may narrow its search.
+fn locals_lead(input: Input<'_, '_>) -> bool {
+    let Input { ops, answer_evidence, watch_evidence, .. } = input;
+    let is_unseen = |hole: i64| {
+        answer_evidence.at_hole(hole).is_empty()
+            && watch_evidence.is_none_or(|watch_evidence| watch_evidence.at(hole).is_empty())
+    };
+    let unseen: Vec<i64> = ops.holes().filter(|hole| is_unseen(*hole)).collect();
+    if ops.goes_on || unseen.is_empty() {
+        return false;
+    }
+    let mut leads = false;
+    observations::each_of(ops, observations::locals(ops), |_, observation| {
+        if let Observation::There { kv, .. } = observation {
+            leads |= unseen.binary_search(&kv.mod_revision).is_ok();
+        }
+    });
+    leads
 }
 
 /// How the replay with all evidence ended, if not with an order.

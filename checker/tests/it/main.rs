@@ -9,6 +9,7 @@ mod follow;
 mod forgetful_store;
 mod initial_store;
 mod legal_histories;
+mod many_lost_puts;
 mod minimal_evidence;
 mod soak;
 mod world;

@@ -12,8 +12,18 @@ use std::collections::BTreeSet;
 
 use super::Replay;
 use super::choice_point::ChoicePoint;
-use crate::history::EventType;
+use crate::history::{EventType, PlainOp};
 use crate::linearizability::key_fit::Fit;
+
+/// What another hole may lose if this hole uses a write.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Worth {
+    /// A plain put whose value no answer shows at any hole.
+    Unobserved,
+    Unknown,
+    /// An answer shows the value of this put at a later hole.
+    ShownLater,
+}
 
 /// The candidates of a hole without evidence, while they are gathered.
 #[derive(Default)]
@@ -23,9 +33,9 @@ struct Gathered {
     in_time: u32,
     /// Whether unobserved puts of one key are interchangeable.
     alike: bool,
-    /// Candidates by fit, then with unobserved puts (false) first, then with the latest call first:
-    /// most writes are done soon after their call, or never.
-    ranked: Vec<(Fit, bool, u32)>,
+    /// Candidates by fit, then by their worth to other holes, then with the latest call first: most
+    /// writes are done soon after their call, or never.
+    ranked: Vec<(Fit, Worth, u32)>,
     stands_for_others: bool,
     conflicts: BTreeSet<usize>,
     unfit: Vec<(u32, bool)>,
@@ -45,7 +55,7 @@ impl Replay<'_, '_> {
             let mut gathered = self.gather(hole, self.in_time(hole));
             gathered
                 .ranked
-                .sort_unstable_by_key(|(fit, seen, number)| (*fit, *seen, Reverse(*number)));
+                .sort_unstable_by_key(|(fit, worth, number)| (*fit, *worth, Reverse(*number)));
             let pool = gathered.ranked.iter().map(|(_, _, number)| *number).collect();
             let mut point = ChoicePoint::new(hole, pool, false);
             point.stands_for_others = gathered.stands_for_others;
@@ -109,10 +119,27 @@ impl Replay<'_, '_> {
                 fit @ (Fit::Never | Fit::Wrong) => {
                     gathered.unfit.push((number, fit == Fit::Wrong));
                 }
-                fit => gathered.ranked.push((fit, true, number)),
+                fit => gathered.ranked.push((fit, self.worth(number, hole), number)),
             }
         }
         gathered
+    }
+
+    /// A put that keeps the value of its key is a candidate for every hole that shows the key. So no count
+    /// proves that such a hole needs the put of that value, though the hole almost always does.
+    fn worth(&self, number: u32, hole: i64) -> Worth {
+        let request = &self.indeterminate.writes[number as usize].record.request;
+        let is_shown_later = |op| {
+            let PlainOp::Put(put) = op else { return false };
+            self.answer_evidence.holes_with(&put.key, &put.value).last() > Some(&hole)
+        };
+        if self.is_unobserved(number) {
+            Worth::Unobserved
+        } else if request.ops().any(is_shown_later) {
+            Worth::ShownLater
+        } else {
+            Worth::Unknown
+        }
     }
 
     /// Gathers the plain puts of a key that may fill the hole.
@@ -161,7 +188,7 @@ impl Replay<'_, '_> {
                 }
                 stands = Some((lease, number));
             }
-            gathered.ranked.push((fit, !unobserved, number));
+            gathered.ranked.push((fit, self.worth(number, hole), number));
         }
         if stands.is_none() {
             gathered.conflicts.extend(users);
@@ -199,7 +226,7 @@ impl Replay<'_, '_> {
             let reserved = self.indeterminate.reservations.of(number).is_some();
             // All deletions of one key have the same effect.
             if (reserved || !stands) && !self.is_taken(number, &mut users) {
-                gathered.ranked.push((fit, true, number));
+                gathered.ranked.push((fit, Worth::Unknown, number));
                 stands |= !reserved;
             }
         }
