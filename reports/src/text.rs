@@ -274,12 +274,11 @@ impl Page<'_> {
         let verdict = &summary.verdict;
         let simulated = verdict.sim_seconds;
         let (wall, cpu, peak) = (summary.wall_seconds, summary.cpu_seconds, summary.peak_mb);
-        self.row(
-            "time",
-            &format!(
-                "{simulated:.1} s simulated in {wall:.2} s ({cpu:.2} CPU-seconds, {peak:.0} MB)"
-            ),
-        );
+        // Real processes have no events to hash, and tell nobody of their rare paths.
+        let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
+        let took = format!("{wall:.2} s ({cpu:.2} CPU-seconds, {peak:.0} MB)");
+        let time = if is_real { took } else { format!("{simulated:.1} s simulated in {took}") };
+        self.row("time", &time);
         let operations = verdict.operations;
         let has_faults = verdict.faults.iter().any(|fault| fault.armed > 0);
         let because = if has_faults { ", as faults do" } else { "" };
@@ -305,12 +304,15 @@ impl Page<'_> {
             self.row("faults", &faults.collect::<Vec<_>>().join(", "));
         }
         let reached = verdict.probes.values().filter(|count| **count > 0).count();
-        self.row("leaders", &format!("{} elected, {reached} rare paths reached", verdict.leaders));
+        let paths = if is_real { String::new() } else { format!(", {reached} rare paths reached") };
+        self.row("leaders", &format!("{} elected{paths}", verdict.leaders));
         let held = guarantees::examined(verdict);
         let looked: u64 = held.iter().map(|one| one.examined).sum();
         let guarantees = format!("all {} guarantees, which looked at {looked} things", held.len());
         self.row("held", &guarantees);
-        self.row("hash", &verdict.trace_hash);
+        if !is_real {
+            self.row("hash", &verdict.trace_hash);
+        }
     }
 
     fn report(&mut self, summary: &RunSummary) {

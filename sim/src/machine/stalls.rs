@@ -5,6 +5,7 @@
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -21,9 +22,14 @@ const USUAL_NS: u64 = 50_000_000;
 /// Stalls that are closer together are one (ns).
 const GAP_NS: u64 = 500_000_000;
 
-/// The stalls so far, each with its begin and its end (ns); clones are handles to the same ones.
+/// The stalls so far; clones are handles to the same ones.
 #[derive(Clone, Debug, Default)]
-pub struct Stalls(Arc<Mutex<Vec<(u64, u64)>>>);
+pub struct Stalls {
+    /// The begin and the end of each (ns).
+    spans: Arc<Mutex<Vec<(u64, u64)>>>,
+    /// When the slowest member first answered (ns).
+    started_ns: Arc<AtomicU64>,
+}
 
 impl Stalls {
     /// Wakes up and writes a little, again and again, beside the members' data.
@@ -50,31 +56,38 @@ impl Stalls {
         if to_ns - from_ns <= PAUSE.as_nanos() as u64 + USUAL_NS {
             return;
         }
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
         match all.last_mut() {
             Some((_, end_ns)) if from_ns - *end_ns < GAP_NS => *end_ns = to_ns,
             _ => all.push((from_ns, to_ns)),
         }
     }
 
+    /// A member has answered for the first time. A process takes its time to start, and more on a busy machine.
+    pub fn has_started(&self, at_ns: u64) {
+        self.started_ns.fetch_max(at_ns, Ordering::Relaxed);
+    }
+
     /// How long the machine stood still altogether (ns).
     pub fn total_ns(&self) -> u64 {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|(from_ns, to_ns)| to_ns - from_ns).sum()
     }
 
-    /// The stalls as the judge of the service is told: all members went on, only worse.
+    /// The start and the stalls as the judge of the service is told: all members went on, only worse.
     pub fn strikes(&self, members: u32) -> Vec<FaultSpan> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let strike = |&(start_ns, end_ns): &(u64, u64)| FaultSpan {
-            what: "stall of this machine".to_owned(),
+        let all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
+        let strike = |what: &str, (start_ns, end_ns)| FaultSpan {
+            what: what.to_owned(),
             group: (1..=u64::from(members)).collect(),
             degrades: true,
             start_ns,
             end_ns,
             ..FaultSpan::default()
         };
-        all.iter().map(strike).collect()
+        let start = strike("start of the processes", (0, self.started_ns.load(Ordering::Relaxed)));
+        let stalls = all.iter().map(|span| strike("stall of this machine", *span));
+        [start].into_iter().chain(stalls).collect()
     }
 }
 
@@ -94,9 +107,11 @@ mod tests {
         ] {
             stalls.tried(from_ns, to_ns);
         }
+        stalls.has_started(700);
+        stalls.has_started(500);
         let spans: Vec<_> =
             stalls.strikes(3).iter().map(|span| (span.start_ns, span.end_ns)).collect();
-        assert_eq!(spans, [(second, second + 400_000_000), (3 * second, 4 * second)]);
+        assert_eq!(spans, [(0, 700), (second, second + 400_000_000), (3 * second, 4 * second)]);
         assert_eq!(stalls.total_ns(), 1_400_000_000);
     }
 }

@@ -71,7 +71,7 @@ async fn stages(
         shared: Arc::default(),
     };
     for member in Member::all(run.plan.members) {
-        tokio::spawn(look(run.clone(), member));
+        tokio::spawn(look(run.clone(), member, stalls.clone()));
     }
     let mut tasks = clients::start(&run, &|client| tokio::spawn(client));
     for planned in run.plan.faults.clone() {
@@ -92,10 +92,14 @@ async fn stages(
 }
 
 /// Asks a member how it stands, again and again.
-async fn look(run: RunContext, member: Member) {
+async fn look(run: RunContext, member: Member, stalls: Stalls) {
     let client = run.client(ClientNumber::ASKER);
+    let mut starting = Some(stalls);
     loop {
         if let Ok(status) = client.status(member, PATIENCE_NS).await {
+            if let Some(stalls) = starting.take() {
+                stalls.has_started(run.environment.now_ns());
+            }
             run.observer.hear(run.environment.now_ns(), member, &status);
         }
         run.sleep(LOOK).await;
