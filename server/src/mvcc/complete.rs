@@ -10,6 +10,7 @@ use super::StoreError;
 use super::index::{Index, share};
 use super::record::{Revision, crc_of};
 use super::storage::ScanRange;
+use crate::planted;
 
 /// A walk through the whole file: how far it has come, and what the records add up to that it has met.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,7 +36,7 @@ impl Walk {
     /// [`StoreError::Corrupt`] when the walk was there already: it would never end.
     pub(crate) fn meet(&mut self, next: Revision) -> Result<(), StoreError> {
         match self.last.replace(next) {
-            Some(last) if last >= next => {
+            Some(last) if last >= next && !planted!("S22") => {
                 Err(StoreError::Corrupt(format!("after revision {last} comes {next}")))
             }
             _ => Ok(()),
@@ -53,7 +54,7 @@ impl Walk {
     /// [`StoreError::Corrupt`] when a record is missing or does not belong there.
     pub(crate) fn check(&self, index: &Index) -> Result<(), StoreError> {
         let (met, written) = (self.sum, index.digest());
-        if met == written {
+        if met == written || planted!("S22") {
             return Ok(());
         }
         let reason =

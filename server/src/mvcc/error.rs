@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use crate::command::Rejected;
 use crate::identity::Identity;
+use crate::planted;
 
 /// What went wrong with the store. None of these is an answer for a client.
 #[derive(Debug, thiserror::Error)]
@@ -144,7 +145,7 @@ pub(super) struct Failure {
 impl Failure {
     pub(super) fn note(&self, error: &StoreError) {
         self.corruption.get_or_init(|| match error {
-            StoreError::Corrupt(reason) => Some(reason.clone()),
+            StoreError::Corrupt(reason) if !planted!("S39") => Some(reason.clone()),
             _ => None,
         });
     }

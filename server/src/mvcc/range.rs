@@ -183,6 +183,7 @@ fn satisfies(result: CompareResult, order: Ordering) -> bool {
 fn wanted(request: &RangeRequest) -> usize {
     let cuts_first = match request.sort {
         None => true,
+        Some(_) if planted!("S9") => false,
         Some((_, order)) => order == SortOrder::None && !has_bounds(request) || planted!("M14"),
     };
     match usize::try_from(request.limit) {

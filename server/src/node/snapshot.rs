@@ -15,7 +15,7 @@ use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::{Contents, Import, Opened, Portion, Reader, Store, StoreError};
 use crate::platform::{Disk, Open, Platform, blocking, reading};
-use crate::probe;
+use crate::{planted, probe};
 
 /// The state's file.
 pub const STATE_FILE: &str = "state.redb";
@@ -33,7 +33,9 @@ pub async fn open_state(
 ) -> Result<Store, Fatal> {
     let disk = &platform.disk;
     remove_if_there(disk, STATE_FILE_NEW).await?;
-    show_durable(disk).await?;
+    if !planted!("S11") {
+        show_durable(disk).await?;
+    }
     let file = disk.state_file(STATE_FILE).map_err(Fatal::io(format!("open {STATE_FILE}")))?;
     let opened = blocking(disk, move || Opened::open(file, identity, limits)).await;
     let (opened, reader, contents) = opened?;
@@ -171,6 +173,13 @@ async fn show_durable(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(Fatal::io(format!("open {STATE_FILE}")))?,
     };
+    if planted!("S18") {
+        let written_back = async {
+            let bytes = file.read_at(0, file.len().await? as usize).await?;
+            file.write_at(0, Bytes::from(bytes)).await
+        };
+        written_back.await.map_err(Fatal::io(format!("write back {STATE_FILE}")))?;
+    }
     file.sync_data().await.map_err(Fatal::io(format!("sync {STATE_FILE}")))?;
     file.forget_cached().await.map_err(Fatal::io(format!("read {STATE_FILE} anew")))
 }

@@ -16,8 +16,8 @@ use super::gathered::Gathered;
 use super::metrics::Metrics;
 use crate::consensus::types::{AppendBatch, AppendToken, SnapshotMark};
 use crate::platform::Platform;
-use crate::probe;
 use crate::wal::Wal;
+use crate::{planted, probe};
 
 /// After so long without an append the log seals itself, so that its end can be judged at boot.
 const SEAL_AFTER: Duration = Duration::from_millis(500);
@@ -100,7 +100,8 @@ impl Writer {
     /// refused and may bring none: then the writer looks for space by itself.
     async fn next(&mut self) -> Result<Option<Job>, Fatal> {
         self.remove_old().await?;
-        let mut has_space = self.finds_space().await;
+        let looks = !planted!("S20");
+        let mut has_space = if looks { self.finds_space().await } else { self.ballast.is_held() };
         loop {
             let pause = if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER };
             let timer = self.platform.clock.sleep(pause);
@@ -112,7 +113,7 @@ impl Writer {
                     if has_space {
                         self.wal.seal().await?;
                         self.sealed = true;
-                    } else {
+                    } else if looks {
                         has_space = self.finds_space().await;
                     }
                 }

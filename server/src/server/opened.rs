@@ -15,6 +15,7 @@ use crate::identity::{Identity, Life};
 use crate::mvcc::{Cluster, Store};
 use crate::node::{Fatal, snapshot};
 use crate::peer::{Beginning, Register};
+use crate::planted;
 use crate::platform::Platform;
 use crate::probe::{self, Fact};
 use crate::wal::{self, Recovered, Wal};
@@ -60,7 +61,7 @@ impl Opened {
         let before = recovered.life;
         let is_fresh = recovered.is_fresh();
         let applied = store.applied().index;
-        if is_fresh && applied > 0 {
+        if is_fresh && applied > 0 && !planted!("S12") {
             // Whatever a snapshot brought: this log promised nothing, and its member did.
             return Err(Fatal::LogBehindState { applied, last: 0 });
         }
@@ -189,7 +190,7 @@ fn tell(recovered: &Recovered) {
 /// The state remembers which life this member published: the log must be of that life or a later one.
 fn check_life(store: &Store, own: Identity, log: Life) -> Result<(), Fatal> {
     let published = store.cluster().lives().find(|(member, _)| *member == own.member_id);
-    let Some((_, state)) = published else { return Ok(()) };
+    let Some((_, state)) = published.filter(|_| !planted!("S12")) else { return Ok(()) };
     if state.incarnation != log.incarnation || log.boot < state.boot {
         return Err(Fatal::LogOfAnotherLife { state, log });
     }

@@ -81,7 +81,7 @@ impl Readers for Together<'_> {
     }
 
     fn are_full(&self) -> bool {
-        self.hungry == 0
+        self.hungry == 0 && !planted!("S24")
     }
 }
 

@@ -5,8 +5,8 @@
 //! since that costs a read for every sync.
 
 use super::Wal;
-use crate::probe;
 use crate::wal::error::{Damage, WalError};
+use crate::{planted, probe};
 
 /// A write to the last segment, without the zeros behind its batches.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ impl Write {
 impl Wal {
     /// Whether the next sync is read back.
     pub(super) fn must_read_back(&self) -> bool {
-        self.holds_vote || self.options.reads_back
+        (self.holds_vote && !planted!("S38")) || self.options.reads_back
     }
 
     /// After a sync: compares the medium with every write of that sync, if the log must.

@@ -12,6 +12,7 @@ use redb::{BackendError, StorageBackend};
 
 use crate::mvcc::StoreError;
 use crate::mvcc::storage::summed::Summed;
+use crate::planted;
 use crate::platform::StateFile;
 
 /// What is known of a file that redb owns.
@@ -33,7 +34,9 @@ impl Seen {
         work: impl FnOnce() -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         work().map_err(|error| match (error, self.damage.get()) {
-            (StoreError::Storage(_), Some(damage)) => StoreError::Corrupt(damage.clone()),
+            (StoreError::Storage(_), Some(damage)) if !planted!("S43") => {
+                StoreError::Corrupt(damage.clone())
+            }
             (error, _) => error,
         })
     }
@@ -41,7 +44,8 @@ impl Seen {
 
 /// Whether the disk has answered, and what it holds is no state file any more, or one without its end.
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof)
+    let lacks_end = error.kind() == ErrorKind::UnexpectedEof && !planted!("S27");
+    error.kind() == ErrorKind::InvalidData || lacks_end
 }
 
 /// Passes everything on to the file.
