@@ -45,7 +45,9 @@ impl health_server::Health for Health {
             return Err(Refusal::UnknownService.into());
         }
         // What was told at the last tick may be over by now.
-        let serves = *self.node.serves().borrow() && self.node.status().told().1 != 0;
+        let status = self.node.status();
+        let leader = if planted!("S19") { status.leader } else { status.told().1 };
+        let serves = *self.node.serves().borrow() && leader != 0;
         let serves = serves || planted!("M28");
         Ok(Response::new(response(serves)))
     }

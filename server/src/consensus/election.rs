@@ -18,7 +18,9 @@ impl Core {
             self.restart_clock();
         } else if !self.may_campaign() {
             // A learner asks for no votes, but a learner knows when it hears no leader.
-            self.set_leader(0);
+            if !planted!("S32") {
+                self.set_leader(0);
+            }
             self.restart_clock();
         } else if planted!("C9") {
             self.ask_for_votes(false);
@@ -130,7 +132,7 @@ impl Core {
             RoleState::PreCandidate { .. } => (last_term, last_index, rival) < mine,
             RoleState::Follower | RoleState::Candidate { .. } => false,
         };
-        if stays || self.gave_way_in == Some(self.term) {
+        if stays || self.gave_way_in == Some(self.term) || planted!("S16") {
             return;
         }
         self.gave_way_in = Some(self.term);
@@ -180,7 +182,7 @@ impl Core {
     }
 
     pub(super) fn on_vote_response(&mut self, from: NodeId, granted: bool) {
-        if granted && from != self.config.id {
+        if granted && from != self.config.id && !planted!("S33") {
             self.vote_came();
         }
         let (votes, is_late) = match &mut self.role_state {

@@ -102,7 +102,7 @@ impl Core {
             && self.membership.quorum_is(|id| {
                 leader.progress.get(&id).is_some_and(|follower| {
                     let waits = matches!(follower.state, ProgressState::Snapshot { .. });
-                    follower.matched > stable || waits && follower.active
+                    follower.matched > stable || waits && follower.active && !planted!("S35")
                 })
             })
     }
@@ -111,7 +111,8 @@ impl Core {
         let Stall { ticks, behind_ticks, .. } = self.stall;
         let election = self.config.election_timeout_ticks;
         let quorum_took = ticks.saturating_sub(behind_ticks);
-        behind_ticks >= quorum_took.clamp(election, MOST_PATIENCE * election) && !planted!("S4")
+        let most_ticks = if planted!("S26") { u32::MAX } else { MOST_PATIENCE * election };
+        behind_ticks >= quorum_took.clamp(election, most_ticks) && !planted!("S4")
     }
 
     /// Whether storage has worked on one batch for an election timeout.

@@ -6,8 +6,8 @@ use super::core::{Core, RoleState};
 use super::log::EntryId;
 use super::talk::note;
 use super::types::{Broken, Index, Message, MessageBody, NodeId};
-use crate::probe;
 use crate::probe::{Fact, Talk, fact, talk};
+use crate::{planted, probe};
 
 impl Core {
     /// Takes a message from another member.
@@ -65,9 +65,9 @@ impl Core {
         // The heir of a leader that hands over asks for votes once its own is durable, and is to have them.
         let is_overtaken = matches!(self.role_state, RoleState::Leader(_))
             && matches!(message.body, MessageBody::HeartbeatResponse { .. })
-            && !self.hands_over();
+            && (!self.hands_over() || planted!("S34"));
         self.become_follower(message.term, leader);
-        if is_overtaken {
+        if is_overtaken && !planted!("S21") {
             // A member came back that had campaigned in vain, in a term of its own, and needs a leader of a
             // higher one. Who led until now is the best candidate: the next tick makes it one.
             probe!("consensus leader overtaken by a term without one");

@@ -85,6 +85,10 @@ impl Reads {
         let doubled = (round.last_retry_ticks * 2).min(first * RETRY_GROWS_MAX);
         round.retry_in_ticks = doubled;
         round.last_retry_ticks = doubled;
+        if planted!("S10") {
+            round.retry_in_ticks = first;
+            round.contexts.clear();
+        }
         round.contexts.push(context.clone());
         Some(context)
     }

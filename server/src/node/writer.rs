@@ -44,7 +44,9 @@ pub async fn run(
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
 ) -> Result<(), Fatal> {
-    let gathered = Gathered::new(wal.options().batch_bytes);
+    let (is_one_by_one, is_endless) = (planted!("S23"), planted!("S15"));
+    let bytes_max = if is_one_by_one || is_endless { 0 } else { wal.options().batch_bytes };
+    let gathered = Gathered::new(bytes_max);
     Writer { wal, platform, ballast, metrics, jobs, inbox, gathered, sealed: true, begun: 0 }
         .work()
         .await
@@ -134,7 +136,7 @@ impl Writer {
     /// or earlier where the log began a new segment. Answers where to cut.
     async fn write(&mut self, first: Job) -> Result<Option<SnapshotMark>, Fatal> {
         let (mut last, mut cut) = (None, None);
-        let mut waiting = self.jobs.len();
+        let mut waiting = if planted!("S15") { usize::MAX } else { self.jobs.len() };
         let mut next = Some(first);
         while let Some(job) = next {
             match job {
@@ -166,7 +168,7 @@ impl Writer {
     ) -> Result<(), Fatal> {
         self.wal.append(batch).await?;
         let before = last.replace(batch.token);
-        if before.is_some() && self.wal.unsynced() == 1 {
+        if before.is_some() && self.wal.unsynced() == 1 && !planted!("S15") {
             self.begun += 1;
             self.tell(before).await;
         }

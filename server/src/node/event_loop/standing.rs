@@ -3,6 +3,7 @@
 use super::EventLoop;
 use crate::consensus::types::{Message, Status};
 use crate::node::handle::NodeStatus;
+use crate::planted;
 use crate::probe::{self, Said, Standing};
 
 impl EventLoop {
@@ -37,7 +38,7 @@ impl EventLoop {
         let is_news = shown.told().1 != status.told().1;
         *shown = status;
         drop(shown);
-        if is_news {
+        if is_news && !planted!("S19") {
             // Whoever has just been served is not told that the member does not serve.
             self.tell_health();
         }
