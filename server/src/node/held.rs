@@ -6,6 +6,7 @@
 
 use crate::consensus::types::Message;
 use crate::peer::Share;
+use crate::planted;
 
 /// So many bytes of changes wait without a share. Later ones keep their shares, which holds the peers back.
 const CHANGES_BYTES_MAX: usize = 1 << 20;
@@ -27,7 +28,7 @@ impl Held {
     /// Holds a change of members of so many bytes.
     pub(super) fn push_change(&mut self, message: Message, mut share: Share, bytes: usize) {
         self.changes_bytes += bytes;
-        if self.changes_bytes <= CHANGES_BYTES_MAX {
+        if self.changes_bytes <= CHANGES_BYTES_MAX && !planted!("S37") {
             share.shrink_to(0);
         }
         self.push(message, share);

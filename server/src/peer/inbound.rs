@@ -27,7 +27,7 @@ use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{Identity, Life};
 use crate::platform::{Clock, Elapsed, Timer};
-use crate::probe;
+use crate::{planted, probe};
 
 /// A stream of a snapshot on which nothing whole came for so long is ended; the sender may begin another one.
 const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -46,6 +46,9 @@ struct Frames<'a> {
 impl Frames<'_> {
     /// The next frame; a stream that is silent for so long is refused.
     async fn next(&mut self, silence_max: Duration) -> Result<Option<Frame>, Status> {
+        if planted!("S14") {
+            return self.stream.message().await;
+        }
         let next = self.timer.limit(silence_max, self.stream.message()).await;
         next.unwrap_or_else(|Elapsed| {
             probe!("peer stream silent");

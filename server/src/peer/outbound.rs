@@ -138,7 +138,7 @@ impl<I: Inbox> Way<I> {
             biased;
             answer = call => {
                 if let Err(status) = answer {
-                    self.channel.renew();
+                    if !planted!("S29") { self.channel.renew(); }
                     self.tell(&status).await;
                 }
                 false
@@ -213,6 +213,9 @@ pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
 
 /// A connection that is taken for dead when the peer's machine is silent for about `silence_max`.
 fn lasting(platform: &Platform, addr: SocketAddr, silence_max: Duration) -> Channel {
+    if planted!("S17") {
+        return channel(platform, addr);
+    }
     let settings = Settings {
         keepalive_interval: Some(silence_max / 2),
         keepalive_timeout: silence_max,

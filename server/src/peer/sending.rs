@@ -16,7 +16,7 @@ use super::outbound::{RECONNECT_AFTER, channel};
 use super::seal::seal;
 use crate::consensus::types::Message;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
-use crate::probe;
+use crate::{planted, probe};
 
 /// Chunks between the disk and the wire.
 const FRAMES_MAX: usize = 4;
@@ -54,7 +54,8 @@ pub(super) async fn snapshot(
 ) -> bool {
     let (id, kept) = (platform.entropy.next_u64(), VecDeque::new());
     let mut sending = Sending { id, chunks, last: 0, bytes: 0, kept, kept_bytes: 0, broken: None };
-    while let Some(addr) = place() {
+    let pinned = if planted!("S42") { place() } else { None };
+    while let Some(addr) = pinned.or_else(&place) {
         let Err(status) = sending.stream(platform, own, addr, &message).await else { return true };
         let now = platform.clock.now();
         let broken = *sending.broken.get_or_insert(now);

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use super::traffic::Counts;
 use crate::config::{host, is_secure, peer_addr, place};
 use crate::platform::Net;
-use crate::probe;
+use crate::{planted, probe};
 
 /// Where a peer with these URLs is reached, from now on. A name is looked up at each connection; whoever has an https
 /// URL has to prove the name in it.
@@ -53,6 +53,10 @@ impl Whereabouts {
     /// A stream to the present address has ended. The other address is next, if there is one. The listed address is
     /// tried again where the stream `has_held` for a while.
     pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
+        // With S25 too: a member on the disk of another would be found by its word.
+        if planted!("S40") || planted!("S25") {
+            return;
+        }
         self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));
     }
 

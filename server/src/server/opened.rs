@@ -67,6 +67,9 @@ impl Opened {
         }
         let start = recovered.snapshot.index;
         if applied < start {
+            if planted!("S31") {
+                known.learn(config, &store.cluster(), &recovered.entries)?;
+            }
             // Before the log is asked for members: without the state before it, it names some that are gone.
             return Err(Fatal::StateBehindLog { applied, start });
         }

@@ -37,8 +37,8 @@ use crate::node::snapshot::{self, STATE_FILE};
 use crate::node::{Fatal, Loss};
 use crate::peer::{self, Beginning, Speaker, Standing};
 use crate::platform::{Disk, Open, Platform, blocking};
-use crate::probe;
 use crate::probe::{Fact, fact};
+use crate::{planted, probe};
 
 /// Says that the log is not to be trusted.
 pub(super) const LOG_LOST: &str = "log.lost";
@@ -226,7 +226,7 @@ impl Repair<'_> {
     async fn other(&mut self, question: u32) -> (NodeId, SocketAddr) {
         let others = self.others.len() as u32;
         let (round, turn) = (question / others, question % others);
-        if round > 0 && round % others == turn {
+        if round > 0 && round % others == turn && !planted!("S36") {
             self.learn_from(self.at(turn).1).await;
         }
         self.at(turn % self.others.len() as u32)

@@ -19,7 +19,7 @@ use crate::peer::reach;
 use crate::peer::{self, Roster};
 use crate::platform::{Disk, Platform};
 use crate::wal::WalError;
-use crate::{probe, wal};
+use crate::{planted, probe, wal};
 
 /// Pause between two rounds of questions.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -53,7 +53,7 @@ impl Known {
             return Ok(Known { identity, joins: founders.is_empty(), members: founders });
         }
         // The flags may say `existing` of a founder as well, and do so in many manifests.
-        let is_founder = owner.is_some() && config.identity().ok() == owner;
+        let is_founder = owner.is_some() && config.identity().ok() == owner && !planted!("S30");
         if config.joins && !is_founder {
             if let Some(identity) = owner {
                 return Ok(Known { identity, members: Vec::new(), joins: true });
@@ -136,7 +136,7 @@ impl Known {
         if !members.is_empty() {
             self.members = members;
         }
-        if let Some(expected) = self.resident(config) {
+        if let Some(expected) = self.resident(config).filter(|_| !planted!("S25")) {
             return Err(wrong_identity(expected, self.identity));
         }
         if !cluster.membership.voters.is_empty() || config.joins {
@@ -210,7 +210,7 @@ async fn ask(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
                 let ids = members.iter().map(|member| member.id).collect();
                 return Ok(Known {
                     identity,
-                    joins: cluster_id != config::cluster_id(ids),
+                    joins: cluster_id != config::cluster_id(ids) || planted!("S30"),
                     members,
                 });
             }
