@@ -138,7 +138,9 @@ impl<I: Inbox> Way<I> {
             biased;
             answer = call => {
                 if let Err(status) = answer {
-                    if !planted!("S29") { self.channel.renew(); }
+                    if !planted!("S29") {
+                        self.channel.renew();
+                    }
                     self.tell(&status).await;
                 }
                 false
