@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn every_planted_bug_has_a_scenario_and_none_stands_there_without_a_bug() {
         let shipped: BTreeSet<String> = shipped().into_iter().map(|one| one.name).collect();
-        let catching: BTreeSet<&str> = Bug::all().map(Bug::scenario).collect();
+        let hunted = Bug::all().filter(|bug| !bug.is_regression());
+        let catching: BTreeSet<&str> = hunted.map(Bug::scenario).collect();
         for scenario in &catching {
             assert!(shipped.contains(*scenario), "{scenario} is to catch a bug and is not there");
         }

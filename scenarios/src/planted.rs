@@ -40,7 +40,7 @@ const NAMES: &[&str] = &{
     names
 };
 
-/// A bug planted in the server: one that a shipped scenario catches.
+/// A bug planted in the server: one that a shipped scenario or plan catches.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bug(usize);
 
@@ -68,6 +68,12 @@ impl Bug {
     /// Whether that scenario is there for this bug alone.
     pub fn has_own_scenario(self) -> bool {
         self.scenario().starts_with("planted/")
+    }
+
+    /// Whether the bug is the undone fix of a plan in `regressions/`. That plan stands for its scenario, and is
+    /// its kept plan.
+    pub fn is_regression(self) -> bool {
+        self.scenario().starts_with("regressions/")
     }
 
     /// The checkers that may be the first to catch it.

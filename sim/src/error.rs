@@ -98,6 +98,12 @@ pub enum HarnessError {
     /// A plan was named where a scenario is needed, which has no seed of its own.
     #[error("{word} is a plan, not a scenario\n  remedy: run it with `{run}`")]
     PlanForScenario { word: String, run: String },
+    /// A planted bug is to be hunted that has nothing but a kept plan.
+    #[error(
+        "{bug} has a kept plan and no scenario\n  \
+         remedy: try the plan with `cargo sim planted --kept {bug}`, or say where to hunt with `--scenario`"
+    )]
+    BugWithoutScenario { bug: mettle_scenarios::planted::Bug },
     /// A folder was named where one scenario is needed.
     #[error(
         "{word} is a folder of {scenarios} scenarios\n  \

@@ -29,13 +29,17 @@ pub(super) struct Hunt {
 }
 
 impl HuntArgs {
-    /// The bugs to look for.
+    /// The bugs to look for: those that are named, else all that have a scenario.
     pub(super) fn chosen(&self) -> Vec<Bug> {
-        if self.bugs.is_empty() { Bug::all().collect() } else { self.bugs.clone() }
+        let hunted = Bug::all().filter(|bug| !bug.is_regression());
+        if self.bugs.is_empty() { hunted.collect() } else { self.bugs.clone() }
     }
 
     /// Where to look for a bug.
     pub(super) fn scenario_of(&self, bug: Bug) -> Result<Scenario, HarnessError> {
+        if bug.is_regression() && self.scenario.is_none() {
+            return Err(HarnessError::BugWithoutScenario { bug });
+        }
         let word = self.scenario.as_deref().unwrap_or(bug.scenario());
         one_scenario(word).map(|(_, scenario)| scenario)
     }

@@ -22,7 +22,7 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 
-/// Where the plans are, from the workspace root: one for each bug, under its name.
+/// Where the plans are, from the workspace root: each under the name of its bug. Those of regressions lie elsewhere.
 const FOLDER: &str = "scenarios/planted/plans";
 
 /// With so many seeds a plan is tried, its own first.
@@ -73,7 +73,7 @@ struct Object<'a> {
 /// Tries the plans of the chosen bugs.
 pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
-    let bugs = args.hunt.chosen();
+    let bugs = if args.hunt.bugs.is_empty() { Bug::all().collect() } else { args.hunt.chosen() };
     let bar = console::spinner("{spinner} {pos} plans tried");
     let mut rows = Vec::new();
     parent::each(
@@ -100,6 +100,9 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
 }
 
 fn path(bug: Bug) -> PathBuf {
+    if bug.is_regression() {
+        return Path::new("scenarios").join(format!("{}.json", bug.scenario()));
+    }
     Path::new(FOLDER).join(format!("{bug}.json"))
 }
 

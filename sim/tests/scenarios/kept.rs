@@ -16,7 +16,8 @@ use super::simulated::{output, root, simulator, succeeds, told};
 /// Runs a plan that was kept because it once failed; and once more with its bug awake, if that is planted.
 pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("run").arg(plan))?;
-    let Some(bug) = planted_for(plan)? else { return Ok(()) };
+    // `of_planted_bugs` wakes a bug whose kept plan this is.
+    let Some(bug) = planted_for(plan)?.filter(|bug| !bug.is_regression()) else { return Ok(()) };
     let mut run = Command::new(simulator()?);
     let ended = output(run.arg("run").arg(plan).args(["--plant", bug.name()]))?;
     if ended.status.code() == Some(1) {

@@ -41,7 +41,8 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
             None => row(bug, &measured),
         }
     };
-    let rows = Bug::all().map(row).collect::<Vec<_>>().join("\n");
+    let rows =
+        Bug::all().filter(|bug| !bug.is_regression()).map(row).collect::<Vec<_>>().join("\n");
     format!(
         "# How soon planted bugs are caught\n\n\
          Each [planted bug](../PLANTED.md) is awake in runs of `scenarios/swarm/everything.toml`, one seed \
@@ -51,7 +52,7 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
          stopped earlier says how far it came.\n\
          Figures marked with \\* come from fewer than {ENOUGH} starts. Core s is the processor time of the \
          start in the middle. The smallest run is what `cargo sim shrink` leaves of the first catch, \
-         in 110 s at most; [plans](plans) has these runs, and `cargo sim planted --kept` tries them.\n\n\
+         in a search of two minutes; [plans](plans) has these runs, and `cargo sim planted --kept` tries them.\n\n\
          `cargo sim planted --starts {ENOUGH} --shrink --record` writes this page, and goes on when it was \
          stopped.\n\n\
          {HEAD}\n|---|---|--:|--:|--:|--:|---|---|--:|\n{rows}\n\n{}\n{}",
