@@ -122,9 +122,9 @@ fn smallest(
     runs.show(&begin);
     let mut search = Search::new(begin.clone(), &mut runs);
     let stopped = order::shrink(&mut search, &bucket).err();
-    let smallest = search.smallest;
+    let (way_back, smallest) = (search.way_back(), search.smallest);
     let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };
-    ending.write(&mut runs, console)
+    ending.write(way_back, &mut runs, console)
 }
 
 /// The plan of a report folder, or of a file, for members that have these probes.

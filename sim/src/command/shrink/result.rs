@@ -112,15 +112,16 @@ impl Shrunk {
 }
 
 impl Ending<'_> {
-    /// Writes the folder, and says what is left.
+    /// Writes the folder for the first plan on the way back whose whole run fails, and says what is left.
     pub(super) fn write(
         mut self,
+        way_back: Vec<Smallest>,
         runs: &mut Runs,
         console: Console,
     ) -> Result<Shrunk, HarnessError> {
         let folder = self.folder;
         let program = runs.program();
-        let Judged { verdict, strikes, .. } = self.report(program)?;
+        let Judged { verdict, strikes, .. } = self.report(way_back, program)?;
         let found = finding(&verdict.findings, self.bucket).expect("it was just looked for");
         let scenario = match self.stopped {
             None => story::write(folder, &self.smallest.plan, self.bucket, runs)?,
@@ -204,13 +205,14 @@ impl Ending<'_> {
 
     /// Runs the smallest plan for its report. The search had no patience with members that take long to
     /// agree; once the bug is mended they must have the time that they had.
-    fn report(&mut self, program: Program) -> Result<Judged, HarnessError> {
-        let shortest = self.smallest.plan.clone();
-        let patient = Plan { converge_ns: self.begin.plan.converge_ns, ..shortest.clone() };
-        let found = self.smallest.found.clone();
-        let smallest = |plan| Smallest { plan, found: found.clone() };
-        // A search that was stopped may know its smallest plan only from a run that was cut short.
-        for tried in [smallest(patient), smallest(shortest), self.begin.clone()] {
+    fn report(
+        &mut self,
+        way_back: Vec<Smallest>,
+        program: Program,
+    ) -> Result<Judged, HarnessError> {
+        let mut patient = self.smallest.clone();
+        patient.plan.converge_ns = self.begin.plan.converge_ns;
+        for tried in std::iter::once(patient).chain(way_back) {
             let mut job = RunJob::by(program, tried.plan.clone());
             job.report = Some(absolute(self.folder)?);
             let mut commands = repro::commands(self.folder, &self.again(program));

@@ -20,6 +20,13 @@ pub(super) struct Smallest {
     pub(super) found: Found,
 }
 
+impl Smallest {
+    /// Its faults, and the operations on its tape.
+    fn size(&self) -> usize {
+        self.plan.faults.len() + self.plan.tape.as_ref().map_or(0, |tape| tape.steps.len())
+    }
+}
+
 /// Why a search ends before everything is tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
@@ -87,7 +94,8 @@ pub(super) struct Search<'t> {
     trials: &'t mut dyn Trials,
     /// Runs are cut short so long after the failure is due (ns); without this they are whole.
     grace_ns: Option<u64>,
-    /// What was the smallest plan before, since runs are cut short; the oldest first.
+    /// Plans to go back to while runs are cut short. The first one fails as a whole run. Each further one is less than
+    /// half as large as the one before it.
     earlier: Vec<Smallest>,
     /// With so many seeds each change is tried, the plan's own first.
     seeds: usize,
@@ -104,19 +112,21 @@ impl<'t> Search<'t> {
         self.grace_ns = Some(grace_ns);
     }
 
-    /// From now on runs are whole. The judge may read a whole history in another way than its beginning. So the search
-    /// goes back, in ever longer strides, to a plan whose whole run fails.
+    /// The smallest plan, and then ever larger ones. The last one is known to fail as a whole run. The others may be
+    /// known only from runs that were cut short, and the judge may read a whole history in another way.
+    pub(super) fn way_back(&self) -> Vec<Smallest> {
+        std::iter::once(&self.smallest).chain(self.earlier.iter().rev()).cloned().collect()
+    }
+
+    /// From now on runs are whole. The search goes back to a plan whose whole run fails.
     pub(super) fn make_runs_whole(&mut self) -> Result<(), Stop> {
+        let mut doubtful = self.way_back();
+        let known = doubtful.pop().expect("the way back has the smallest plan");
+        let plan = |place: usize| Some(doubtful[place].plan.clone());
+        let hit = self.trials.first(doubtful.len(), &plan, None)?;
+        self.smallest = hit.map_or(known, |hit| hit.smallest);
         self.grace_ns = None;
-        let mut all = std::mem::take(&mut self.earlier);
-        all.push(self.smallest.clone());
-        let last = all.len() - 1;
-        let strides = (0..usize::BITS).map(|power| (1 << power) - 1);
-        let mut back: Vec<usize> = strides.take_while(|back| *back + 1 < last).collect();
-        back.extend(last.checked_sub(1));
-        let plan = |place: usize| Some(all[last - back[place]].plan.clone());
-        let hit = self.trials.first(back.len(), &plan, None)?;
-        self.smallest = hit.map_or_else(|| all.swap_remove(0), |hit| hit.smallest);
+        self.earlier.clear();
         Ok(())
     }
 
@@ -145,7 +155,10 @@ impl<'t> Search<'t> {
         let hit = self.trials.first(changes * self.seeds, &changed, beyond_ns)?;
         let Some(hit) = hit else { return Ok(None) };
         let before = std::mem::replace(&mut self.smallest, hit.smallest);
-        self.earlier.extend(self.grace_ns.map(|_| before));
+        let is_far = self.earlier.last().is_none_or(|last| 2 * before.size() < last.size());
+        if self.grace_ns.is_some() && is_far {
+            self.earlier.push(before);
+        }
         Ok(Some(hit.place % changes))
     }
 

@@ -9,8 +9,8 @@ use mettle_scenarios::time::SECOND;
 use proptest::prelude::*;
 
 use super::found::Found;
-use super::part::usual;
-use super::search::{Candidate, Hit, Search, Smallest, Stop, Trials};
+use super::part::{Steps, usual};
+use super::search::{Candidate, Hit, Part as _, Search, Smallest, Stop, Trials};
 use super::*;
 
 /// Plans fail as long as they hold all of something.
@@ -209,4 +209,20 @@ fn a_race_that_is_lost_with_one_seed_is_won_with_another() {
         wins && faults.contains(&1007)
     });
     assert_eq!((left(&plan), plan.seed), (([1007].into(), [].into()), 9));
+}
+
+#[test]
+fn the_way_back_is_short_and_ends_at_the_first_plan() {
+    let mut trials = Condition { fails: |_: &Plan| true, tried: 0 };
+    let mut search = Search::new(timed(plan()), &mut trials);
+    search.cut_runs_short(SECOND);
+    for _ in 0..900 {
+        search.take(1, |from, _| Steps.without(from, 0..1)).unwrap();
+    }
+    let steps = |search: &Search<'_>| -> Vec<usize> {
+        search.way_back().iter().map(|earlier| Steps.count(earlier)).collect()
+    };
+    assert_eq!(steps(&search), [100, 106, 234, 489, 1000]);
+    search.make_runs_whole().unwrap();
+    assert_eq!(steps(&search), [100]);
 }
