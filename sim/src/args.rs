@@ -152,7 +152,7 @@ pub(crate) struct ShrinkArgs {
     /// Try so many candidates at most
     #[arg(long, value_name = "N")]
     pub(crate) max_runs: Option<u64>,
-    /// Search for so long at most
+    /// End after about so long, the first run and the report included
     #[arg(long, value_name = "SECONDS")]
     pub(crate) max_seconds: Option<u64>,
     /// One JSON object on standard output, everything else on standard error

@@ -10,15 +10,18 @@
 //! | `search` | takes changes after which the run still fails |
 //! | `part/` | what can be taken away |
 //! | `runs`, `journal` | runs candidates, and keeps what they came to |
+//! | `clock` | shares the time limit between candidates and the report |
 //! | `found`, `left` | how a run failed, and what is left of it |
-//! | `result`, `story`, `test_text` | the folder: report, scenario, test |
+//! | `reported`, `result`, `story`, `test_text` | the folder: report, scenario, test |
 
 mod begin;
+mod clock;
 mod found;
 mod journal;
 mod left;
 mod order;
 mod part;
+mod reported;
 mod result;
 mod runs;
 mod search;
@@ -38,6 +41,7 @@ use crate::args::ShrinkArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program};
+use clock::Clock;
 pub(super) use found::{asked, finding, others};
 pub(crate) use left::Left;
 pub(super) use part::{until, without};
@@ -113,9 +117,10 @@ fn smallest(
     console: Console,
 ) -> Result<Shrunk, HarnessError> {
     console.say(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
+    let clock = Clock::start(bounds.time);
     let (bucket, begin) = begin::begin(plan, checker, bounds.program)?;
     console.say(&format!("looks for {bucket}"));
-    let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds)?;
+    let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock.after_first_run())?;
     if runs.known() > 0 {
         console.say(&format!("goes on: {} candidates are known from before", runs.known()));
     }

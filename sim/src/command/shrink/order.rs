@@ -40,7 +40,7 @@ const SEEDS: usize = 8;
 const GRACE_NS: u64 = SECOND;
 
 /// A converge phase that takes longer is worth a shorter deadline.
-const LONG_CONVERGE_NS: u64 = 10 * SECOND;
+pub(super) const LONG_CONVERGE_NS: u64 = 10 * SECOND;
 
 /// How long traffic and faults go on. What a run shows at a time it shows as well when it ends then.
 const DURATION: Number = Number {

@@ -17,7 +17,7 @@ use super::found::finding;
 use super::left::Left;
 use super::runs::Runs;
 use super::search::{Smallest, Stop};
-use super::{story, test_text};
+use super::{reported, story, test_text};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, Judged, Program, RunJob, Strike};
@@ -121,7 +121,7 @@ impl Ending<'_> {
     ) -> Result<Shrunk, HarnessError> {
         let folder = self.folder;
         let program = runs.program();
-        let Judged { verdict, strikes, .. } = self.report(way_back, program)?;
+        let Judged { verdict, strikes, .. } = self.report(way_back, runs)?;
         let found = finding(&verdict.findings, self.bucket).expect("it was just looked for");
         let scenario = match self.stopped {
             None => story::write(folder, &self.smallest.plan, self.bucket, runs)?,
@@ -136,7 +136,7 @@ impl Ending<'_> {
         let mut page = head(&verdict, found);
         let mut story = self.story(&strikes, console::width());
         page += &story;
-        let took = format!("{:.0} s, {} runs", runs.elapsed().as_secs_f64(), runs.started);
+        let took = format!("{:.0} s, {} runs", runs.clock.elapsed().as_secs_f64(), runs.started);
         row(&mut page, "took", &took);
         row(&mut page, "reproduce", &repro);
         row(&mut page, "scenario", scenario.as_ref().unwrap_or_else(|why| why));
@@ -176,7 +176,7 @@ impl Ending<'_> {
             left: Left::of(&self.smallest),
             candidates: runs.tried,
             runs: runs.started,
-            wall_seconds: runs.elapsed().as_secs_f64(),
+            wall_seconds: runs.clock.elapsed().as_secs_f64(),
             report: folder.display().to_string(),
             repro,
             scenario_repro: scenario.ok(),
@@ -203,16 +203,12 @@ impl Ending<'_> {
         }
     }
 
-    /// Runs the smallest plan for its report. The search had no patience with members that take long to
-    /// agree; once the bug is mended they must have the time that they had.
-    fn report(
-        &mut self,
-        way_back: Vec<Smallest>,
-        program: Program,
-    ) -> Result<Judged, HarnessError> {
-        let mut patient = self.smallest.clone();
-        patient.plan.converge_ns = self.begin.plan.converge_ns;
-        for tried in std::iter::once(patient).chain(way_back) {
+    /// Runs plans until one fails, for its report. Each but the last is given up when its time is over.
+    fn report(&mut self, way_back: Vec<Smallest>, runs: &Runs) -> Result<Judged, HarnessError> {
+        let program = runs.program();
+        let plans = reported::plans(way_back, self.begin.plan.converge_ns, self.bucket);
+        let mut plans = plans.into_iter().peekable();
+        while let Some(tried) = plans.next() {
             let mut job = RunJob::by(program, tried.plan.clone());
             job.report = Some(absolute(self.folder)?);
             let mut commands = repro::commands(self.folder, &self.again(program));
@@ -224,7 +220,13 @@ impl Ending<'_> {
                 commands = repro::only(&commands.again);
             }
             job.commands = Some(commands);
-            let judged = parent::run_judged(&job).0?.reported()?;
+            if plans.peek().is_some() {
+                job.seconds = runs.clock.for_report().map(|time| time.as_secs() + 1);
+            }
+            let judged = match parent::run_judged(&job).0 {
+                Err(_) if job.seconds.is_some() => continue,
+                judged => judged?.reported()?,
+            };
             if finding(&judged.verdict.findings, self.bucket).is_some() {
                 self.smallest = tried;
                 return Ok(judged);

@@ -5,13 +5,14 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use indicatif::ProgressBar;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 
 use super::super::sweep::hash;
+use super::clock::Clock;
 use super::found::Found;
 use super::journal::Journal;
 use super::left::Left;
@@ -32,7 +33,7 @@ pub(super) struct Bounds {
     pub(super) jobs: usize,
     /// Candidates, those known from before included.
     pub(super) runs: u64,
-    /// Real time.
+    /// Real time, with the first run and the report.
     pub(super) time: Option<Duration>,
     /// Who runs the candidates.
     pub(super) program: Program,
@@ -44,7 +45,7 @@ pub(super) struct Runs {
     bounds: Bounds,
     journal: Journal,
     folder: PathBuf,
-    begun: Instant,
+    pub(super) clock: Clock,
     /// Candidates so far, those known from before included.
     pub(super) tried: u64,
     /// Processes that were started.
@@ -70,14 +71,14 @@ impl Runs {
         plan: &Plan,
         bucket: &Bucket,
         bounds: Bounds,
+        clock: Clock,
     ) -> Result<Runs, HarnessError> {
         Ok(Runs {
             journal: Journal::open(folder, &hash(plan.print().as_bytes()), bucket)?,
             bucket: bucket.clone(),
             bounds,
             folder: folder.to_owned(),
-            #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
-            begun: Instant::now(),
+            clock,
             tried: 0,
             started: 0,
             failed: None,
@@ -106,13 +107,8 @@ impl Runs {
         self.bar.finish_and_clear();
     }
 
-    /// Real time since the beginning.
-    pub(super) fn elapsed(&self) -> Duration {
-        self.begun.elapsed()
-    }
-
     fn is_late(&self) -> bool {
-        self.bounds.time.is_some_and(|time| self.begun.elapsed() >= time)
+        self.clock.for_candidates() == Some(Duration::ZERO)
     }
 
     /// What a candidate comes to; nothing when the time was over before that was known.
@@ -123,10 +119,9 @@ impl Runs {
             return Some(Ended { hash, plan, found: Ok(found.clone()), is_new: false });
         }
         let mut job = RunJob::by(self.bounds.program, plan.clone());
-        let left = self.bounds.time.map(|time| time.saturating_sub(self.begun.elapsed()));
         job.steps = Some(STEPS);
         job.look = Some(Look { cut_ns, ..Look::default() }.argument());
-        job.seconds = left.map(|left| left.as_secs() + 1);
+        job.seconds = self.clock.for_candidates().map(|left| left.as_secs() + 1);
         let (judged, _) = parent::run_judged(&job);
         if judged.is_err() && self.is_late() {
             return None;

@@ -1,0 +1,61 @@
+//! The plans that are tried for the report, in their order.
+
+use mettle_reports::verdict::Bucket;
+
+use super::order::LONG_CONVERGE_NS;
+use super::search::Smallest;
+
+/// The smallest plan comes first, with the time to converge that the first plan had: once the bug is mended, members
+/// must have that time. Members that never agree use all of it, and the run may outlast the limit. So the same plan
+/// with little time comes next, unless the failure is that they do not agree. The way back follows. Its end stays the
+/// last plan.
+pub(super) fn plans(
+    mut way_back: Vec<Smallest>,
+    converge_ns: u64,
+    bucket: &Bucket,
+) -> Vec<Smallest> {
+    let within = |converge_ns: u64| {
+        let mut smallest = way_back[0].clone();
+        smallest.plan.converge_ns = converge_ns;
+        smallest
+    };
+    let short_ns = way_back[0].plan.converge_ns.min(LONG_CONVERGE_NS);
+    let hasty = (bucket.checker != "converge").then(|| within(short_ns));
+    let mut plans = vec![within(converge_ns)];
+    let known = way_back.pop();
+    for further in hasty.into_iter().chain(way_back) {
+        if !plans.contains(&further) {
+            plans.push(further);
+        }
+    }
+    plans.extend(known);
+    plans
+}
+
+#[cfg(test)]
+mod tests {
+    use mettle_scenarios::Plan;
+    use mettle_scenarios::time::SECOND;
+
+    use super::super::found::Found;
+    use super::super::part::usual;
+    use super::*;
+
+    /// The seed of each plan, and its seconds to converge.
+    fn tried(seeds: &[u64], checker: &str) -> Vec<(u64, u64)> {
+        let smallest = |seed: &u64| Smallest {
+            plan: Plan { seed: *seed, converge_ns: 60 * SECOND, ..usual(1) },
+            found: Found::default(),
+        };
+        let bucket = Bucket { checker: checker.to_owned(), clause: String::new() };
+        let all = plans(seeds.iter().map(smallest).collect(), 60 * SECOND, &bucket);
+        all.iter().map(|it| (it.plan.seed, it.plan.converge_ns / SECOND)).collect()
+    }
+
+    #[test]
+    fn the_smallest_plan_is_tried_with_less_time_before_a_larger_one() {
+        assert_eq!(tried(&[3, 2, 1], "x"), [(3, 60), (3, 10), (2, 60), (1, 60)]);
+        assert_eq!(tried(&[3, 1], "converge"), [(3, 60), (1, 60)]);
+        assert_eq!(tried(&[3], "x"), [(3, 60), (3, 10), (3, 60)], "the known plan is the last");
+    }
+}
