@@ -7,7 +7,6 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
@@ -27,9 +26,6 @@ const FOLDER: &str = "scenarios/planted/plans";
 
 /// With so many seeds a plan is tried, its own first.
 const SEEDS: u64 = 64;
-
-/// How long the search for a new plan may take.
-const TIME: Duration = Duration::from_secs(110);
 
 /// How much a plan holds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -126,8 +122,7 @@ fn renew(args: &PlantedArgs, bug: Bug) -> Result<(), HarnessError> {
         console::warn(&format!("{bug} is not caught in {}", scenario.name));
         return Ok(());
     };
-    let shrunk =
-        shrink::of_plan(plan_with(bug, &scenario, catch.seed), &catch.checker, jobs, TIME)?;
+    let shrunk = shrink::of_plan(plan_with(bug, &scenario, catch.seed), &catch.checker, jobs)?;
     keep(bug, Path::new(&shrunk.report))
 }
 

@@ -54,6 +54,9 @@ use search::Search;
 /// Where results go, from the workspace root.
 const FOLDER: &str = "target/shrunk";
 
+/// How long a search may take that a sweep or a hunt begins. A failure is to be shown small within two minutes.
+pub(super) const TIME: Duration = Duration::from_secs(110);
+
 /// Looks for the smallest run that fails like the one of a report or a plan.
 pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
     let plan = read(&args.plan, NAMES)?;
@@ -80,18 +83,17 @@ pub(super) fn quietly(
     jobs: usize,
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
-    let shrunk = of_plan(read(report, NAMES)?, checker, jobs, time)?;
+    let shrunk = within(read(report, NAMES)?, checker, jobs, time)?;
     shrunk.teach(report)?;
     Ok(shrunk)
 }
 
-/// The same for a plan that has no report.
-pub(super) fn of_plan(
-    plan: Plan,
-    checker: &str,
-    jobs: usize,
-    time: Duration,
-) -> Result<Shrunk, HarnessError> {
+/// The same for a plan that has no report, within [`TIME`].
+pub(super) fn of_plan(plan: Plan, checker: &str, jobs: usize) -> Result<Shrunk, HarnessError> {
+    within(plan, checker, jobs, TIME)
+}
+
+fn within(plan: Plan, checker: &str, jobs: usize, time: Duration) -> Result<Shrunk, HarnessError> {
     let folder = folder(&plan);
     let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program: Program::SIMULATOR };
     smallest(plan, Some(checker), &folder, bounds, Console::silent())

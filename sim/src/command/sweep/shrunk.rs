@@ -6,7 +6,6 @@
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
-use std::time::Duration;
 
 use super::super::shrink;
 use super::buckets::{Group, Kind, Small};
@@ -15,9 +14,6 @@ use super::tally::count;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::Interrupt;
-
-/// How long the search for the smallest run of a bucket may take.
-const TIME: Duration = Duration::from_secs(110);
 
 /// What is to be done next.
 pub(super) enum Work {
@@ -134,7 +130,7 @@ pub(super) fn can_shrink(verdict: &str) -> bool {
 }
 
 fn small(report: &str, checker: &str, jobs: usize) -> Small {
-    match shrink::quietly(Path::new(report), checker, jobs, TIME) {
+    match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME) {
         Ok(shrunk) => Small::Run(Box::new(shrunk)),
         Err(error) => Small::None(error.to_string()),
     }
@@ -150,7 +146,7 @@ pub(super) fn shrink_rest(
     let mut groups: Vec<&mut Group> =
         groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
     if !groups.is_empty() {
-        let (first, seconds) = (count(groups.len() as u64, "failure"), TIME.as_secs());
+        let (first, seconds) = (count(groups.len() as u64, "failure"), shrink::TIME.as_secs());
         console.say(&format!("shrinks {first}, for at most {seconds} s each"));
     }
     for group in &mut groups {

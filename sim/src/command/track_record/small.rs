@@ -1,6 +1,6 @@
 //! The smallest run that catches a bug, as `cargo sim shrink` finds it.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::super::hunt::plan_with;
 use super::super::shrink;
@@ -8,9 +8,6 @@ use super::kept::{Keeper, Small};
 use super::start::Hunt;
 use crate::console;
 use crate::error::HarnessError;
-
-/// How long the search may take.
-const TIME: Duration = Duration::from_secs(110);
 
 /// Makes the first catch of a bug small, unless that was done before.
 pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), HarnessError> {
@@ -20,7 +17,7 @@ pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), Har
     let plan = plan_with(hunt.bug, hunt.scenario, caught.seed);
     #[allow(clippy::disallowed_methods, reason = "the page shows real time")]
     let begin = Instant::now();
-    let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs, TIME) {
+    let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs) {
         Ok(shrunk) if !hunt.stop.asked() => shrunk,
         Ok(_) => return Ok(()),
         Err(error) => {
