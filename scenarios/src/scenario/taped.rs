@@ -98,7 +98,8 @@ pub(super) fn read(
     }
 }
 
-/// The tables of a list with their times (ns), in the order of time.
+/// The tables of a list with their times (ns), in the order of time. A watch may begin just when the traffic ends: it
+/// listens while the members converge.
 fn in_order<'s>(
     root: &Section<'s>,
     list: &str,
@@ -115,7 +116,7 @@ fn in_order<'s>(
                 .remedy("add a time, such as `at = \"2s\"`")
                 .into());
         };
-        if at_ns >= duration_ns {
+        if at_ns > duration_ns || (at_ns == duration_ns && list != "watch") {
             let (at, whole) = (written(at_ns), written(duration_ns));
             return Err(section
                 .complain("at", format!("the {list} begins at {at}, and the traffic lasts {whole}"))

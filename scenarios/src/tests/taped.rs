@@ -58,6 +58,13 @@ fn every_key_of_a_tape_is_read() {
 }
 
 #[test]
+fn a_watch_may_begin_when_the_traffic_ends() {
+    let tape = read("[[watch]]\nat = '30s'\nwatch = {}").unwrap().tape.unwrap();
+    assert_eq!(tape.watches[0].at_ns, 30 * SECOND);
+    refused("[[watch]]\nwatch = {}\nat = '30001ms'", "and the traffic lasts 30s");
+}
+
+#[test]
 fn what_no_client_can_do_is_refused_at_its_line() {
     let put = format!("{PUT}at = '1s'\n");
     refused(&format!("{PUT}at = '30s'"), "begins at 30s, and the traffic lasts 30s");

@@ -1,6 +1,6 @@
 //! The text of a plan's scenario, table by table: settings, faults, operations and watches.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
@@ -27,7 +27,7 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     if plan.converge_ns != usual.converge_ns {
         cluster.push(key("converge_within", time(plan.converge_ns)));
     }
-    let taped = taped(plan);
+    let taped = taped(plan, duration_ns);
     let mut traffic = vec![key("duration", time(duration_ns))];
     if plan.tape.is_some() && taped.is_empty() {
         traffic.push(key("drawn", false.to_string()));
@@ -93,7 +93,10 @@ fn fault(planned: &PlannedFault, duration_ns: u64) -> Vec<Key> {
 }
 
 /// The tables of the operations and watches that a run of the plan begins.
-fn taped(plan: &Plan) -> String {
+///
+/// A watch whose time is after the traffic begins when the traffic ends. A watch waits for the one before it, and the
+/// reader orders them by time. So the file says these times.
+fn taped(plan: &Plan, duration_ns: u64) -> String {
     let mut text = String::new();
     let Some(tape) = &plan.tape else { return text };
     let traffic = &plan.traffic;
@@ -104,10 +107,14 @@ fn taped(plan: &Plan) -> String {
             table(&mut text, "[[operation]]", operation(step, traffic.deadline_ns));
         }
     }
+    let mut latest_ns: BTreeMap<u16, u64> = BTreeMap::new();
     for Watch { watcher, member, at_ns, watch, .. } in &tape.watches {
-        if u64::from(*watcher) < traffic.watchers && *at_ns < plan.duration_ns {
+        if u64::from(*watcher) < traffic.watchers {
+            let own_ns = if *at_ns < plan.duration_ns { *at_ns } else { duration_ns };
+            let begin_ns = latest_ns.entry(*watcher).or_default();
+            *begin_ns = own_ns.max(*begin_ns);
             let keys = vec![
-                key("at", time(*at_ns)),
+                key("at", time(*begin_ns)),
                 key("member", member.to_string()),
                 key("watcher", watcher.to_string()),
                 key("watch", toml(watch)),

@@ -2,7 +2,7 @@
 
 use mettle_scenarios::fault;
 use mettle_scenarios::settings::Floor;
-use mettle_scenarios::tape::Tape;
+use mettle_scenarios::tape::{Tape, Watch};
 use mettle_scenarios::time::SECOND;
 use mettle_server::probe::NAMES;
 use serde_json::json;
@@ -80,6 +80,24 @@ fn a_scenario_says_the_tape_and_the_steps_of_faults() {
     let late = Plan { tape: Some(serde_json::from_value(tape).unwrap()), ..taped.clone() };
     taped.tape.as_mut().unwrap().steps.truncate(1);
     assert_eq!(again(&late).unwrap(), taped);
+}
+
+#[test]
+fn watches_keep_their_order_and_one_after_the_traffic_stays() {
+    let with_watches = |times_ns: [u64; 3]| {
+        let watch = |(ordinal, at_ns): (u64, u64)| Watch {
+            watcher: 0,
+            ordinal,
+            member: 1,
+            at_ns,
+            watch: json!({ "request": { "key": format!("k{ordinal}") } }),
+        };
+        let tape = Tape { watches: (1..=3).zip(times_ns).map(watch).collect(), ..Tape::default() };
+        Plan { duration_ns: 5 * SECOND, tape: Some(tape), ..plan(HEAD).unwrap() }
+    };
+    let shrunk = with_watches([2 * SECOND, SECOND, 9 * SECOND]);
+    let expected = with_watches([2 * SECOND, 2 * SECOND, 5 * SECOND]);
+    assert_eq!(again(&shrunk).unwrap().tape, expected.tape);
 }
 
 #[test]
