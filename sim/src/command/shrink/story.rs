@@ -22,7 +22,7 @@ use crate::planner;
 
 /// So many seeds are tried after the plan's own.
 const SEEDS: u64 = 20;
-/// So often the time of the traffic is doubled for a reader that refuses it.
+/// So often the time of the traffic is doubled for a reader that asks for more.
 const DOUBLINGS: u32 = 10;
 
 /// Writes the scenario; answers the command that makes it fail, or why there is none.
@@ -67,15 +67,23 @@ fn told(
     name: &str,
     probes: &[&str],
 ) -> Result<(String, Scenario), LoadError> {
-    let lasting = |duration_ns: u64| {
+    let (mut duration_ns, mut doublings) = (plan.duration_ns, 0);
+    loop {
         let text = tables::text(plan, bucket, duration_ns);
-        let read = mettle_scenarios::parse("scenario.toml", name, &text, probes);
-        read.map(|scenario| (text, scenario))
-    };
-    lasting(plan.duration_ns).or_else(|refusal| {
-        let mut longer = (1..=DOUBLINGS).map(|times| plan.duration_ns.max(MILLISECOND) << times);
-        longer.find_map(|duration_ns| lasting(duration_ns).ok()).ok_or(refusal)
-    })
+        match mettle_scenarios::parse("scenario.toml", name, &text, probes) {
+            Err(refusal) if doublings < DOUBLINGS && asks_for_time(&refusal) => {
+                duration_ns = 2 * duration_ns.max(MILLISECOND);
+                doublings += 1;
+            }
+            read => return read.map(|scenario| (text, scenario)),
+        }
+    }
+}
+
+/// Whether longer traffic may mend a refusal. A fault's `for` counts, since it is cut to the time of the traffic.
+fn asks_for_time(refusal: &LoadError) -> bool {
+    let LoadError::Wrong(complaint) = refusal else { return false };
+    ["raise `duration`", "raise `for`"].iter().any(|words| complaint.remedy.contains(words))
 }
 
 #[cfg(test)]

@@ -47,6 +47,17 @@ fn traffic_lasts_longer_where_the_reader_asks_for_it() {
 }
 
 #[test]
+fn only_a_refusal_for_lack_of_time_makes_the_traffic_longer() {
+    let asks = |fault: &str| {
+        let text = format!("{HEAD}[traffic]\nduration = '2s'\n[[fault]]\nat = '1s'\n{fault}");
+        asks_for_time(&mettle_scenarios::parse("x", "x", &text, NAMES).unwrap_err())
+    };
+    assert!(asks("kind = 'rollback'\nage = '7s'"));
+    assert!(asks("kind = 'flap'\nfor = '1s'\ncut = '1s'"));
+    assert!(!asks("kind = 'kill'\ntarget = 'm5'"));
+}
+
+#[test]
 fn a_scenario_says_the_tape_and_the_steps_of_faults() {
     let text = format!(
         "{HEAD}retention = 3\n[traffic]\ndepth = 2\n[service]\ntrials = false\n\
