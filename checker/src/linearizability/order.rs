@@ -155,7 +155,8 @@ fn replayed(
             Ending::Exhausted(failure, steps, store) => (With::Exhausted(failure, steps), store),
         };
     }
-    let without = Replay::new(answers, store, budget).run();
+    let hints = (matches!(with, With::Refuted(..)) && !ops.goes_on).then_some(&watch_evidence);
+    let without = Replay::new(answers, store, budget).with_hints(hints).run();
     weigh(ops, indeterminate, with, without)
 }
 

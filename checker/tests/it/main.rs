@@ -11,5 +11,6 @@ mod initial_store;
 mod legal_histories;
 mod many_lost_puts;
 mod minimal_evidence;
+mod one_wrong_watcher;
 mod soak;
 mod world;

@@ -14,6 +14,7 @@ use super::Replay;
 use super::choice_point::ChoicePoint;
 use crate::history::{EventType, PlainOp};
 use crate::linearizability::key_fit::Fit;
+use crate::linearizability::watch_evidence::WatchEvidence;
 
 /// What another hole may lose if this hole uses a write.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +46,7 @@ struct Gathered {
 impl Replay<'_, '_> {
     /// Opens a choice point for a hole.
     pub(super) fn open_choice_point(&mut self, hole: i64) {
-        let point = if let Some(mut pool) = self.named_candidates(hole) {
+        let mut point = if let Some(mut pool) = self.named_candidates(hole) {
             let matched = self.survey.as_ref().and_then(|survey| survey.writers.get(&hole));
             if let Some(place) = matched.and_then(|own| pool.iter().position(|one| one == own)) {
                 pool[..=place].rotate_right(1);
@@ -64,7 +65,22 @@ impl Replay<'_, '_> {
             point.unfit_keys = gathered.unfit_keys;
             point
         };
+        if let Some(hinted) = self.hinted(hole) {
+            point.pool.retain(|number| *number != hinted);
+            point.pool.insert(0, hinted);
+        }
         self.push_point(point);
+    }
+
+    /// The unused write that a hint names for a hole at which no answer shows a value.
+    fn hinted(&self, hole: i64) -> Option<u32> {
+        let hints = self.hints.filter(|_| self.answer_evidence.at_hole(hole).is_empty())?;
+        let in_time = self.in_time(hole);
+        self.watched(hints, hole)?.into_iter().find(|number| {
+            *number < in_time
+                && self.could_make(*number, hole)
+                && self.used[*number as usize].is_none()
+        })
     }
 
     /// The writes that evidence names for a hole, and that can have made it. None without evidence.
@@ -86,7 +102,12 @@ impl Replay<'_, '_> {
         if let Some(key) = self.answer_evidence.born_at(hole) {
             return Some(self.indeterminate.putters(key, None));
         }
-        let (_, received) = self.watch_evidence?.at(hole).first()?;
+        self.watched(self.watch_evidence?, hole)
+    }
+
+    /// The writes that can have made the first event of a hole. None without an event.
+    fn watched(&self, watch_evidence: &WatchEvidence<'_, '_>, hole: i64) -> Option<Vec<u32>> {
+        let (_, received) = watch_evidence.at(hole).first()?;
         let kv = &received.event.kv;
         Some(match received.event.kind {
             EventType::Put => self.indeterminate.putters(&kv.key, Some(&kv.value)),

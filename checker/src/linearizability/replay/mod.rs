@@ -63,6 +63,8 @@ pub(crate) struct Replay<'a, 'b> {
     pub(super) indeterminate: &'b IndeterminateWrites<'a>,
     pub(super) answer_evidence: &'b AnswerEvidence<'a, 'b>,
     pub(super) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
+    /// Watch events that do not bind, and say which candidate to try first.
+    hints: Option<&'b WatchEvidence<'a, 'b>>,
     /// At index i: the time by which the write of revision base + 1 + i was called.
     pub(super) called_by: Vec<u64>,
     /// The last revision to reach.
@@ -103,6 +105,7 @@ impl<'a, 'b> Replay<'a, 'b> {
             indeterminate,
             answer_evidence,
             watch_evidence,
+            hints: None,
             called_by: Vec::new(),
             top,
             first_hole: hole.unwrap_or(ops.top + 1),
@@ -123,6 +126,12 @@ impl<'a, 'b> Replay<'a, 'b> {
         };
         replay.bound_calls();
         replay
+    }
+
+    /// Lets the events of watchers that were refuted choose among candidates. One wrong event then does not make the
+    /// order contradict all the right ones.
+    pub(crate) fn with_hints(self, hints: Option<&'b WatchEvidence<'a, 'b>>) -> Self {
+        Replay { hints, ..self }
     }
 
     /// The steps so far, with what conflict sets took: the bound on steps is to bound the time.
