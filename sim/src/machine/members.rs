@@ -236,7 +236,7 @@ impl Cluster {
     }
 
     /// The process of each member that runs.
-    pub(super) fn processes(&self) -> Vec<(Member, u32)> {
+    pub fn processes(&self) -> Vec<(Member, u32)> {
         let members = self.members();
         let running = members.iter();
         running.filter_map(|(member, it)| Some((*member, it.child.as_ref()?.id()))).collect()

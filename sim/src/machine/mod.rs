@@ -34,6 +34,8 @@ mod process;
 #[cfg(not(madsim))]
 mod proxy;
 #[cfg(not(madsim))]
+mod queued;
+#[cfg(not(madsim))]
 mod relay;
 #[cfg(not(madsim))]
 mod stalls;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use mettle_checker::service::FaultSpan;
 
+use super::queued::Queued;
 use crate::clock::Now;
 
 /// From one trial to the next.
@@ -32,28 +33,33 @@ pub struct Stalls {
 }
 
 impl Stalls {
-    /// Wakes up and writes a little, again and again, beside the members' data.
+    /// Wakes up and writes a little, again and again, beside the members' data. Each time it also asks how long the
+    /// threads of `processes` waited for a processor: the kernel favours a thread that sleeps as much as this one.
     #[allow(clippy::disallowed_methods, reason = "it measures the machine, not the run")]
-    pub fn watch(now: Now, folder: &Path) -> io::Result<Stalls> {
+    pub fn watch(
+        now: Now,
+        folder: &Path,
+        processes: impl Fn() -> Vec<u32> + Send + 'static,
+    ) -> io::Result<Stalls> {
         let mut file = File::create(folder.join("trial"))?;
         let stalls = Stalls::default();
         let own = stalls.clone();
         std::thread::spawn(move || {
-            let mut from_ns = now.ns();
+            let (mut from_ns, mut queued) = (now.ns(), Queued::default());
             // Where nothing can be written any more, the run is over, or it fails by itself.
             while file.write_all(b"x").and_then(|()| file.sync_data()).is_ok() {
                 std::thread::sleep(PAUSE);
                 let to_ns = now.ns();
-                own.tried(from_ns, to_ns);
+                own.tried(from_ns, to_ns, queued.since_last_ns(&processes()));
                 from_ns = to_ns;
             }
         });
         Ok(stalls)
     }
 
-    /// A trial began and ended.
-    fn tried(&self, from_ns: u64, to_ns: u64) {
-        if to_ns - from_ns <= PAUSE.as_nanos() as u64 + USUAL_NS {
+    /// A trial began and ended. The threads of one process waited so long for a processor meanwhile.
+    fn tried(&self, from_ns: u64, to_ns: u64, queued_ns: u64) {
+        if to_ns - from_ns <= PAUSE.as_nanos() as u64 + USUAL_NS && queued_ns <= USUAL_NS {
             return;
         }
         let mut all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,13 +111,17 @@ mod tests {
             (second + 200_000_000, second + 400_000_000),
             (3 * second, 4 * second),
         ] {
-            stalls.tried(from_ns, to_ns);
+            stalls.tried(from_ns, to_ns, 0);
         }
+        stalls.tried(4 * second, 4 * second + 100_000_000, USUAL_NS + 1);
         stalls.has_started(700);
         stalls.has_started(500);
         let spans: Vec<_> =
             stalls.strikes(3).iter().map(|span| (span.start_ns, span.end_ns)).collect();
-        assert_eq!(spans, [(0, 700), (second, second + 400_000_000), (3 * second, 4 * second)]);
-        assert_eq!(stalls.total_ns(), 1_400_000_000);
+        assert_eq!(
+            spans,
+            [(0, 700), (second, second + 400_000_000), (3 * second, 4 * second + 100_000_000)]
+        );
+        assert_eq!(stalls.total_ns(), 1_500_000_000);
     }
 }

@@ -51,8 +51,13 @@ async fn stages(
     let streams = Streams::new(plan.seed);
     let (environment, proxies) =
         Environment::new(streams, trace, plan.members, &server.data.join("clients"))?;
-    let stalls = Stalls::watch(environment.now(), &server.data)?;
+    let data = server.data.clone();
     let cluster = Cluster::start(&plan, &environment, server, proxies)?;
+    let members = cluster.clone();
+    let stalls = Stalls::watch(environment.now(), &data, move || {
+        let members = members.processes().into_iter().map(|(_, process)| process);
+        members.chain([std::process::id()]).collect()
+    })?;
     let (recorder, ledger, observer) =
         (Recorder::default(), Ledger::default(), Observer::default());
     listed::tell(&recorder, &environment.trace);
