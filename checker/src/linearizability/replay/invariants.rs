@@ -96,7 +96,7 @@ mod tests {
         Header, History, Origin, PutRequest, PutResponse, Record, Request, Response,
     };
     use crate::linearizability::JudgedRange;
-    use crate::linearizability::answer_evidence::AnswerEvidence;
+    use crate::linearizability::answer_evidence::{AnswerEvidence, Answers};
     use crate::linearizability::followed::ambiguity::Writer;
     use crate::linearizability::indeterminate::IndeterminateWrites;
     use crate::linearizability::key_timeline::Need;
@@ -124,7 +124,7 @@ mod tests {
         let history = History { origin: Origin::default(), records };
         let ops = Ops::new(&history, &[], &JudgedRange::whole(1)).expect("places");
         let indeterminate = IndeterminateWrites::new(&ops);
-        let answer_evidence = AnswerEvidence::new(&ops, &indeterminate);
+        let answer_evidence = AnswerEvidence::new(&ops, &indeterminate, Answers::OfQuorum);
         let input = Input {
             ops: &ops,
             indeterminate: &indeterminate,
