@@ -62,7 +62,7 @@ enum Command {
     List(ListArgs),
     /// Write a scenario file to begin with
     New(NewArgs),
-    /// Print the faults that a seed draws, without a run
+    /// Print the faults that a seed draws and the operations that a file lists, without a run
     Plan(PlanArgs),
     /// Print the faults that a scenario can name
     Faults(FaultsArgs),

@@ -74,6 +74,11 @@ impl Kind {
         read: |_| unreachable!("a row names how its keys are read"),
     };
 
+    /// Whether the fault is a trap. A trap may be over as soon as it is armed.
+    pub fn is_trap(&self) -> bool {
+        self.lasts == Lasts::UntilNext
+    }
+
     /// How long it lasts when `for` is absent, in words.
     pub fn lasts_in_words(&self) -> String {
         match self.lasts {

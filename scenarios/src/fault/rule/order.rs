@@ -3,7 +3,6 @@
 use super::{FaultRule, Story};
 use crate::error::LoadError;
 use crate::fault::Trigger;
-use crate::fault::kind::Lasts;
 use crate::reader::Section;
 use crate::time::written;
 
@@ -130,8 +129,7 @@ fn begins(all: &[Placed<'_>], at: usize, earliest: &mut [Begins]) -> Option<u64>
     if let Some(before) = *before {
         ns = begins(all, before, earliest)?;
         let before = all[before].rule;
-        // A trap may be over as soon as it is armed.
-        if rule.after.is_none() && before.fault.kind().lasts != Lasts::UntilNext {
+        if rule.after.is_none() && !before.fault.kind().is_trap() {
             ns += before.lasts.min_ns;
         }
     }

@@ -1,0 +1,129 @@
+//! `plan`: what a seed makes of a scenario, without running it.
+
+mod order;
+
+use std::fmt::Write as _;
+
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::Fault;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::tape::{Step, Tape, Watch};
+use mettle_scenarios::time::{MILLISECOND, written};
+use serde_json::Value;
+
+use super::chosen::one_scenario;
+use crate::args::PlanArgs;
+use crate::console::Console;
+use crate::error::HarnessError;
+use crate::planner;
+
+/// The most operations and watches that have a line.
+const LISTED_MOST: usize = 20;
+
+/// Prints the faults that a seed draws, and the operations and watches that the file lists; with `--json` the
+/// whole plan, which `run` takes.
+pub(crate) fn plan(args: &PlanArgs, console: Console) -> Result<u8, HarnessError> {
+    let (_, scenario) = one_scenario(&args.scenario)?;
+    let plan = planner::plan(&scenario, args.seed, &args.plant);
+    let page = if args.json { plan.print() } else { page(&plan) };
+    console.say(page.trim_end());
+    Ok(0)
+}
+
+fn page(plan: &Plan) -> String {
+    let seconds = plan.duration_ns as f64 / 1e9;
+    let (members, clients) = (plan.members, plan.traffic.clients);
+    let mut page = format!(
+        "{}  seed {}  {members} members, {clients} clients, {seconds:.0} s\n",
+        plan.scenario, plan.seed
+    );
+    let mut above = None;
+    for (from_ns, planned) in order::causal(&plan.faults) {
+        let before = order::step_before(&plan.faults, planned);
+        // `then` speaks of the line above. A step that stands elsewhere names the step before.
+        let apart = before.filter(|before| Some(before.id) != above);
+        let when = match &planned.start {
+            Some(_) if before.is_some() && apart.is_none() => "then".to_owned(),
+            Some(_) => format!("from {}", moment(from_ns)),
+            None => moment(from_ns),
+        };
+        let _ = writeln!(page, "  {when:>13}  {}", what(planned, apart));
+        above = Some(planned.id);
+    }
+    if plan.faults.is_empty() {
+        page += "  no faults\n";
+    }
+    if let Some(tape) = &plan.tape {
+        page += &listed(tape);
+    }
+    page
+}
+
+/// A line for each of the first operations and watches, in the order of time, and a count of the rest.
+fn listed(tape: &Tape) -> String {
+    let steps = tape.steps.iter().map(|Step { name, member, at_ns, op, request, .. }| {
+        (*at_ns, format!("operation {name} at m{member}: {op} {request}"))
+    });
+    let watches = tape.watches.iter().map(|Watch { watcher, member, at_ns, watch, .. }| {
+        (*at_ns, format!("watcher {watcher} at m{member}: {watch}"))
+    });
+    let mut all: Vec<(u64, String)> = steps.chain(watches).collect();
+    all.sort_by_key(|(at_ns, _)| *at_ns);
+    let mut lines = String::new();
+    for (at_ns, line) in all.iter().take(LISTED_MOST) {
+        let _ = writeln!(lines, "  {:>13}  {line}", moment(*at_ns));
+    }
+    if all.len() > LISTED_MOST {
+        let _ = writeln!(lines, "  and {} more; --json has them all", all.len() - LISTED_MOST);
+    }
+    lines
+}
+
+/// `7.213 s`
+fn moment(ns: u64) -> String {
+    format!("{:.3} s", ns as f64 / 1e9)
+}
+
+/// `slow_disk of leader for 5s, after leader_elected, delay 2s: factor 20`
+fn what(planned: &PlannedFault, follows: Option<&PlannedFault>) -> String {
+    let PlannedFault { fault, target, duration_ns, .. } = planned;
+    let mut line = format!("{} of {target}", fault.word());
+    if *duration_ns > 0 {
+        line = line + " for " + &rounded(*duration_ns);
+    }
+    if let Some(name) = &planned.name {
+        let _ = write!(line, ", called {name}");
+    }
+    if let Some(before) = follows {
+        let _ = write!(line, ", follows {}", before.fault.word());
+    }
+    if let Some(trigger) = planned.trigger() {
+        let _ = write!(line, ", after {trigger}");
+    }
+    if let Some(start) = planned.start.as_ref().filter(|start| start.delay_ns > 0) {
+        let _ = write!(line, ", delay {}", rounded(start.delay_ns));
+    }
+    let settings = settings(fault);
+    if !settings.is_empty() {
+        line = line + ": " + &settings.join(", ");
+    }
+    line
+}
+
+/// The fault's own numbers and words, as the plan has them.
+fn settings(fault: &Fault) -> Vec<String> {
+    let Ok(Value::Object(fields)) = serde_json::to_value(fault) else { return Vec::new() };
+    let own = fields.iter().filter(|(name, _)| *name != "kind");
+    own.map(|(name, value)| match (name.strip_suffix("_ns"), value.as_u64()) {
+        (Some(name), Some(ns)) => format!("{name} {}", rounded(ns)),
+        _ => format!("{name} {}", value.to_string().trim_matches('"')),
+    })
+    .collect()
+}
+
+fn rounded(ns: u64) -> String {
+    written(ns.next_multiple_of(MILLISECOND))
+}
+
+#[cfg(test)]
+mod tests;
