@@ -90,6 +90,32 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
     assert!(matches!(**why, Fatal::LogBehindState { last: 0, .. }), "{why}");
 }
 
+/// redb gives its file a length first, and its magic number last.
+#[tokio::test]
+async fn a_half_made_state_is_damage_only_where_a_member_has_begun() {
+    let mut config = config(free_addr(), free_addr());
+    let any = SocketAddr::from(([127, 0, 0, 1], 0));
+    (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
+    let [first, later] = ["half-made", "half-made-later"].map(folder);
+    for dir in [&first, &later] {
+        std::fs::create_dir_all(dir).unwrap();
+        std::fs::write(dir.join("state.redb"), vec![0; 73_728]).unwrap();
+    }
+    let platform = real::platform(&first).unwrap();
+    let (clock, members) = (platform.clock.clone(), first.join("members"));
+    let begun = async {
+        while !members.exists() {
+            clock.sleep(Duration::from_millis(10)).await;
+        }
+    };
+    server::run(config.clone(), platform, begun).await.unwrap();
+
+    std::fs::copy(&members, later.join("members")).unwrap();
+    let platform = real::platform(&later).unwrap();
+    let ended = server::run(config, platform, clock.sleep(Duration::from_mins(1))).await;
+    assert!(matches!(ended, Err(Fatal::StartsAnew(_))), "{ended:?}");
+}
+
 #[tokio::test]
 async fn a_member_whose_port_is_taken_leaves_no_identity_behind() {
     let dir = folder("port-taken");
