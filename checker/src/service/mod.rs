@@ -109,6 +109,8 @@ pub struct FaultSpan {
     pub degrades: bool,
     /// Whether connections between members broke at its begin, and both ends heard of it.
     pub breaks: bool,
+    /// Whether a leader among those whom it struck is told to hand its office over.
+    pub hands_over: bool,
     /// Begin (ns).
     pub start_ns: u64,
     /// End (ns); `u64::MAX` if it held to the end.

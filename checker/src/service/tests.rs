@@ -112,8 +112,9 @@ impl Told {
             group: group.to_vec(),
             rest: rest.to_vec(),
             strikes: Strikes::Members,
-            degrades: what.starts_with("slow"),
+            degrades: what.starts_with("slow") || what.starts_with("move_leader"),
             breaks: what.starts_with("reset"),
+            hands_over: what.starts_with("move_leader"),
             start_ns: held_ms.start * MS,
             end_ns: held_ms.end * MS,
         });
@@ -409,6 +410,26 @@ fn a_leader_gives_way_to_a_term_that_is_older_than_its_office() {
     assert_eq!(told.broken(), [""; 0]);
     told.leader(1, 50_000);
     assert_eq!(told.broken(), [LEADER], "once is enough");
+}
+
+/// The heir stored its term and died before anybody heard of that term.
+#[test]
+fn a_leader_gives_way_to_the_term_of_an_heir_that_comes_back() {
+    let story = |asked: &str, member: u64, killed_ms: u64| {
+        let mut told = calm();
+        told.fault(asked, &[member], &[], 20_000..22_000);
+        told.fault("kill of m3", &[3], &[], killed_ms..35_000);
+        told.leader(1, 35_200);
+        told
+    };
+    let mut told = story("move_leader of m1", 1, 20_010);
+    assert_eq!(told.broken(), [""; 0]);
+    told.leader(1, 50_000);
+    assert_eq!(told.broken(), [LEADER], "once is enough");
+    assert_eq!(story("move_leader of m1", 1, 19_000).broken(), [LEADER], "it was down before");
+    assert_eq!(story("move_leader of m1", 1, 23_000).broken(), [LEADER], "the handover was over");
+    assert_eq!(story("move_leader of m2", 2, 20_010).broken(), [LEADER], "m2 did not lead");
+    assert_eq!(story("slow disk of m1", 1, 20_010).broken(), [LEADER], "nobody was told to");
 }
 
 /// A member that was paused while it stood for election hears of its votes when another one leads already.

@@ -1,7 +1,7 @@
 //! Whom a fault keeps from serving, and from being served: what the judge of the service is told.
 
 use mettle_checker::service::{FaultSpan, Strikes};
-use mettle_scenarios::fault::{Between, Fault, Hinders, NetworkFault, Reset};
+use mettle_scenarios::fault::{Between, Fault, Hinders, NetworkFault, OperatorAct, Reset};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::member::Member;
@@ -20,6 +20,8 @@ struct Strike {
     degrades: bool,
     /// Whether connections between members break, and both ends hear of it.
     breaks: bool,
+    /// Whether a leader among those who are struck is told to hand its office over.
+    hands_over: bool,
 }
 
 /// What a fault strikes from now on. One that acts on links to members and to clients strikes both.
@@ -52,15 +54,15 @@ pub(super) fn learner(member: Member, start_ns: u64) -> FaultSpan {
 
 /// A member goes on, and hands over first if it leads.
 fn hands_over(member: Member) -> Strike {
-    Strike { group: vec![member], degrades: true, ..Strike::default() }
+    Strike { group: vec![member], degrades: true, hands_over: true, ..Strike::default() }
 }
 
 fn span(what: &str, strike: Strike, start_ns: u64) -> FaultSpan {
-    let Strike { group, rest, strikes, degrades, breaks } = strike;
+    let Strike { group, rest, strikes, degrades, breaks, hands_over } = strike;
     let numbers = |some: Vec<Member>| some.into_iter().map(|m| u64::from(u32::from(m))).collect();
     let (group, rest) = (numbers(group), numbers(rest));
     let (what, end_ns) = (what.to_owned(), u64::MAX);
-    FaultSpan { what, group, rest, strikes, degrades, breaks, start_ns, end_ns }
+    FaultSpan { what, group, rest, strikes, degrades, breaks, hands_over, start_ns, end_ns }
 }
 
 fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
@@ -75,7 +77,10 @@ fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
     match fault.kind().hinders {
         Hinders::Nothing => Vec::new(),
         Hinders::Group => vec![at_group(Strikes::Members)],
-        Hinders::GroupSlowed => vec![slowed(at_group(Strikes::Members))],
+        Hinders::GroupSlowed => {
+            let hands_over = matches!(fault, Fault::Operator(OperatorAct::MoveLeader));
+            vec![Strike { hands_over, ..slowed(at_group(Strikes::Members)) }]
+        }
         Hinders::EachInTurn => group.into_iter().map(hands_over).collect(),
         Hinders::Everybody => vec![all()],
         Hinders::EverybodySlowed => vec![slowed(all())],
@@ -109,7 +114,7 @@ fn strikes(fault: &Fault, resolved: &ResolvedTarget) -> Vec<Strike> {
 
 #[cfg(test)]
 mod tests {
-    use mettle_scenarios::fault::{ClientFault, CutFault, LinkFault, OperatorAct};
+    use mettle_scenarios::fault::{ClientFault, CutFault, LinkFault};
 
     use super::*;
 
@@ -147,6 +152,14 @@ mod tests {
         let struck = strikes(&Fault::Operator(OperatorAct::Defragment), &resolved);
         let alone = |one: &Strike| one.degrades && one.rest.is_empty() && one.group.len() == 1;
         assert!(struck.len() == 3 && struck.iter().all(alone), "{struck:?}");
+    }
+
+    #[test]
+    fn a_leader_that_is_moved_hands_over() {
+        let resolved =
+            ResolvedTarget { group: vec![Member::new(2)], rest: Vec::new(), link: false };
+        let struck = strikes(&Fault::Operator(OperatorAct::MoveLeader), &resolved);
+        assert!(struck.len() == 1 && struck[0].hands_over && struck[0].degrades, "{struck:?}");
     }
 
     #[test]
