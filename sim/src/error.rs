@@ -271,7 +271,7 @@ pub enum HarnessError {
     InChild { reason: String, trace: Vec<String> },
     /// A child process ended without an answer.
     #[error("the child process {exit}{}", indented(.complaints))]
-    Unanswered { exit: String, complaints: Vec<String> },
+    Unanswered { exit: String, has_aborted: bool, complaints: Vec<String> },
     /// The plan did not arrive on standard input.
     #[error("cannot read the plan: {cause}")]
     NoPlan { cause: io::Error },

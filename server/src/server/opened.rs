@@ -58,7 +58,7 @@ impl Opened {
         let (mut wal, recovered) = log?;
         tell(&recovered);
         let store = match store {
-            Err(fatal) if recovered.is_fresh() && !planted!("S44") => {
+            Err(fatal) if recovered.is_fresh() && !planted!("S41") => {
                 Box::pin(make_state_again(fatal, config, platform, identity)).await?
             }
             store => store?,

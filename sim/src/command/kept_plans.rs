@@ -145,7 +145,14 @@ fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
         let clean = Plan { seed, ..kept.clone() };
         let planted = Plan { plants: vec![Plant { bug: row.bug, member: None }], ..clean.clone() };
         let planted = RunJob { steps: Some(shrink::STEPS), ..RunJob::new(planted) };
-        let Some(Catch { checker, .. }) = caught(parent::run(&planted).verdict?) else { continue };
+        let checker = match parent::run(&planted).verdict {
+            // A member that panics while it unwinds takes the process of the run with it.
+            Err(HarnessError::Unanswered { has_aborted: true, .. }) => "no_panic".to_owned(),
+            verdict => {
+                let Some(Catch { checker, .. }) = caught(verdict?) else { continue };
+                checker
+            }
+        };
         row.checker = Some(checker);
         let verdict = parent::run(&RunJob::new(clean)).verdict?;
         return Ok((verdict.verdict != Status::Pass).then(|| {

@@ -211,7 +211,11 @@ fn answer(said: &[u8], exit: Exit, complained: &str) -> Result<Judged, HarnessEr
         Some(Ok(Answer::Judged(judged))) if exit == Exit::Code(0) => Ok(*judged),
         Some(Ok(Answer::Stopped { page })) => Err(HarnessError::Stopped { page }),
         Some(Ok(Answer::Harness { reason, trace })) => Err(HarnessError::InChild { reason, trace }),
-        _ => Err(HarnessError::Unanswered { exit: exit.to_string(), complaints: tail(complained) }),
+        _ => Err(HarnessError::Unanswered {
+            exit: exit.to_string(),
+            has_aborted: exit == Exit::Signal(libc::SIGABRT),
+            complaints: tail(complained),
+        }),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The plans of `scenarios/regressions/`: the server passes each, and a plan still reaches the bug that it is kept for.
 //!
-//! Timing changes with the server, and a plan may then pass for no good reason. That shows only where the old bug is
-//! planted again. The track record names such a bug in the row of its plan, as "planted S5".
+//! Timing changes with the server, and a plan may then pass for no good reason. So each old bug is planted
+//! again, and the track record names that bug in the row of its plan, as "planted S5".
 //!
 //! The plans and stories of `scenarios/planted/` are named after their bugs.
 
@@ -13,11 +13,14 @@ use mettle_scenarios::planted::Bug;
 
 use super::simulated::{output, root, simulator, succeeds, told};
 
-/// Runs a plan that was kept because it once failed; and once more with its bug awake, if that is planted.
+/// Runs a plan that was kept because it once failed; and once more with its bug awake.
 pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("run").arg(plan))?;
-    // `of_planted_bugs` wakes a bug whose kept plan this is.
-    let Some(bug) = planted_for(plan)?.filter(|bug| !bug.is_regression()) else { return Ok(()) };
+    let bug = planted_for(plan)?;
+    if plan.with_extension("").ends_with(bug.scenario()) {
+        // This is the bug's kept plan, and `of_planted_bugs` wakes the bug in it.
+        return Ok(());
+    }
     let mut run = Command::new(simulator()?);
     let ended = output(run.arg("run").arg(plan).args(["--plant", bug.name()]))?;
     if ended.status.code() == Some(1) {
@@ -41,12 +44,15 @@ pub(super) fn by_hand(story: &Path) -> Result<(), Failed> {
 }
 
 /// The planted bug that the track record names beside a plan. Every plan has a row there.
-fn planted_for(plan: &Path) -> Result<Option<Bug>, Failed> {
+fn planted_for(plan: &Path) -> Result<Bug, Failed> {
     let record = std::fs::read_to_string(root().join("scenarios/regressions/README.md"))?;
     let name = format!("`{}`", plan.file_name().unwrap_or_default().display());
     let rest = record.lines().find_map(|row| Some(row.split_once(&name)?.1));
     let rest = rest.ok_or_else(|| format!("scenarios/regressions/README.md has no {name}"))?;
-    let Some((_, words)) = rest.split_once("planted ") else { return Ok(None) };
+    let remedy = "remedy: plant the bug again, as the end of scenarios/regressions/README.md says";
+    let (_, words) = rest
+        .split_once("planted ")
+        .ok_or_else(|| format!("the row of {name} names no planted bug\n{remedy}"))?;
     let bug: String = words.chars().take_while(char::is_ascii_alphanumeric).collect();
-    Ok(Some(bug.parse()?))
+    Ok(bug.parse()?)
 }
