@@ -29,7 +29,12 @@ impl Server {
     pub(super) fn last_words(&self, member: Member) -> String {
         let log = std::fs::read(self.log(member)).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
-        log.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing").to_owned()
+        // A program in Go says why it panics, and then lists its stack.
+        let mut said = log.lines().rev().filter(|line| !line.trim().is_empty());
+        let last = said.next().unwrap_or("it said nothing");
+        let panic =
+            said.find(|line| line.starts_with("panic: ")).filter(|_| last.starts_with('\t'));
+        panic.unwrap_or(last).to_owned()
     }
 
     /// Starts a member's process, which the kernel kills when this one ends.
