@@ -222,17 +222,17 @@ macro_rules! probe {
 
 /// Whether a planted bug is awake: `if planted!("R2") { … }`. Constant `false` in a plain build.
 ///
-/// The bug has a row in `scenarios/PLANTED.md`, which says who catches it.
+/// The bug has a row in `scenarios/PLANTED.md`, which says who catches it. With several names, any of them counts.
 #[macro_export]
 macro_rules! planted {
-    ($bug:literal) => {{
+    ($($bug:literal),+) => {{
         #[cfg(planted)]
         {
-            const _: () = assert!(
+            $(const _: () = assert!(
                 $crate::probe::contains($crate::probe::PLANTED, concat!("\n| ", $bug, " |")),
                 "the bug must have a row in scenarios/PLANTED.md"
-            );
-            $crate::probe::planted($bug)
+            );)+
+            $($crate::probe::planted($bug))||+
         }
         #[cfg(not(planted))]
         {

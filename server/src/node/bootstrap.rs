@@ -41,7 +41,7 @@ fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
         return Verdict::Removed(peer);
     }
     let known = answers.iter().find(|(_, said)| said.life.incarnation != 0);
-    if let Some((&peer, _)) = known.filter(|_| !planted!("S2") && !planted!("S12")) {
+    if let Some((&peer, _)) = known.filter(|_| !planted!("S2", "S12")) {
         return Verdict::Known(peer);
     }
     let quorum = members / 2 + 1;

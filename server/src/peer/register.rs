@@ -168,7 +168,7 @@ impl Register {
         let checked = check(member, published, beginning.life)
             .and_then(|()| check(member, met.beginning.life, beginning.life))
             .and_then(|()| met.check(member, beginning));
-        if checked.is_err() && !planted!("S2") && !planted!("S12") {
+        if checked.is_err() && !planted!("S2", "S12") {
             probe!("peer with another disk refused");
             return checked;
         }

@@ -54,7 +54,7 @@ impl Whereabouts {
     /// tried again where the stream `has_held` for a while.
     pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
         // With S25 too: a member on the disk of another would be found by its word.
-        if planted!("S40") || planted!("S25") {
+        if planted!("S40", "S25") {
             return;
         }
         self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));

@@ -44,7 +44,7 @@ impl Redb {
         let db = seen.told(|| {
             Ok(Database::builder()
                 .set_cache_size(cache_bytes)
-                .set_check_integrity_on_open(!planted!("M30") && !planted!("S28"))
+                .set_check_integrity_on_open(!planted!("M30", "S28"))
                 .create_with_backend(backend)?)
         })?;
         let is_new = db.begin_read()?.list_tables()?.next().is_none();

@@ -55,7 +55,7 @@ impl StateFile for Summed {
             let (Some(known), found) = (sums.get(number), sum(block)) else { continue };
             match known.load(Ordering::Relaxed) {
                 UNKNOWN => known.store(found, Ordering::Relaxed),
-                known if known == found || is_believed() => {}
+                known if known == found || planted!("M30", "S22", "S28") => {}
                 known => {
                     probe!("block of the state file is not what it was");
                     let why =
@@ -98,11 +98,6 @@ impl fmt::Debug for Summed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.file.fmt(f)
     }
-}
-
-/// Whether a planted bug takes each block as it comes.
-fn is_believed() -> bool {
-    [planted!("M30"), planted!("S22"), planted!("S28")].contains(&true)
 }
 
 /// The blocks that lie as a whole in these bytes, by number.
