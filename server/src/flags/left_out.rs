@@ -231,6 +231,8 @@ mod tests {
             - As in etcd, members come and go only where enough voters have been connected to whoever is asked for 5 s. \
             Here the leader looks once more: a voter that does not answer it within two election timeouts counts as gone.\n\
             - `mettled` and etcd cannot be members of one cluster.\n\
+            - A founder that first starts after the cluster has begun asks whether it has lost its disk. \
+            In a cluster of three, both others have to answer once; etcd's founder begins without them.\n\
             - A learner serves every request; etcd's serves serializable reads alone.\n\
             - A leader that is removed hands leadership over first.\n\
             - A member that joins (`--initial-cluster-state existing`) asks the others until one knows it. It needs the peer \

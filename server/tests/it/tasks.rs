@@ -265,14 +265,24 @@ async fn a_member_stops_in_every_phase_of_its_start() {
 #[tokio::test]
 async fn a_member_stops_while_it_leaves_word_of_damage() {
     let dir = empty_dir("word-hangs");
-    std::fs::create_dir_all(&dir).unwrap();
-    std::fs::write(dir.join("state.redb"), [7; 8192]).unwrap();
-    let served = start_in(&dir, WORD_HANGS);
-    let clock = served.platform.clock.clone();
-    while served.mode.load(Ordering::Relaxed) != WAITS_FOR_WORD {
-        assert!(!served.ended.is_finished(), "{:?}", served.ended.await);
+    // Only a member that has begun takes such a state for damage.
+    let (first, later) = (start_in(&dir, FINE), empty_dir("word-hangs-later"));
+    let clock = first.platform.clock.clone();
+    while !dir.join("members").exists() {
+        assert!(!first.ended.is_finished(), "{:?}", first.ended.await);
         clock.sleep(Duration::from_millis(20)).await;
     }
+    std::fs::create_dir_all(&later).unwrap();
+    std::fs::copy(dir.join("members"), later.join("members")).unwrap();
+    std::fs::write(later.join("state.redb"), [7; 8192]).unwrap();
+    let served = start_in(&later, WORD_HANGS);
+    let waits = async {
+        while served.mode.load(Ordering::Relaxed) != WAITS_FOR_WORD && !served.ended.is_finished() {
+            clock.sleep(Duration::from_millis(20)).await;
+        }
+    };
+    assert!(timeout(&*clock, Duration::from_mins(1), waits).await.is_ok(), "no word is left");
+    assert!(!served.ended.is_finished(), "{:?}", served.ended.await);
     served.stop.send(()).unwrap();
     let ended = timeout(&*clock, Duration::from_secs(30), served.ended).await;
     assert!(matches!(ended, Ok(Ok(Err(Fatal::NotStopped(_))))), "{ended:?}");
