@@ -5,7 +5,9 @@
 //! snapshot, and the member could not tell its clients what became of their writes. The last 32 MiB stay in any case:
 //! whoever follows does not know how far the others are, and may lead next.
 //!
-//! In all that, the log takes 128 MiB at most: a minute of 5000 writes a second, with values of 256 bytes.
+//! In all that, the log takes 128 MiB at most: a minute of 5000 writes a second, with values of 256 bytes. A large
+//! snapshot is on its way for longer, and would be followed by another. So from its begin until its receiver has
+//! caught up, the log may take an eighth of what the state takes.
 
 use crate::config::Config;
 use crate::consensus::types::Index;
@@ -17,6 +19,8 @@ const FLUSH_BYTES: usize = 16 << 20;
 const SPARED_BYTES_MAX: usize = 32 << 20;
 /// Kept for whatever reason, at most.
 const LOG_BYTES_MAX: usize = 128 << 20;
+/// Or this part of the state, for the receiver of a snapshot.
+const STATE_PART: u64 = 8;
 
 /// See the head of the file.
 pub(super) struct Cutting {
@@ -30,6 +34,10 @@ pub(super) struct Cutting {
     flushing: bool,
     /// A segment of the log is damaged: all that the durable state covers is to go from the disk.
     is_damaged: bool,
+    /// Snapshots on their way.
+    snapshots: usize,
+    /// What the log may take.
+    bytes_max: usize,
 }
 
 impl Cutting {
@@ -42,6 +50,8 @@ impl Cutting {
             bytes: 0,
             flushing: false,
             is_damaged: false,
+            snapshots: 0,
+            bytes_max: LOG_BYTES_MAX,
         }
     }
 
@@ -52,6 +62,17 @@ impl Cutting {
         let is_due = !self.flushing && (is_long || log_bytes > self.bytes + FLUSH_BYTES);
         self.flushing |= is_due;
         is_due
+    }
+
+    /// A snapshot of a state of so many bytes is sent.
+    pub(super) fn snapshot_begun(&mut self, state_bytes: u64) {
+        self.snapshots += 1;
+        self.bytes_max = self.bytes_max.max((state_bytes / STATE_PART) as usize);
+    }
+
+    /// It has arrived, or was given up.
+    pub(super) fn snapshot_ended(&mut self) {
+        self.snapshots -= 1;
     }
 
     /// The log on the disk is damaged.
@@ -79,7 +100,11 @@ impl Cutting {
         if held < usual {
             probe!("log kept for a follower");
         }
-        usual.min(held).max(place_of_tail(LOG_BYTES_MAX)).min(durable)
+        let needs_more = place_of_tail(self.bytes_max)..place_of_tail(LOG_BYTES_MAX);
+        if self.snapshots == 0 && !needs_more.contains(&held) {
+            self.bytes_max = LOG_BYTES_MAX;
+        }
+        usual.min(held).max(place_of_tail(self.bytes_max)).min(durable)
     }
 
     /// The log was cut, or left as it is.
@@ -136,6 +161,20 @@ mod tests {
         assert_eq!(cutting.place(now, away, place_of_tail), away);
         let spared = now - cutting.place(now, Index::MAX, place_of_tail);
         assert!(spared > 10 * 5_000, "{spared} entries for whoever nobody knows to be away");
+    }
+
+    #[test]
+    fn the_log_outlasts_a_large_snapshot_within_a_part_of_the_state() {
+        let mut cutting = cutting(3);
+        cutting.snapshot_begun(8 << 30);
+        assert_eq!(cutting.place(20, 10, mebibytes(20)), 10);
+        assert_eq!(cutting.place(900, 10, mebibytes(900)), 10);
+        cutting.snapshot_ended();
+        assert_eq!(cutting.place(1000, 500, mebibytes(1000)), 500, "it catches up");
+        assert_eq!(cutting.place(1100, 1050, mebibytes(1100)), 1050, "it has caught up");
+        assert_eq!(cutting.place(1500, 1050, mebibytes(1500)), 1372, "128 MiB again");
+        cutting.snapshot_begun(8 << 30);
+        assert_eq!(cutting.place(3000, 1500, mebibytes(3000)), 1976, "a GiB is enough");
     }
 
     #[test]

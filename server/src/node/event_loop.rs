@@ -210,7 +210,10 @@ impl EventLoop {
                     self.free_file();
                 }
             }
-            Event::SnapshotSent { to, ok } => self.core.snapshot_sent(to, ok),
+            Event::SnapshotSent { to, ok } => {
+                self.cutting.snapshot_ended();
+                self.core.snapshot_sent(to, ok);
+            }
             Event::Defragment { reply } => self.on_defragment(reply),
             Event::Defragmented => self.free_file(),
             Event::StateDamaged => drop(self.applier.send(applier::Job::Flush)),

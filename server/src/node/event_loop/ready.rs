@@ -61,6 +61,7 @@ impl EventLoop {
         for to in ready.snapshots_to {
             let term = self.core.status().term;
             let peers = self.peers.clone();
+            self.cutting.snapshot_begun(self.shared.store().size_in_use());
             let wanted = applier::Export { to, term, peers };
             let _ = self.applier.send(applier::Job::Export(wanted));
         }
