@@ -91,11 +91,11 @@ pub struct Flags {
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     promote_learners: bool,
-    /// Keep a new state in memory and in a journal, for fast small clusters (not in etcd)
-    #[arg(long, env = "ETCD_STATE_JOURNAL", action = ArgAction::Set, default_value = "false")]
+    /// Keep a new state in redb, a B-tree, instead of in segments (not in etcd)
+    #[arg(long, env = "ETCD_STATE_REDB", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
-    state_journal: bool,
+    state_redb: bool,
     /// Milliseconds between a leader's heartbeats
     #[arg(long, env = "ETCD_HEARTBEAT_INTERVAL", default_value_t = 100, value_name = "MS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=60_000))]

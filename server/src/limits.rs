@@ -103,19 +103,22 @@ pub struct StoreLimits {
     /// Bytes that redb keeps in memory of its file: few, since a start reads all of it, and few fit into the processor's
     /// cache.
     pub cache_bytes: usize,
-    /// A new state lies in memory and in a journal, not in redb. A state that is there stays.
-    pub is_journal: bool,
+    /// Bytes of the records of a full segment.
+    pub segment_bytes: usize,
+    /// A new state lies in redb, not in segments. A state that is there stays.
+    pub is_redb: bool,
 }
 
 impl StoreLimits {
     /// Those of a real member.
     pub const USUAL: StoreLimits = StoreLimits {
-        compaction_step_records: 500,
+        compaction_step_records: 2000,
         snapshot_chunk_bytes: 256 << 10,
         values_bytes: 64 << 20,
         unstored_bytes: 16 << 20,
         cache_bytes: 1 << 20,
-        is_journal: false,
+        segment_bytes: 4 << 20,
+        is_redb: false,
     };
 }
 
@@ -127,6 +130,7 @@ impl Default for StoreLimits {
                 compaction_step_records: 3,
                 values_bytes: 2 << 10,
                 unstored_bytes: 200,
+                segment_bytes: 1 << 10,
                 ..StoreLimits::USUAL
             }
         } else {

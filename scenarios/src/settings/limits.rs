@@ -55,8 +55,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub values_bytes: T::Number,
     /// Bytes of records that are applied and not in the state's file yet, after which writes wait for the file.
     pub unstored_bytes: T::Number,
-    /// 1: a new state lies in memory and in a journal; 0: in redb.
-    pub journal: T::Number,
+    /// 1: a new state lies in redb; 0: in segments, each a quarter of `unstored_bytes`.
+    pub redb: T::Number,
     /// Responses that wait for a watch stream.
     pub stream_responses: T::Number,
     /// Bytes of events that wait for all watch streams together.
@@ -75,7 +75,7 @@ pub struct LimitSettings<T: Value = u64> {
 
 impl LimitSettings<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<LimitSettings<Draw>, LoadError> {
-        let journal = keys.choice("journal", 0..=1, 0, Spread::Wide)?;
+        let redb = keys.choice("redb", 0..=1, 0, Spread::Wide)?;
         let wal_read_back = keys.choice("wal_read_back", 0..=1, 0, Spread::Wide)?;
         let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
@@ -94,11 +94,11 @@ impl LimitSettings<Draw> {
             wal_batch_bytes: limit("wal_batch_bytes", 1, 512 << 10)?,
             wal_buffer_bytes: limit("wal_buffer_bytes", 1, 1 << 20)?,
             wal_read_back,
-            compaction_step: limit("compaction_step", 1, 500)?,
+            compaction_step: limit("compaction_step", 1, 2000)?,
             chunk_bytes: limit("chunk_bytes", 64, 256 << 10)?,
             values_bytes: limit("values_bytes", 0, 64 << 20)?,
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,
-            journal,
+            redb,
             stream_responses: limit("stream_responses", 1, 128)?,
             streams_bytes: limit("streams_bytes", 1, 64 << 20)?,
             response_bytes: limit("response_bytes", 1, 1 << 20)?,
@@ -128,7 +128,7 @@ impl LimitSettings<Draw> {
             chunk_bytes: self.chunk_bytes.draw("chunk_bytes", keyed),
             values_bytes: self.values_bytes.draw("values_bytes", keyed),
             unstored_bytes: self.unstored_bytes.draw("unstored_bytes", keyed),
-            journal: self.journal.draw("journal", keyed),
+            redb: self.redb.draw("redb", keyed),
             stream_responses: self.stream_responses.draw("stream_responses", keyed),
             streams_bytes: self.streams_bytes.draw("streams_bytes", keyed),
             response_bytes: self.response_bytes.draw("response_bytes", keyed),

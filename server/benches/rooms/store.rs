@@ -20,8 +20,8 @@ const VALUE_BYTES: usize = 256;
 const PAGE: i64 = 500;
 
 pub(crate) fn store(criterion: &mut Criterion) {
-    for (name, is_journal) in [("redb", false), ("journal", true)] {
-        let mut filled = Filled::new(name, is_journal);
+    for (name, is_redb) in [("segments", false), ("redb", true)] {
+        let mut filled = Filled::new(name, is_redb);
         let mut group = criterion.benchmark_group(format!("store in {name}"));
         for puts in [1, 64] {
             group.throughput(Throughput::Elements(puts));
@@ -61,12 +61,12 @@ struct Filled {
 }
 
 impl Filled {
-    fn new(name: &str, is_journal: bool) -> Filled {
+    fn new(name: &str, is_redb: bool) -> Filled {
         let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("rooms-{name}"));
         let _ = std::fs::remove_dir_all(&dir);
         let file = real::platform(&dir).unwrap().disk.state_file("state").unwrap();
         let identity = Identity { cluster_id: 1, member_id: 2 };
-        let limits = StoreLimits { is_journal, ..StoreLimits::default() };
+        let limits = StoreLimits { is_redb, ..StoreLimits::default() };
         let store = Store::open(file, identity, limits).unwrap();
         let filled = Filled { store, dir, drawn: 1 };
         for first in (0..KEYS).step_by(1000) {

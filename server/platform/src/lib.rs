@@ -58,6 +58,13 @@ pub trait StateFile: fmt::Debug + Send + Sync + 'static {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Makes what was written durable, and the length with it.
     fn sync_data(&self) -> io::Result<()>;
+
+    /// Gives the space of some bytes back to the file system; they read as zeros then, and the length stays. False,
+    /// and nothing happens, where the file system cannot do that.
+    fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
+        let _ = (offset, len);
+        Ok(false)
+    }
 }
 
 /// A member's file system. Paths are relative to the data directory and separated by `/`.

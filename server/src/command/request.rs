@@ -87,6 +87,13 @@ pub struct PutRequest {
     pub ignore_lease: bool,
 }
 
+impl PutRequest {
+    /// Whether the put or its answer takes something from the key's record before it.
+    pub fn needs_previous(&self) -> bool {
+        self.prev_kv || self.ignore_value || self.ignore_lease
+    }
+}
+
 /// # Source
 /// etcd `rpc.proto`, `DeleteRangeRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

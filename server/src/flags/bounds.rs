@@ -179,8 +179,9 @@ fn of_the_state(limits: StoreLimits) -> Vec<Row> {
         values_bytes,
         unstored_bytes,
         cache_bytes,
+        segment_bytes,
         // No bound.
-        is_journal: _,
+        is_redb: _,
     } = limits;
     vec![
         (
@@ -202,7 +203,18 @@ fn of_the_state(limits: StoreLimits) -> Vec<Row> {
             "",
             "writes wait until the file has them",
         ),
-        ("bytes of the state's file in memory", size(cache_bytes), "", "others are read again"),
+        (
+            "bytes of records in one segment of the state; tidying copies about as many at a time",
+            size(segment_bytes),
+            "",
+            "the next segment takes them; the next copy is made 50 ms later",
+        ),
+        (
+            "bytes of the state's file in memory, with `--state-redb`",
+            size(cache_bytes),
+            "",
+            "others are read again",
+        ),
     ]
 }
 

@@ -57,7 +57,7 @@ impl Flags {
             limits: Limits {
                 client_streams: self.max_concurrent_streams,
                 wal_reads_back: self.wal_read_back,
-                store: StoreLimits { is_journal: self.state_journal, ..StoreLimits::default() },
+                store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
                 ..Limits::default()
             },
         })

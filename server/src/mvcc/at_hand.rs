@@ -1,9 +1,10 @@
 //! What is *at hand*: it lies in memory, so that whoever needs it waits for no storage and changes no thread.
 
+use super::index::IndexEntry;
 use super::range::View;
 use super::storage::guarded;
 use super::{Applies, Store};
-use crate::command::{Body, RangeRequest, RangeResponse, RequestOp, TxnRequest};
+use crate::command::{Body, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest};
 
 impl Store {
     /// Answers a range from memory in next to no time, if that can be done.
@@ -26,7 +27,7 @@ impl Store {
         let memory = self.memory();
         let has_room = memory.records.recent_bytes() < self.limits().unstored_bytes;
         let view = memory.view(memory.state.revision);
-        has_room && bodies.all(|body| view.has_at_hand(body))
+        has_room && bodies.all(|body| view.has_at_hand(body, self.wants_previous()))
     }
 }
 
@@ -34,22 +35,30 @@ impl View<'_> {
     /// Whether a key's value as of `revision` is in memory, or there is none.
     fn is_at_hand(&self, key: &[u8], revision: i64) -> bool {
         let found = self.index.get(key, revision);
-        found.is_none_or(|entry| {
-            self.values.holds(entry.revision) || self.records.is_recent(entry.revision)
-        })
+        found.is_none_or(|entry| self.is_in_memory(&entry))
+    }
+
+    /// Whether a record is read without the file.
+    pub(super) fn is_in_memory(&self, entry: &IndexEntry) -> bool {
+        self.values.holds(entry.revision) || self.records.is_recent(entry.revision)
+    }
+
+    /// Whether a put has all at hand that it reads.
+    fn has_put_at_hand(&self, put: &PutRequest, wants_previous: bool) -> bool {
+        !(wants_previous || put.needs_previous()) || self.is_at_hand(&put.key, i64::MAX)
     }
 
     /// Whether a command needs a few keys that are at hand, and nothing else.
-    fn has_at_hand(&self, body: &Body) -> bool {
+    fn has_at_hand(&self, body: &Body, wants_previous: bool) -> bool {
         match body {
-            Body::Put(put) => self.is_at_hand(&put.key, i64::MAX),
-            Body::Txn(txn) => self.has_txn_at_hand(txn),
+            Body::Put(put) => self.has_put_at_hand(put, wants_previous),
+            Body::Txn(txn) => self.has_txn_at_hand(txn, wants_previous),
             Body::LeaseGrant(_) => true,
             _ => false,
         }
     }
 
-    fn has_txn_at_hand(&self, txn: &TxnRequest) -> bool {
+    fn has_txn_at_hand(&self, txn: &TxnRequest, wants_previous: bool) -> bool {
         let mut compared = txn.compare.iter().map(|compare| &compare.range);
         let mut ops = txn.success.iter().chain(&txn.failure);
         compared.all(|range| range.is_single() && self.is_at_hand(&range.key, i64::MAX))
@@ -58,9 +67,9 @@ impl View<'_> {
                     let RangeRequest { range, revision, .. } = request;
                     *revision <= 0 && range.is_single() && self.is_at_hand(&range.key, i64::MAX)
                 }
-                RequestOp::Put(put) => self.is_at_hand(&put.key, i64::MAX),
+                RequestOp::Put(put) => self.has_put_at_hand(put, wants_previous),
                 RequestOp::DeleteRange(_) => false,
-                RequestOp::Txn(inside) => self.has_txn_at_hand(inside),
+                RequestOp::Txn(inside) => self.has_txn_at_hand(inside, wants_previous),
             })
     }
 }

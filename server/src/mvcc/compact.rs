@@ -1,10 +1,24 @@
-//! Compaction: history below a revision becomes unreadable at once, its records go step by step.
+//! Compaction: history below a revision becomes unreadable at once. Then the index forgets it, and then its records
+//! go, both step by step: no write waits for more than a step.
 
 use super::Writer;
 use super::memory::Memory;
+use super::range::View;
 use super::record::Revision;
 use crate::command::Rejected;
 use crate::probe;
+
+/// The index has begun to forget, and is not done.
+///
+/// Members take their steps at their own pace, so their indexes differ meanwhile. And no record is removed: the
+/// file keeps all that the index had before, and the digest of that.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Forgetting {
+    /// The last compaction that the index has done whole; -1 for none.
+    pub(crate) done: i64,
+    /// The digest of what was forgotten since.
+    pub(crate) forgotten: u64,
+}
 
 impl Writer<'_> {
     /// Makes history below `revision` unreadable.
@@ -16,15 +30,37 @@ impl Writer<'_> {
         if revision > memory.state.revision {
             return Err(Rejected::FutureRevision);
         }
-        memory.state.compact_revision = revision;
-        memory.awaiting_removal.extend(memory.index.compact(revision));
+        let done = std::mem::replace(&mut memory.state.compact_revision, revision);
+        memory.forgetting.get_or_insert(Forgetting { done, forgotten: 0 });
+        memory.forget_some(self.compaction_step);
         Ok(memory.state.revision)
     }
 }
 
 impl Memory {
-    /// The unreachable records that go next, at most so many.
+    /// Has the index forget about so many unreachable changes, if there are any.
+    pub(crate) fn forget_some(&mut self, step: usize) {
+        let Some(Forgetting { forgotten, .. }) = &mut self.forgetting else { return };
+        let before = self.index.digest();
+        let gone = self.index.compact_some(self.state.compact_revision, step);
+        *forgotten = forgotten.wrapping_add(before.wrapping_sub(self.index.digest()));
+        if gone.len() < step {
+            self.forgetting = None;
+        } else {
+            probe!("index forgets in another step");
+        }
+        self.awaiting_removal.extend(gone);
+    }
+
+    /// Whether unreachable records still lie in the file.
+    pub(crate) fn is_removing(&self) -> bool {
+        self.forgetting.is_some() || !self.awaiting_removal.is_empty()
+    }
+
+    /// The unreachable records that go next, at most so many. The oldest go first: a start that found a put without
+    /// the deletion behind it would bring the key back.
     pub(crate) fn next_removed(&self, step: usize) -> Vec<Revision> {
+        let step = if self.forgetting.is_some() { 0 } else { step };
         let removed: Vec<Revision> = self.awaiting_removal.iter().copied().take(step).collect();
         if let Some(last) = removed.last() {
             let compacted = self.state.compact_revision;
@@ -34,5 +70,15 @@ impl Memory {
             probe!("compaction takes another step");
         }
         removed
+    }
+}
+
+impl View<'_> {
+    /// Whether a change that the index holds is unreachable, and only waits to be forgotten.
+    pub(super) fn is_to_be_forgotten(&self, key: &[u8], revision: Revision) -> bool {
+        let compacted = self.state.compact_revision;
+        let is_kept =
+            || self.index.get(key, compacted).is_some_and(|kept| kept.revision == revision);
+        self.is_forgetting && revision.main < compacted && !is_kept()
     }
 }

@@ -1,21 +1,20 @@
 //! The records of the state's file are read in portions, and what is kept of them in memory is built from these. So
 //! one portion can be read while the one before finds its place.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use super::StoreError;
 use super::index::{Index, IndexEntry};
 use super::leases::Leases;
 use super::memory::State;
-use super::record::{Record, Revision};
+use super::record::{Outline, Revision};
 use super::storage::{ReadView, guarded};
 use crate::planted;
 
 /// Records of a portion. Few in tests, so that there are several portions.
 const PORTION: usize = if cfg!(test) { 7 } else { 32 << 10 };
 
-/// Reads and checks every record, in order.
+/// Reads the outline of every record, in order.
 pub struct Reader {
     view: Arc<dyn ReadView>,
     state: State,
@@ -58,16 +57,16 @@ impl Reader {
         portion.keys.clear();
         portion.records.clear();
         let newest = self.state.revision;
-        let rest = (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         guarded(|| {
-            self.view.records(rest, &mut |revision, sealed| {
+            self.view.outlines(self.last, PORTION, &mut |outline| {
+                let revision = outline.revision;
                 if revision.main > newest {
                     return Err(StoreError::Corrupt(format!(
                         "revision {revision} lies beyond the current revision {newest}"
                     )));
                 }
-                portion.add(revision, &Record::look(revision, sealed)?, sealed);
-                Ok(portion.records.len() < PORTION)
+                portion.add(outline);
+                Ok(())
             })
         })?;
         let Some(last) = portion.records.last() else { return Ok(false) };
@@ -77,10 +76,10 @@ impl Reader {
 }
 
 impl Portion {
-    fn add(&mut self, revision: Revision, record: &Record<&[u8]>, sealed: &[u8]) {
-        self.keys.extend_from_slice(record.key);
-        let (end, lease) = (self.keys.len(), record.lease);
-        self.records.push(Found { end, lease, entry: IndexEntry::of(revision, record, sealed) });
+    fn add(&mut self, outline: &Outline<'_>) {
+        self.keys.extend_from_slice(outline.key);
+        let (end, lease) = (self.keys.len(), outline.lease);
+        self.records.push(Found { end, lease, entry: IndexEntry::outlined(outline) });
     }
 
     /// The records with their keys, in the order of these; those of one key in their own order.

@@ -19,8 +19,12 @@ impl Store {
     pub(crate) fn tell_digest(&self) {
         let memory = self.memory();
         let state = &memory.state;
+        let mut index = memory.index.clone();
+        if memory.forgetting.is_some() {
+            index.compact(state.compact_revision);
+        }
         let known = (
-            (state.revision, state.compact_revision, memory.index.digest()),
+            (state.revision, state.compact_revision, index.digest()),
             &*memory.cluster,
             &memory.proposals,
             memory.leases.granted(),

@@ -40,6 +40,12 @@ pub enum StoreError {
         /// What was found.
         found: u32,
     },
+    /// Written with a backend that is gone.
+    #[error(
+        "the state file was written with --state-journal, which this program does not have; start the program \
+         that wrote it without that flag, and run `etcdctl defrag` once"
+    )]
+    Journal,
     /// A snapshot with a part that this program does not know.
     #[error(
         "the snapshot has section {section} of version {version}, which this program does not read; \
@@ -101,6 +107,7 @@ impl StoreError {
             | StoreError::Identity { .. }
             | StoreError::Cluster { .. }
             | StoreError::Format { .. }
+            | StoreError::Journal
             | StoreError::UnfinishedImport
             | StoreError::Gap { .. }
             | StoreError::Command { .. } => true,

@@ -33,6 +33,8 @@ pub(crate) const WITHOUT_DIGEST: u32 = 2;
 pub(crate) const HEAD: &str = "head";
 /// [`State`], and the digest of the index.
 pub(crate) const STATE: &str = "state";
+/// There while the digest is of an earlier compaction than the state's: the revision of that one.
+pub(crate) const DIGESTED: &str = "digested";
 /// [`Cluster`].
 pub(crate) const CLUSTER: &str = "cluster";
 /// [`Proposals`].
@@ -112,9 +114,13 @@ pub(crate) fn load(
         state.revision = index.newest_alive().max(state.compact_revision);
     }
     state.revision += i64::from(planted!("C18") && is_used);
-    let awaiting_removal: BTreeSet<Revision> =
-        index.compact(state.compact_revision).into_iter().collect();
+    let digested = get_meta(meta, DIGESTED)?;
+    let mut gone = index.compact(digested.unwrap_or(state.compact_revision));
     let read = index.digest();
+    if digested.is_some() {
+        gone.extend(index.compact(state.compact_revision));
+    }
+    let awaiting_removal: BTreeSet<Revision> = gone.into_iter().collect();
     match written {
         None => add_digest(storage, identity, &state, read)?,
         Some(written) if written != read && !planted!("R13") => {
@@ -134,6 +140,7 @@ pub(crate) fn load(
         cluster: Arc::new(cluster),
         proposals: Arc::new(proposals),
         leases,
+        forgetting: None,
         awaiting_removal,
         values,
         records: Records::stored(view),

@@ -91,15 +91,17 @@ impl View<'_> {
         // Also what is newer is looked at: only all of it together can be held against the index.
         self.records.scan(walk.rest(), &mut |at, sealed| {
             walk.meet(at)?;
+            let mut is_hashed = at.main <= revision;
             if self.is_removing {
                 let record = Record::look(at, sealed)?;
                 if !self.index.holds(record.key, at) {
                     return Ok(true);
                 }
+                is_hashed &= !self.is_to_be_forgotten(record.key, at);
             }
             let crc = Record::crc(at, sealed)?;
             walk.count(at, sealed);
-            if at.main <= revision {
+            if is_hashed {
                 hash = crc32c::crc32c_append(hash, &crc.to_le_bytes());
             }
             Ok(true)

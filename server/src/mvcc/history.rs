@@ -162,8 +162,9 @@ impl View<'_> {
         version: i64,
         main: i64,
     ) -> Result<Option<KeyValue>, StoreError> {
-        let created = version == 1;
-        let before: Option<IndexEntry> = if created { None } else { self.index.before(key, main) };
+        // The index may not have forgotten yet what came before a compaction.
+        let has_none = version == 1 || main <= self.state.compact_revision;
+        let before: Option<IndexEntry> = if has_none { None } else { self.index.before(key, main) };
         before.map(|entry| self.kv(&entry)).transpose()
     }
 

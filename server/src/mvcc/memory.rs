@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Cluster;
 use super::checkpoints::Checkpoints;
+use super::compact::Forgetting;
 use super::index::Index;
 use super::leases::Leases;
 use super::proposals::Proposals;
@@ -73,6 +74,8 @@ pub(crate) struct Memory {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) leases: Leases,
+    /// There while the index holds unreachable changes.
+    pub(crate) forgetting: Option<Forgetting>,
     /// Unreachable records still in the file.
     pub(crate) awaiting_removal: BTreeSet<Revision>,
     /// Records written or read of late.
@@ -87,9 +90,9 @@ pub(crate) struct Memory {
 impl Memory {
     /// What can be read up to a revision.
     pub(crate) fn view(&self, revision: i64) -> View<'_> {
-        let Memory { index, state, values, records, awaiting_removal, .. } = self;
-        let is_removing = !awaiting_removal.is_empty();
-        View { index, state, values, records, is_removing, revision }
+        let Memory { index, state, values, records, forgetting, .. } = self;
+        let (is_removing, is_forgetting) = (self.is_removing(), forgetting.is_some());
+        View { index, state, values, records, is_removing, is_forgetting, revision }
     }
 }
 

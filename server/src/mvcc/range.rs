@@ -25,6 +25,8 @@ pub(crate) struct View<'a> {
     pub(crate) records: &'a Records,
     /// Unreachable records may lie in the file.
     pub(crate) is_removing: bool,
+    /// The index may hold unreachable changes.
+    pub(crate) is_forgetting: bool,
     /// The newest revision to be seen.
     pub(crate) revision: i64,
 }

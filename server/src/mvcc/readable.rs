@@ -23,6 +23,8 @@ pub(crate) struct Readable {
     pub(crate) state: State,
     /// Unreachable records still lie in the file.
     pub(crate) is_removing: bool,
+    /// The index still holds unreachable changes.
+    is_forgetting: bool,
     pub(crate) records: Records,
     pub(crate) values: Values,
 }
@@ -33,7 +35,8 @@ impl Readable {
         Readable {
             index: memory.index.clone(),
             state: memory.state,
-            is_removing: !memory.awaiting_removal.is_empty(),
+            is_removing: memory.is_removing(),
+            is_forgetting: memory.forgetting.is_some(),
             records: memory.records.clone(),
             values: memory.values.clone(),
         }
@@ -41,9 +44,9 @@ impl Readable {
 
     /// All of it, up to its revision.
     pub(crate) fn view(&self) -> View<'_> {
-        let Readable { index, state, values, records, is_removing } = self;
-        let (is_removing, revision) = (*is_removing, state.revision);
-        View { index, state, values, records, is_removing, revision }
+        let Readable { index, state, values, records, .. } = self;
+        let (is_removing, is_forgetting) = (self.is_removing, self.is_forgetting);
+        View { index, state, values, records, is_removing, is_forgetting, revision: state.revision }
     }
 }
 
@@ -72,7 +75,7 @@ impl Facts {
             proposals: Arc::clone(&memory.proposals),
             bytes: memory.index.bytes(),
             keys: memory.index.alive(),
-            is_removing: !memory.awaiting_removal.is_empty(),
+            is_removing: memory.is_removing(),
             unstored_bytes: memory.records.recent_bytes(),
         }
     }

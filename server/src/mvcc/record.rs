@@ -85,6 +85,29 @@ impl<B> Record<B> {
     }
 }
 
+/// A record without its value: all that a start needs to know of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Outline<'a> {
+    pub(crate) revision: Revision,
+    pub(crate) key: &'a [u8],
+    pub(crate) create_revision: i64,
+    pub(crate) version: i64,
+    pub(crate) lease: i64,
+    /// Bytes of the sealed record.
+    pub(crate) len: u32,
+    /// The sealed record's checksum.
+    pub(crate) crc: u32,
+}
+
+impl<'a> Outline<'a> {
+    /// Of what [`Record::seal`] wrote for the same revision. The record is checked.
+    pub(crate) fn of(revision: Revision, sealed: &'a [u8]) -> Result<Outline<'a>, StoreError> {
+        let Record { key, create_revision, version, lease, .. } = Record::look(revision, sealed)?;
+        let len = u32::try_from(sealed.len()).expect("a record is far smaller than 4 GiB");
+        Ok(Outline { revision, key, create_revision, version, lease, len, crc: crc_of(sealed) })
+    }
+}
+
 fn damaged(revision: Revision, reason: &str) -> StoreError {
     StoreError::Corrupt(format!("revision {revision}: {reason}"))
 }

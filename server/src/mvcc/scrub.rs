@@ -1,16 +1,24 @@
 //! Looks at records that nobody has asked for in a while: what has rotted is found before it is wanted.
 
+use std::ops::Bound;
+
 use super::record::{Record, Revision};
 use super::{Store, StoreError, Walk};
 
 impl Store {
-    /// Whether the file has what only memory is read for. If not, the next [`Store::flush`] writes it anew.
+    /// Whether the file has what only a start reads of the records after `last` and `upto` one; `upto` none is the
+    /// end, and all else in the file. If not, the next [`Store::flush`] writes it anew.
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub fn is_file_whole(&self) -> Result<bool, StoreError> {
+    pub fn is_file_whole(
+        &self,
+        last: Option<Revision>,
+        upto: Option<Revision>,
+    ) -> Result<bool, StoreError> {
         self.check_whole()?;
-        self.storage().is_whole()
+        let from = last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.storage().is_whole((from, upto.map_or(Bound::Unbounded, Bound::Included)))
     }
 
     /// Reads about so many bytes of records after `last`, in order of revision. Returns the last one that was

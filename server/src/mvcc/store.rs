@@ -1,6 +1,7 @@
 //! The store itself: opening, reading, the one writer, and making durable.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
@@ -27,6 +28,8 @@ pub struct Store {
     shown: Shown,
     /// An error left memory and file apart.
     failure: Failure,
+    /// See [`Store::want_previous`].
+    wants_previous: AtomicBool,
     /// Held by whoever writes to the storage, and taken before `memory`.
     storing: Mutex<()>,
     /// Closed after all that reads it.
@@ -63,6 +66,7 @@ impl Store {
             shown: Shown::new(&mut memory),
             memory: RwLock::new(memory),
             failure: Failure::default(),
+            wants_previous: AtomicBool::new(true),
             storing: Mutex::new(()),
             storage,
         }
@@ -75,6 +79,16 @@ impl Store {
     /// How much the store does at a time.
     pub(crate) fn limits(&self) -> StoreLimits {
         self.limits
+    }
+
+    /// Says whether the events of the next batches are to tell the key before a put even if the file has to be read
+    /// for it, as they do at first. If not, a put of a key that only the file has waits for no disk.
+    pub fn want_previous(&self, is_wanted: bool) {
+        self.wants_previous.store(is_wanted, Ordering::Relaxed);
+    }
+
+    pub(super) fn wants_previous(&self) -> bool {
+        self.wants_previous.load(Ordering::Relaxed)
     }
 
     /// Whose store it is.
@@ -147,7 +161,7 @@ impl Store {
         self.storage.size().max(self.size_in_use())
     }
 
-    /// Bytes of all readable records. Depends on the applied log alone.
+    /// Bytes of all readable records. Depends on the applied log alone, once the index has done a compaction.
     pub fn size_in_use(&self) -> u64 {
         self.shown.fact(|facts| facts.bytes)
     }
@@ -192,7 +206,24 @@ impl Store {
         self.put_down(false).map(|_| ())
     }
 
-    /// The same; returns how far the state is durable then. Others read and apply meanwhile.
+    /// Whether the file has space that [`Store::tidy`] would win.
+    pub fn is_untidy(&self) -> bool {
+        self.storage.is_untidy()
+    }
+
+    /// Has the storage take one short step to win that space.
+    pub fn tidy(&self) -> Result<(), StoreError> {
+        let _storing = self.lock_storing();
+        self.check_whole()?;
+        let stored = guarded(|| self.storage.tidy().and_then(|()| self.storage.view()));
+        let stored = self.or_fail(stored)?;
+        let mut memory = self.memory_mut();
+        memory.records = memory.records.after(0, stored);
+        self.shown.show(&mut memory);
+        Ok(())
+    }
+
+    /// Gives the storage what it does not have yet; returns how far the state is durable then. Others read and apply meanwhile.
     fn put_down(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
         let _storing = self.lock_storing();
         self.check_whole()?;
@@ -244,7 +275,7 @@ impl Store {
         self.check_whole()?;
         let before = memory.state;
         let written = guarded(|| {
-            let value = work(&mut Writer::new(&mut memory, self.identity.member_id))?;
+            let value = work(&mut Writer::new(&mut memory, self))?;
             before.check_next(&memory.state);
             self.shown.show(&mut memory);
             Ok(value)

@@ -32,7 +32,7 @@ pub(crate) const UNCACHED: StoreLimits =
 
 /// The usual limits, for each backend.
 pub(crate) fn backends() -> [StoreLimits; 2] {
-    [false, true].map(|is_journal| StoreLimits { is_journal, ..StoreLimits::default() })
+    [false, true].map(|is_redb| StoreLimits { is_redb, ..StoreLimits::default() })
 }
 
 /// How often a property is tried.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::file::{CLUSTER, PROPOSALS, STATE, seal_lease};
+use super::file::{CLUSTER, DIGESTED, PROPOSALS, STATE, seal_lease};
 use super::memory::{Memory, State};
 use super::proposals::Proposals;
 use super::record::Revision;
@@ -25,6 +25,8 @@ pub(crate) struct Unstored {
     pub(crate) state: State,
     /// What the records of the state add up to.
     digest: u64,
+    /// The compaction that the digest is of, if that is not the state's.
+    digested: Option<i64>,
     records: Vec<(Revision, Bytes)>,
     /// Compacted records that go.
     removed: Vec<Revision>,
@@ -39,6 +41,10 @@ impl Unstored {
         let Unstored { records, removed, .. } = self;
         let mut batch = Batch { records, removed, ..Batch::default() };
         batch.put(STATE, &(self.state, self.digest));
+        match self.digested {
+            Some(compacted) => batch.put(DIGESTED, &compacted),
+            None => batch.meta.push((DIGESTED, None)),
+        }
         if let Some(cluster) = &self.cluster {
             batch.put(CLUSTER, &**cluster);
         }
@@ -59,9 +65,12 @@ impl Memory {
         let (durable, applied) = (self.durable.index, self.state.applied.index);
         assert!(durable <= applied, "durable up to {durable}, but applied up to {applied}");
         let Unwritten { leases, cluster, proposals } = std::mem::take(&mut self.unwritten);
+        self.forget_some(removed_max);
+        let forgotten = self.forgetting.map_or(0, |forgetting| forgetting.forgotten);
         Unstored {
             state: self.state,
-            digest: self.index.digest(),
+            digest: self.index.digest().wrapping_add(forgotten),
+            digested: self.forgetting.map(|forgetting| forgetting.done),
             records: self.records.recent().clone(),
             removed: self.next_removed(removed_max),
             cluster: cluster.then(|| Arc::clone(&self.cluster)),

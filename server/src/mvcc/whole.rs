@@ -67,8 +67,11 @@ impl Whole {
                 if *is_removing && !index.holds(&record.key, revision) {
                     return Ok(true);
                 }
-                bytes += sealed.len();
                 walk.count(revision, sealed);
+                if self.readable.view().is_to_be_forgotten(&record.key, revision) {
+                    return Ok(true);
+                }
+                bytes += sealed.len();
                 changes.push((revision, record.into_kv(revision.main)));
                 let is_enough = bytes >= bytes_max;
                 Ok(!is_enough)

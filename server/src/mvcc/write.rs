@@ -8,14 +8,14 @@ use super::index::IndexEntry;
 use super::memory::Memory;
 use super::range::View;
 use super::record::{Record, Revision};
-use super::{Cluster, Lease, StoreError};
+use super::{Cluster, Lease, Store, StoreError};
 use crate::command::{
     Alarm, Attributes, Corruption, DeleteRangeRequest, DeleteRangeResponse, KeyValue, LeaseMark,
     MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
 };
 use crate::consensus::types::Membership;
 use crate::mvcc::AppliedMark;
-use crate::planted;
+use crate::{planted, probe};
 
 /// The one writer, while one batch of entries is applied.
 ///
@@ -24,6 +24,10 @@ use crate::planted;
 pub(crate) struct Writer<'m> {
     pub(crate) memory: &'m mut Memory,
     member: u64,
+    /// Changes that the index forgets in the first step of a compaction.
+    pub(super) compaction_step: usize,
+    /// Whether events are to tell the value before a put even if the file has to be read for it.
+    wants_previous: bool,
     /// The proposal admitted last is of this member (planted bug R12).
     pub(crate) is_own: bool,
     /// Of the request that is going on.
@@ -31,8 +35,17 @@ pub(crate) struct Writer<'m> {
 }
 
 impl Writer<'_> {
-    pub(crate) fn new(memory: &mut Memory, member: u64) -> Writer<'_> {
-        Writer { memory, member, is_own: false, events: Vec::new() }
+    pub(crate) fn new<'m>(memory: &'m mut Memory, store: &Store) -> Writer<'m> {
+        let (member, wants_previous) = (store.identity().member_id, store.wants_previous());
+        let compaction_step = store.limits().compaction_step_records;
+        Writer {
+            memory,
+            member,
+            compaction_step,
+            wants_previous,
+            is_own: false,
+            events: Vec::new(),
+        }
     }
 
     /// How far the log is applied.
@@ -42,9 +55,11 @@ impl Writer<'_> {
 
     /// Notes an entry as applied.
     pub(crate) fn set_applied(&mut self, mark: AppliedMark) {
-        let Memory { index, state, checkpoints, .. } = &mut *self.memory;
+        let Memory { index, state, checkpoints, forgetting, .. } = &mut *self.memory;
         state.applied = mark;
-        checkpoints.applied(state, index.digest());
+        if forgetting.is_none() {
+            checkpoints.applied(state, index.digest());
+        }
     }
 
     /// Notes a proposal as applied; false when it must not be applied (again).
@@ -190,16 +205,20 @@ impl Writer<'_> {
     pub(crate) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         let main = self.memory.state.revision + 1;
         let before = self.view().current(&request.key);
-        let prev_kv = before.map(|entry| self.view().kv(&entry)).transpose()?;
-        let kept = prev_kv.as_ref();
+        let is_needed = self.wants_previous || request.needs_previous();
+        let read = before.filter(|entry| is_needed || self.view().is_in_memory(entry));
+        if read != before {
+            probe!("value before a put is not read");
+        }
+        let prev_kv = read.map(|entry| self.view().kv(&entry)).transpose()?;
         let mut put = Record {
             key: request.key.clone(),
             value: request.value.clone(),
-            create_revision: kept.map_or(main, |kv| kv.create_revision),
-            version: kept.map_or(1, |kv| kv.version + 1),
+            create_revision: before.map_or(main, |entry| entry.create_revision),
+            version: before.map_or(1, |entry| entry.version + 1),
             lease: request.lease,
         };
-        if let Some(kv) = kept {
+        if let Some(kv) = &prev_kv {
             if request.ignore_value {
                 put.value = kv.value.clone();
             }

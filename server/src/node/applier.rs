@@ -116,6 +116,8 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
     let state = shared.store();
     let (disk, clock) = (&shared.platform.disk, &shared.platform.clock);
     let began = clock.now();
+    let wanted_previous = shared.hub.lock().expect("no holder panics").wants_previous();
+    state.want_previous(wanted_previous);
     let outcome = match Batch::brief(&state, &entries)? {
         Some(batch) => briefly(disk, move || batch.apply(&state)).await?,
         None => blocking(disk, move || apply_batch(&state, &entries)).await?,
@@ -126,6 +128,9 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
         for (revision, events) in outcome.events {
             shared.metrics.changed(&events);
             hub.notify(revision, events);
+        }
+        if !wanted_previous && hub.wants_previous() {
+            shared.hub_work.notify_one();
         }
     }
     let speaks_of_lives =

@@ -159,4 +159,9 @@ impl StateFile for BallastedStateFile {
         let written = self.file.write(offset, bytes);
         if self.ballast.helps(&written) { self.file.write(offset, bytes) } else { written }
     }
+
+    fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
+        let punched = self.file.punch_hole(offset, len);
+        if self.ballast.helps(&punched) { self.file.punch_hole(offset, len) } else { punched }
+    }
 }

@@ -1,7 +1,7 @@
 //! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help.
 //!
-//! A state with a damaged record ends the member, which then takes another member's. A damaged journal of a state
-//! that lies in memory is written anew. A damaged segment of the log is left behind: the state is made durable, and
+//! A state with a damaged record ends the member, which then takes another member's. What only a start reads of the state
+//! is written anew if it is damaged. A damaged segment of the log is left behind: the state is made durable, and
 //! the log begins after it. Only segments that are written to no more are read.
 
 use std::io;
@@ -20,41 +20,50 @@ use crate::wal::{damage_in, segment_paths};
 const STEP_BYTES: usize = 1 << 20;
 /// Pause between two steps.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The same in the pass after a start.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 /// Works as long as the member.
 ///
 /// # Errors
 /// When the state is damaged, or cannot be read.
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
+    let Shared { platform, config, .. } = &*shared;
+    if !config.limits.store.is_redb {
+        // The start has read no value, and the system has none in its cache.
+        state(&shared, FIRST_PAUSE).await?;
+    }
     loop {
-        shared.platform.clock.sleep(shared.config.limits.scrub_after).await;
-        state(&shared).await?;
+        platform.clock.sleep(config.limits.scrub_after).await;
+        let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
+        let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
+        file.forget_cached().await.map_err(cannot())?;
+        drop(file);
+        state(&shared, PAUSE).await?;
         log(&shared).await?;
     }
 }
 
-async fn state(shared: &Shared) -> Result<(), Fatal> {
+async fn state(shared: &Shared, pause: Duration) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
-    let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
-    let file = disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
-    file.forget_cached().await.map_err(cannot())?;
     let mut last = None;
     loop {
         // A snapshot may have taken its place since.
         let store = shared.store();
-        last = reading(disk, move || store.scrub(last, STEP_BYTES)).await?;
-        if last.is_none() {
-            break;
+        let upto = reading(disk, move || store.scrub(last, STEP_BYTES)).await?;
+        let store = shared.store();
+        if !reading(disk, move || store.is_file_whole(last, upto)).await? {
+            probe!("damaged part of the state written anew");
+            let after = last.map(tracing::field::display);
+            tracing::warn!(after, "what a start reads of the state is damaged: it is written anew");
+            let _ = shared.inbox.send(Event::StateDamaged).await;
         }
-        shared.platform.clock.sleep(PAUSE).await;
+        if upto.is_none() {
+            return Ok(());
+        }
+        last = upto;
+        shared.platform.clock.sleep(pause).await;
     }
-    let store = shared.store();
-    if !reading(disk, move || store.is_file_whole()).await? {
-        probe!("damaged journal written anew");
-        tracing::warn!("the state's journal is damaged: it is written anew from memory");
-        let _ = shared.inbox.send(Event::StateDamaged).await;
-    }
-    Ok(())
 }
 
 /// Reads a segment in pieces: the log's own writes take turns with them.

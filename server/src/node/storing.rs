@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::Fatal;
 use super::event::Event;
 use super::handle::Shared;
+use crate::mvcc::Store;
 use crate::platform::{BoxFuture, Sleep, storing};
 
 /// The state becomes durable this long after a change, whether or not the log wants to be cut: it
@@ -19,6 +20,17 @@ const FLUSH_AFTER: Duration = Duration::from_secs(2);
 /// etcd's `--experimental-compaction-sleep-interval`.
 const REMOVE_AFTER: Duration = Duration::from_millis(10);
 
+/// Between two steps that tidy the file. A step copies about one segment, so this bounds what the disk is asked for.
+const TIDY_AFTER: Duration = Duration::from_millis(50);
+
+/// What the state's file is given to do.
+#[derive(Clone, Copy)]
+enum Step {
+    Flush,
+    Store,
+    Tidy,
+}
+
 /// See the head of the file. One thing at a time goes to the state's file.
 pub(super) struct Storing<'a> {
     shared: &'a Arc<Shared>,
@@ -27,12 +39,13 @@ pub(super) struct Storing<'a> {
     wants_flush: bool,
     flush_at: Option<Pin<Box<dyn Sleep>>>,
     remove_at: Option<Pin<Box<dyn Sleep>>>,
+    tidy_at: Option<Pin<Box<dyn Sleep>>>,
 }
 
 impl Storing<'_> {
     pub(super) fn new(shared: &Arc<Shared>) -> Storing<'_> {
-        let (flush_at, remove_at) = (None, None);
-        Storing { shared, under_way: None, wants_flush: false, flush_at, remove_at }
+        let (flush_at, remove_at, tidy_at) = (None, None, None);
+        Storing { shared, under_way: None, wants_flush: false, flush_at, remove_at, tidy_at }
     }
 
     /// The state has changed.
@@ -56,19 +69,23 @@ impl Storing<'_> {
         }
         let store = self.shared.store();
         let has_much = store.has_much_unstored();
+        let clock = &self.shared.platform.clock;
         if store.is_removing() {
-            let clock = &self.shared.platform.clock;
             self.remove_at.get_or_insert_with(|| clock.sleep(REMOVE_AFTER));
         }
+        if store.is_untidy() {
+            self.tidy_at.get_or_insert_with(|| clock.sleep(TIDY_AFTER));
+        }
         drop(store);
-        let is_durable = tokio::select! {
+        let step = tokio::select! {
             biased;
-            () = std::future::ready(()), if self.wants_flush => true,
-            () = due(&mut self.flush_at) => true,
-            () = std::future::ready(()), if has_much => false,
-            () = due(&mut self.remove_at) => false,
+            () = std::future::ready(()), if self.wants_flush => Step::Flush,
+            () = due(&mut self.flush_at) => Step::Flush,
+            () = due(&mut self.tidy_at) => Step::Tidy,
+            () = std::future::ready(()), if has_much => Step::Store,
+            () = due(&mut self.remove_at) => Step::Store,
         };
-        self.begin(is_durable);
+        self.begin(step);
         Ok(())
     }
 
@@ -83,19 +100,28 @@ impl Storing<'_> {
         done
     }
 
-    fn begin(&mut self, is_durable: bool) {
-        self.remove_at = None;
+    fn begin(&mut self, step: Step) {
         let shared = Arc::clone(self.shared);
-        self.under_way = Some(if is_durable {
-            (self.wants_flush, self.flush_at) = (false, None);
-            Box::pin(async move { flush(&shared).await })
-        } else {
-            self.applied();
-            Box::pin(async move {
-                let state = shared.store();
-                Ok(storing(&shared.platform.disk, move || state.store_some()).await?)
-            })
-        });
+        let work = match step {
+            Step::Flush => {
+                (self.wants_flush, self.flush_at, self.remove_at) = (false, None, None);
+                self.under_way = Some(Box::pin(async move { flush(&shared).await }));
+                return;
+            }
+            Step::Store => {
+                self.remove_at = None;
+                Store::store_some
+            }
+            Step::Tidy => {
+                self.tidy_at = None;
+                Store::tidy
+            }
+        };
+        self.applied();
+        self.under_way = Some(Box::pin(async move {
+            let state = shared.store();
+            Ok(storing(&shared.platform.disk, move || work(&state)).await?)
+        }));
     }
 }
 

@@ -160,6 +160,7 @@ impl Hub {
         for name in turn {
             let watcher = &self.streams[&name.0].watchers[&name.1];
             let next = watcher.next;
+            let has_all = next > compacted && (next > self.lacking || !watcher.request.prev_kv);
             if next < compacted {
                 if planted!("R8") && next > watcher.request.start_revision {
                     self.advance(name, compacted);
@@ -168,7 +169,7 @@ impl Hub {
                 probe!("compaction overtook a watcher");
                 let compacted = if planted!("M38") { 0 } else { compacted };
                 self.end(name.0, name.1, WatchBody::Compacted(compacted));
-            } else if let Some(changes) = recent.from(next).filter(|_| next > compacted) {
+            } else if let Some(changes) = recent.from(next).filter(|_| has_all) {
                 probe!("watcher fed from recent changes");
                 let end = (self.revision + 1).min(next + scan_changes as i64);
                 self.feed(name, changes.take_while(|(revision, _)| *revision < end), end);

@@ -33,6 +33,10 @@ pub struct Hub {
     pub(super) unsynced: BTreeSet<Name>,
     /// What the last revisions changed.
     pub(super) recent: Recent,
+    /// The last revision with an event that [lacks the key before](Event::lacks_previous).
+    pub(super) lacking: i64,
+    /// Watchers that ask for the key before.
+    pub(super) want_previous: usize,
     /// Watchers ever made.
     pub(super) watchers_made: u64,
     /// The watcher that was served last, so that every watcher has its turn.
@@ -60,6 +64,8 @@ impl Hub {
             synced: Synced::default(),
             unsynced: BTreeSet::new(),
             recent: Recent::default(),
+            lacking: 0,
+            want_previous: 0,
             watchers_made: 0,
             stepped: None,
             progress_wanted: BTreeSet::new(),
@@ -80,6 +86,11 @@ impl Hub {
     /// How many watchers listen.
     pub fn watchers(&self) -> usize {
         self.streams.values().map(|stream| stream.watchers.len()).sum()
+    }
+
+    /// Whether one of them asks for the key before a change.
+    pub fn wants_previous(&self) -> bool {
+        self.want_previous > 0
     }
 
     /// How many of them are behind.
@@ -153,6 +164,7 @@ impl Hub {
         } else {
             self.unsynced.insert((stream, watch_id));
         }
+        self.want_previous += usize::from(request.prev_kv);
         self.watchers_made += 1;
         let number = self.watchers_made;
         opened.watchers.insert(watch_id, Watcher { number, request, next, synced, quiet: true });
@@ -212,6 +224,9 @@ impl Hub {
     pub fn notify(&mut self, revision: i64, events: Vec<Event>) {
         assert_eq!(revision, self.revision + 1, "revisions are notified in order");
         self.revision = revision;
+        if events.iter().any(Event::lacks_previous) {
+            self.lacking = revision;
+        }
         let mut told: BTreeMap<Name, Vec<Event>> = BTreeMap::new();
         for event in &events {
             for name in self.synced.watching(&event.kv.key) {
@@ -236,11 +251,15 @@ impl Hub {
         if events.is_empty() {
             return;
         }
-        if stream.has_room(&self.limits) {
+        if self.lacking == revision && stream.watchers[&name.1].request.prev_kv {
+            // It was made while the revision was applied.
+            probe!("watcher reads the value before from the store");
+        } else if stream.has_room(&self.limits) {
             stream.push_events(name.1, revision, events, &self.limits);
             return;
+        } else {
+            probe!("watch stream is slow, its watcher becomes unsynced");
         }
-        probe!("watch stream is slow, its watcher becomes unsynced");
         let watcher = stream.watchers.get_mut(&name.1).expect("it was just found");
         watcher.next = revision;
         if planted!("M23") {
@@ -292,6 +311,7 @@ impl Hub {
     fn unlist(&mut self, name: Name, watcher: &Watcher) {
         self.synced.remove(name, &watcher.request.range);
         self.unsynced.remove(&name);
+        self.want_previous -= usize::from(watcher.request.prev_kv);
     }
 
     /// Answers a stream's question, once the answer is true.

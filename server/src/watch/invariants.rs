@@ -54,6 +54,9 @@ impl Hub {
             let waits = self.progress_wanted.contains(id);
             assert!(!(waits && ready), "{id:?} waits for progress that may be told");
         }
+        let watchers = self.streams.values().flat_map(|stream| stream.watchers.values());
+        let want_previous = watchers.filter(|watcher| watcher.request.prev_kv).count();
+        assert_eq!(self.want_previous, want_previous, "watchers that ask for the key before");
         assert_eq!(self.synced.len(), synced, "synced watchers in the list and in the streams");
         assert_eq!(
             self.unsynced.len(),

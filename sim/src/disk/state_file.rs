@@ -93,4 +93,9 @@ impl mettle_platform::StateFile for StateFile {
         let bytes = Bytes::copy_from_slice(data);
         self.volume().write(self.caller(), self.file, offset, bytes).result
     }
+
+    /// Zeros that may or may not survive a power loss. The simulated disk counts a file by its length all the same.
+    fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
+        self.write(offset, &vec![0; len as usize]).map(|()| true)
+    }
 }

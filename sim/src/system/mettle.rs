@@ -218,7 +218,9 @@ fn limits(drawn: &LimitSettings) -> Limits {
             snapshot_chunk_bytes: count(drawn.chunk_bytes),
             values_bytes: count(drawn.values_bytes),
             unstored_bytes: count(drawn.unstored_bytes),
-            is_journal: drawn.journal == 1,
+            // As in a real member, a quarter; but a few records at least.
+            segment_bytes: count(drawn.unstored_bytes / 4).max(1 << 10),
+            is_redb: drawn.redb == 1,
             ..StoreLimits::USUAL
         },
         watch: WatchLimits {

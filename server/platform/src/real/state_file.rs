@@ -1,4 +1,4 @@
-//! The state's file. Whoever reads its pages in order, as a member does when it starts, asks the system once for
+//! The state's file. Whoever reads its pages in order, as redb does when a member starts, asks the system once for
 //! many of them.
 
 use std::fs;
@@ -11,6 +11,9 @@ use crate::StateFile;
 
 /// Read at once, where one page is wanted after another.
 const AHEAD_BYTES: usize = 128 << 10;
+
+/// redb's page. Reads of other lengths are of segments, and ask for all that they need.
+const PAGE_BYTES: usize = 4096;
 
 /// See the head of the file.
 #[derive(Debug)]
@@ -50,7 +53,8 @@ impl StateFile for RealStateFile {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         // Nobody waits here for another reader.
-        if let Ok(mut ahead) = self.ahead.try_lock()
+        if out.len() == PAGE_BYTES
+            && let Ok(mut ahead) = self.ahead.try_lock()
             && let Some(found) = ahead.read(&self.file, offset, out.len())
         {
             out.copy_from_slice(found);
@@ -71,6 +75,18 @@ impl StateFile for RealStateFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.syncs.data(&self.file)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
+        use rustix::fs::{FallocateFlags, fallocate};
+        use rustix::io::Errno;
+        let _changing = self.change();
+        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        match fallocate(&self.file, hole, offset, len) {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),
+            punched => Ok(punched.map(|()| true)?),
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! One change of a key, as the index keeps it.
 
-use crate::mvcc::record::{self, Record, Revision};
+use crate::mvcc::record::{self, Outline, Record, Revision};
 
 /// A change as the index keeps it, so that many answers need not read the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,13 @@ pub(crate) struct IndexEntry {
 }
 
 impl IndexEntry {
-    pub(crate) fn of<B>(revision: Revision, record: &Record<B>, sealed: &[u8]) -> IndexEntry {
+    pub(crate) fn outlined(outline: &Outline<'_>) -> IndexEntry {
+        let Outline { revision, create_revision, version, len, crc, .. } = *outline;
+        let bytes = len.saturating_add(REVISION_BYTES as u32);
+        IndexEntry { revision, create_revision, version, bytes, crc }
+    }
+
+    pub(crate) fn of(revision: Revision, record: &Record, sealed: &[u8]) -> IndexEntry {
         IndexEntry {
             revision,
             create_revision: record.create_revision,

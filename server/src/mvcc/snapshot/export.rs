@@ -54,7 +54,7 @@ impl Store {
         let export = Export {
             records: records.clone(),
             index: index.clone(),
-            is_removing: !memory.awaiting_removal.is_empty(),
+            is_removing: memory.is_removing(),
             walk: Walk::default(),
             newest: state.revision,
             cutter,

@@ -17,6 +17,9 @@ use crate::mvcc::{Cluster, Lease, Opened, Store, StoreError, record};
 use crate::platform::StateFile;
 use crate::{planted, probe};
 
+/// The file is synced after so many bytes. A sync of gigabytes would hold up the log's.
+const SYNC_BYTES: usize = 32 << 20;
+
 /// A snapshot that is being written. Until it is finished the file says so, and no store opens it.
 ///
 /// Whatever is wrong with a file that was made just now is the snapshot's fault, and no reason to stop.
@@ -29,6 +32,8 @@ pub struct Import {
     joiner: Joiner,
     walk: Walk,
     records: u64,
+    /// Bytes of the chunks since the last sync.
+    unsynced: usize,
 }
 
 impl Import {
@@ -56,6 +61,7 @@ impl Import {
                 joiner: Joiner::default(),
                 walk: Walk::default(),
                 records: 0,
+                unsynced: 0,
             })
         });
         begun.map_err(StoreError::into_snapshots)
@@ -68,6 +74,11 @@ impl Import {
 
     /// Writes the next chunk.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
+        self.unsynced += chunk.len();
+        let is_durable = self.unsynced >= SYNC_BYTES;
+        if is_durable {
+            self.unsynced = 0;
+        }
         let Import { storage, identity, sections, joiner, walk, records, .. } = self;
         let taken = guarded(|| {
             joiner.take(chunk)?;
@@ -83,7 +94,7 @@ impl Import {
             }
             *records += taken.len() as u64;
             let storage = storage.as_ref().expect("it is being written");
-            storage.write(&Batch { records: &taken, ..Batch::default() }, false)
+            storage.write(&Batch { records: &taken, ..Batch::default() }, is_durable)
         });
         taken.map_err(StoreError::into_snapshots)
     }

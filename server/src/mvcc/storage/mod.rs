@@ -6,12 +6,11 @@
 //! moment ([`ReadView`]). No type of a backend's library leaves the backend's room.
 
 mod guard;
-mod journal;
 mod redb;
+mod segments;
 mod summed;
 
 use std::fmt;
-use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -19,14 +18,14 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::StoreError;
-use super::record::{self, Revision};
+use super::record::{self, Outline, Revision};
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 
 pub(crate) use guard::guarded;
 pub use guard::panics_are_caught;
-use journal::Journal;
 use redb::Redb;
+use segments::Segments;
 
 /// Every backend writes something here first.
 const BEGIN_BYTES: u64 = 8 << 10;
@@ -40,15 +39,28 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
     /// What was written so far.
     fn view(&self) -> Result<Arc<dyn ReadView>, StoreError>;
 
-    /// Whether the file still holds what readers do not take from it. If not, the next durable batch mends it.
-    fn is_whole(&self) -> Result<bool, StoreError> {
+    /// Whether the file still holds what only a start reads of these records; with the last of them, of the whole
+    /// file. If not, the next durable batch mends it.
+    fn is_whole(&self, _range: ScanRange) -> Result<bool, StoreError> {
         Ok(true)
     }
 
-    /// Gives back the space in the file that nothing uses. Nobody reads or writes meanwhile.
-    fn tighten(&mut self) -> Result<(), StoreError>;
+    /// Whether [`Storage::tidy`] has something to do.
+    fn is_untidy(&self) -> bool {
+        false
+    }
 
-    /// Bytes that the file takes.
+    /// Takes one short step towards a file without space that nothing uses. Others read meanwhile.
+    fn tidy(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Closes the gaps in a file that was written just now. Nobody reads or writes meanwhile.
+    fn tighten(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Bytes that the file takes on the disk.
     fn size(&self) -> u64;
 }
 
@@ -59,6 +71,23 @@ pub(crate) trait ReadView: Send + Sync {
 
     /// Shows the records of a range, in order, until `visit` says that it has enough.
     fn records(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned;
+
+    /// Shows the outlines of the records after a revision, in order: at least `enough` of them, or all.
+    fn outlines(
+        &self,
+        after: Option<Revision>,
+        enough: usize,
+        show: &mut ShowOutline<'_>,
+    ) -> Result<(), StoreError> {
+        let rest = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let mut shown = 0;
+        let scanned = self.records(rest, &mut |revision, sealed| {
+            show(&Outline::of(revision, sealed)?)?;
+            shown += 1;
+            Ok(shown < enough)
+        });
+        scanned.map(drop)
+    }
 
     /// All leases.
     fn leases(&self) -> Result<Vec<(i64, Vec<u8>)>, StoreError>;
@@ -75,6 +104,9 @@ pub(crate) type Scanned = Result<bool, StoreError>;
 
 /// Is shown a record's revision and its sealed bytes.
 pub(crate) type Visit<'a> = dyn FnMut(Revision, &[u8]) -> Scanned + 'a;
+
+/// Is shown a record's outline.
+pub(crate) type ShowOutline<'a> = dyn FnMut(&Outline<'_>) -> Result<(), StoreError> + 'a;
 
 /// Changes of the tables that happen together.
 #[derive(Debug, Default)]
@@ -101,21 +133,27 @@ pub(crate) fn open(
     file: Box<dyn StateFile>,
     limits: StoreLimits,
 ) -> Result<(Box<dyn Storage>, bool), StoreError> {
-    let journal = if Journal::owns(&*file).map_err(StoreError::Storage)? {
-        Journal::open(file)?
-    } else if limits.is_journal && is_blank(&*file).map_err(StoreError::Storage)? {
-        Journal::begin(file)?
-    } else {
+    let mut begin = vec![0; file.size().map_err(StoreError::Storage)?.min(BEGIN_BYTES) as usize];
+    file.read(0, &mut begin).map_err(StoreError::Storage)?;
+    // The file is new, or its maker did not come to its first sync.
+    let is_blank = begin.iter().all(|byte| *byte == 0);
+    if Segments::owns(&begin) {
+        Ok((Box::new(Segments::open(file, limits.segment_bytes)?), false))
+    } else if is_blank && !limits.is_redb {
+        Ok((Box::new(Segments::begin(file, limits.segment_bytes)?), true))
+    } else if is_journal(&begin) {
+        Err(StoreError::Journal)
+    } else if is_blank || begin.starts_with(b"redb") {
         let (redb, is_new) = Redb::open(file, limits.cache_bytes)?;
-        return Ok((Box::new(redb), is_new));
-    };
-    let is_new = journal.is_new();
-    Ok((Box::new(journal), is_new))
+        Ok((Box::new(redb), is_new))
+    } else {
+        Err(StoreError::Corrupt("it begins as no state file does".to_owned()))
+    }
 }
 
-/// Whether nothing lies in a file: it is new, or its maker did not come to its first sync.
-fn is_blank(file: &dyn StateFile) -> io::Result<bool> {
-    let mut begin = vec![0; file.size()?.min(BEGIN_BYTES) as usize];
-    file.read(0, &mut begin)?;
-    Ok(begin.iter().all(|byte| *byte == 0))
+/// Whether a file begins as those of `--state-journal` did: a length, then a sealed mark of four numbers.
+fn is_journal(begin: &[u8]) -> bool {
+    let sealed = begin.split_first().and_then(|(len, rest)| rest.get(..usize::from(*len)));
+    let mark = sealed.and_then(|sealed| record::open::<(u64, u64, u64, u32)>(&[], sealed).ok());
+    mark.is_some_and(|(magic, ..)| magic.to_le_bytes() == *b"mettle-j")
 }

@@ -152,4 +152,8 @@ impl StateFile for Disk {
         contents.unsynced.push(Change::Write(from, bytes.to_vec()));
         Ok(())
     }
+
+    fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
+        self.write(offset, &vec![0; len as usize]).map(|()| true)
+    }
 }

@@ -78,7 +78,7 @@ fn whoever_reads_sees_the_same_before_and_after() {
 #[test]
 fn a_state_stays_where_it_was_begun() {
     for [before, after] in [[false, true], [true, false]] {
-        let limits = |is_journal| StoreLimits { is_journal, ..StoreLimits::default() };
+        let limits = |is_redb| StoreLimits { is_redb, ..StoreLimits::default() };
         let disk = Disk::default();
         let store = Store::open(disk.file(), IDENTITY, limits(before)).unwrap();
         fill(&store);
@@ -87,11 +87,11 @@ fn a_state_stays_where_it_was_begun() {
         let store = Store::open(disk.file(), IDENTITY, limits(after)).unwrap();
         assert_eq!(store.state_hash().unwrap(), hash);
         let is_of_redb = disk.begins_with(b"redb");
-        assert_eq!(is_of_redb, !before);
+        assert_eq!(is_of_redb, before);
         // A copy goes where the limits say.
         let (_, chunks) = exported(&store).unwrap();
         let copy = Disk::default();
         drop(Store::import(copy.file(), IDENTITY, limits(after), chunks).unwrap());
-        assert_eq!(copy.begins_with(b"redb"), !after);
+        assert_eq!(copy.begins_with(b"redb"), after);
     }
 }

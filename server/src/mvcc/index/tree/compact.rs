@@ -7,13 +7,18 @@ use crate::mvcc::index::entry::IndexEntry;
 use crate::mvcc::index::keyed::{Keyed, WIDTH};
 
 impl Tree {
-    /// Drops what compaction at `revision` makes unreachable, and hands it over.
-    pub(in crate::mvcc::index) fn compact(&mut self, revision: i64) -> Vec<IndexEntry> {
+    /// Drops what compaction at `revision` makes unreachable, and hands it over. Visits no further leaf once that is
+    /// `enough`.
+    pub(in crate::mvcc::index) fn compact(
+        &mut self,
+        revision: i64,
+        enough: usize,
+    ) -> Vec<IndexEntry> {
         let mut gone = Vec::new();
         if self.root.below().due > revision {
             return gone;
         }
-        Arc::make_mut(&mut self.root).compact(revision, &mut gone);
+        Arc::make_mut(&mut self.root).compact(revision, enough, &mut gone);
         while let Node::Inner(children) = &*self.root
             && children.len() < 2
         {
@@ -36,7 +41,7 @@ impl Child {
 }
 
 impl Node {
-    fn compact(&mut self, revision: i64, gone: &mut Vec<IndexEntry>) {
+    fn compact(&mut self, revision: i64, enough: usize, gone: &mut Vec<IndexEntry>) {
         match self {
             Node::Leaf(keys) => {
                 keys.retain(|changes| changes.due() > revision || changes.compact(revision, gone));
@@ -44,7 +49,10 @@ impl Node {
             Node::Inner(children) => {
                 let is_due = |child: &&mut Child| child.below.due <= revision;
                 for child in children.items_mut().iter_mut().filter(is_due) {
-                    child.change(|node| node.compact(revision, gone));
+                    if gone.len() >= enough {
+                        break;
+                    }
+                    child.change(|node| node.compact(revision, enough, gone));
                 }
                 children.retain(|child| child.node.len() > 0);
                 join(children);

@@ -1,0 +1,179 @@
+//! The tables as of one moment: the segments in order, and which of their records are removed. Whoever holds the
+//! tables keeps their segments from being overwritten.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, RangeBounds as _};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::segment::Segment;
+use crate::mvcc::StoreError;
+use crate::mvcc::record::Revision;
+use crate::mvcc::storage::{Batch, ReadView, ScanRange, Scanned, ShowOutline, Visit};
+use crate::platform::StateFile;
+
+/// See the head of the file.
+#[derive(Clone)]
+pub(super) struct Tables {
+    pub(super) file: Arc<dyn StateFile>,
+    /// In the order of their revisions. Each has a record that is not removed. Those that wait come last.
+    pub(super) segments: Vec<Held>,
+    pub(super) leases: Arc<BTreeMap<i64, Bytes>>,
+    pub(super) meta: Arc<BTreeMap<String, Bytes>>,
+}
+
+/// A segment of the tables.
+#[derive(Clone, Debug)]
+pub(super) struct Held {
+    /// The revision of its last record, removed or not.
+    pub(super) last: Revision,
+    pub(super) segment: Arc<Segment>,
+    pub(super) alive: Alive,
+}
+
+/// The records of a segment that are not removed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Alive {
+    pub(super) count: usize,
+    pub(super) bytes: u64,
+    /// A bit for each record that is removed, up to the last such record.
+    removed: Option<Arc<Vec<u8>>>,
+}
+
+impl Alive {
+    /// Nothing is removed of so many records and bytes.
+    pub(super) fn all((count, bytes): (usize, u64)) -> Alive {
+        Alive { count, bytes, removed: None }
+    }
+
+    fn has(&self, number: usize) -> bool {
+        let byte = self.removed.as_ref().and_then(|removed| removed.get(number / 8));
+        byte.is_none_or(|byte| byte & 1 << (number % 8) == 0)
+    }
+
+    fn remove(&mut self, number: usize, bytes: u32) {
+        let removed = Arc::make_mut(self.removed.get_or_insert_default());
+        removed.resize(removed.len().max(number / 8 + 1), 0);
+        removed[number / 8] |= 1 << (number % 8);
+        self.count -= 1;
+        self.bytes -= u64::from(bytes);
+    }
+}
+
+impl Held {
+    /// Shows its records of a range that are not removed.
+    pub(super) fn scan(
+        &self,
+        file: &dyn StateFile,
+        range: ScanRange,
+        visit: &mut Visit<'_>,
+    ) -> Scanned {
+        self.segment.scan(file, range, |number| self.alive.has(number), visit)
+    }
+}
+
+impl Tables {
+    /// Changes the tables as the batch says. Returns the segments that have no record left.
+    pub(super) fn take(&mut self, batch: &Batch<'_>) -> Result<Vec<Held>, StoreError> {
+        if let (Some((first, _)), Some((last, _))) = (batch.records.first(), batch.records.last()) {
+            let before = self.segments.last().map(|held| held.last);
+            assert!(before < Some(*first), "{first} follows {before:?}");
+            let bytes = batch.records.iter().map(|(_, sealed)| sealed.len() as u64).sum();
+            let alive = Alive::all((batch.records.len(), bytes));
+            let segment = Arc::new(Segment::waiting(batch.records));
+            self.segments.push(Held { last: *last, segment, alive });
+        }
+        for revision in batch.removed {
+            let at = self.position(Bound::Included(*revision));
+            let Some(Held { segment, alive, .. }) = self.segments.get_mut(at) else { continue };
+            let places = segment.places(&*self.file)?;
+            if let Some(number) = places.find(*revision).filter(|number| alive.has(*number)) {
+                alive.remove(number, places.bytes_of(number));
+            }
+        }
+        for (id, sealed) in &batch.leases {
+            put(&mut self.leases, *id, sealed.clone());
+        }
+        for (name, sealed) in &batch.meta {
+            put(&mut self.meta, (*name).to_owned(), sealed.clone());
+        }
+        Ok(self.segments.extract_if(.., |held| held.alive.count == 0).collect())
+    }
+
+    /// The first segment that ends at a revision or behind it.
+    pub(super) fn position(&self, from: Bound<Revision>) -> usize {
+        self.segments.partition_point(|held| !(from, Bound::Unbounded).contains(&held.last))
+    }
+
+    /// That segment and all behind it.
+    pub(super) fn from(&self, from: Bound<Revision>) -> &[Held] {
+        &self.segments[self.position(from)..]
+    }
+
+    /// The first segment that waits.
+    pub(super) fn first_waiting(&self) -> usize {
+        self.segments.partition_point(|held| held.segment.label().is_some())
+    }
+}
+
+/// Puts an entry or takes it away.
+fn put<K: Ord + Clone>(map: &mut Arc<BTreeMap<K, Bytes>>, key: K, sealed: Option<Vec<u8>>) {
+    match sealed {
+        // A buffer of the right size: these stay.
+        Some(sealed) => Arc::make_mut(map).insert(key, Bytes::copy_from_slice(&sealed)),
+        None => Arc::make_mut(map).remove(&key),
+    };
+}
+
+impl ReadView for Tables {
+    fn record(&self, revision: Revision, show: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
+        let only = (Bound::Included(revision), Bound::Included(revision));
+        let is_missing = self.records(only, &mut |_, sealed| {
+            show(sealed);
+            Ok(false)
+        })?;
+        Ok(!is_missing)
+    }
+
+    fn records(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned {
+        for held in self.from(range.0) {
+            if !held.scan(&*self.file, range, visit)? {
+                return Ok(false);
+            }
+            if !range.contains(&held.last) {
+                break;
+            }
+        }
+        Ok(true)
+    }
+
+    fn outlines(
+        &self,
+        after: Option<Revision>,
+        enough: usize,
+        show: &mut ShowOutline<'_>,
+    ) -> Result<(), StoreError> {
+        let mut shown = 0;
+        for held in self.from(after.map_or(Bound::Unbounded, Bound::Excluded)) {
+            held.segment.outlines(&*self.file, &mut |number, outline| {
+                let is_new = held.alive.has(number) && after < Some(outline.revision);
+                shown += usize::from(is_new);
+                if is_new { show(outline) } else { Ok(()) }
+            })?;
+            if shown >= enough {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn leases(&self) -> Result<Vec<(i64, Vec<u8>)>, StoreError> {
+        Ok(self.leases.iter().map(|(id, sealed)| (*id, sealed.to_vec())).collect())
+    }
+
+    fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        Ok(self.meta.get(name).map(|sealed| sealed.to_vec()))
+    }
+}
