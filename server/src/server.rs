@@ -28,6 +28,7 @@ use crate::node::ballast::Ballast;
 use crate::node::ballasted::Ballasted;
 use crate::node::event::Event;
 use crate::node::event_loop::election_ticks;
+use crate::node::metrics::Metrics;
 use crate::node::{Fatal, Tasks, bootstrap};
 use crate::peer::{Allowance, PeerService};
 use crate::platform::{Platform, timeout};
@@ -169,13 +170,10 @@ async fn begin(
     platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));
     let mut known = Known::find(&config, &platform).await?;
     let identity = known.identity;
-    tracing::info!(
-        member = format_args!("{:x}", identity.member_id),
-        cluster = format_args!("{:x}", identity.cluster_id),
-        "this member knows its ids"
-    );
+    tell_ids(identity);
+    let metrics = Arc::new(Metrics::default());
     let may_join = std::mem::replace(&mut config.joins, known.joins);
-    if let Err(fatal) = repair::mend(&config, &platform, &mut known).await {
+    if let Err(fatal) = repair::mend(&config, &platform, &mut known, &metrics.repairs).await {
         return Err(start_over(fatal, may_join, &platform.disk).await);
     }
     let founders = known.clone();
@@ -221,6 +219,7 @@ async fn begin(
         register,
         allowance,
         traffic,
+        metrics,
         tasks,
         inbox: sender,
         members,
@@ -229,6 +228,14 @@ async fn begin(
     let member = Running::start(equipment, storage);
     member.serve_clients(listeners.client, listeners.metrics);
     Ok((member, inbox))
+}
+
+fn tell_ids(identity: Identity) {
+    tracing::info!(
+        member = format_args!("{:x}", identity.member_id),
+        cluster = format_args!("{:x}", identity.cluster_id),
+        "this member knows its ids"
+    );
 }
 
 fn core_config(

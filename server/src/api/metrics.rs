@@ -1,5 +1,6 @@
 //! Metrics in Prometheus' text format, under the names that etcd's dashboard and alerts ask for.
 
+mod damage;
 mod page;
 #[cfg(all(target_os = "linux", not(madsim)))]
 mod process;
@@ -20,6 +21,7 @@ pub(super) fn told(node: &Handle, calls: &Calls) -> String {
     tell_of_watchers(&mut page, node);
     tell_of_work(&mut page, node);
     tell_of_peers(&mut page, node);
+    damage::tell(&mut page, node.metrics());
     calls.tell(&mut page);
     #[cfg(all(target_os = "linux", not(madsim)))]
     process::tell(&mut page);

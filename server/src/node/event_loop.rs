@@ -2,6 +2,7 @@
 
 mod applied;
 mod members;
+mod mending;
 mod proposed;
 mod ready;
 mod received;
@@ -24,6 +25,7 @@ use super::intake::Intake;
 use super::promoter::Promoter;
 use super::proposals::Proposals;
 use super::reads::Reads;
+use super::repairs::Means;
 use super::stopping::Stopping;
 use super::{Fatal, applier, writer};
 use crate::command::ProposalId;
@@ -67,6 +69,8 @@ pub struct EventLoop {
     promoter: Promoter,
     /// Why the member stops, though nobody asked it to.
     leaving: Option<Fatal>,
+    /// The repair with which the process began, and the entry that is to be applied for its end.
+    first_repair: Option<(Means, Index)>,
 }
 
 impl EventLoop {
@@ -89,6 +93,8 @@ impl EventLoop {
         let reads = Reads::new(shared.identity.member_id, start, retry_ticks);
         let cutting = Cutting::new(&shared.config, applied);
         let audit = Audit::new(shared.identity.member_id, shared.config.initial_cluster.len());
+        let commit = core.status().commit;
+        let first_repair = shared.metrics.repairs.under_way().map(|means| (means, commit));
         EventLoop {
             core,
             shared,
@@ -112,6 +118,7 @@ impl EventLoop {
             changes: Changes::default(),
             promoter: Promoter::default(),
             leaving: None,
+            first_repair,
         }
     }
 
@@ -205,6 +212,7 @@ impl EventLoop {
             Event::SnapshotWritten(written) => self.on_written(written),
             Event::SnapshotInstalled { message, reply } => self.on_installed(message, reply),
             Event::SnapshotRefused { reply } => {
+                self.shared.metrics.snapshots_refused.add(1);
                 let _ = reply.send(false);
                 if !planted!("M62") {
                     self.free_file();
@@ -216,11 +224,8 @@ impl EventLoop {
             }
             Event::Defragment { reply } => self.on_defragment(reply),
             Event::Defragmented => self.free_file(),
-            Event::StateDamaged => drop(self.applier.send(applier::Job::Flush)),
-            Event::LogDamaged => {
-                self.cutting.damaged();
-                let _ = self.applier.send(applier::Job::Flush);
-            }
+            Event::StateDamaged => self.on_damaged(Means::StateFromMemory),
+            Event::LogDamaged => self.on_damaged(Means::LogCut),
             Event::Transfer { to, reply } => {
                 let _ = reply.send(self.core.transfer(to));
             }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::NodeError;
+use super::repairs::Repairs;
 use crate::command::{Applied, ResponseOp, TxnResponse};
 use crate::mvcc::{Event, EventKind};
 use crate::times::Times;
@@ -63,6 +64,12 @@ pub struct Metrics {
     pub healthy: Count,
     /// It said no.
     pub unhealthy: Count,
+    /// A leader's snapshot was not whole, or of an unknown format.
+    pub snapshots_refused: Count,
+    /// Another member's state added up to something else after the same entry.
+    pub digests_differed: Count,
+    /// Damage to log and state, and how it was mended.
+    pub repairs: Repairs,
     /// How long the log took to make a group of entries durable.
     pub log_syncs: Times,
     /// How long the state took to become durable.

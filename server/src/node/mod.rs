@@ -51,6 +51,7 @@ pub mod metrics;
 mod promoter;
 pub mod proposals;
 pub mod reads;
+pub mod repairs;
 pub mod scrub;
 pub mod snapshot;
 mod stopping;

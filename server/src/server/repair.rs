@@ -33,6 +33,7 @@ use crate::identity::{Identity, Life};
 use crate::mvcc::{AppliedMark, Store};
 use crate::node::declared::others;
 use crate::node::members_file::Kept;
+use crate::node::repairs::{Means, Repairs};
 use crate::node::snapshot::{self, STATE_FILE};
 use crate::node::{Fatal, Loss};
 use crate::peer::{self, Beginning, Speaker, Standing};
@@ -79,11 +80,12 @@ pub(super) async fn leave_word(fatal: Fatal, declared: usize, disk: &Arc<dyn Dis
     Fatal::StartsAnew(Box::new(fatal))
 }
 
-/// Mends what the last process found damaged.
+/// Mends what the last process found damaged, and notes the means. The event loop says when the member is whole.
 pub(super) async fn mend(
     config: &Config,
     platform: &Platform,
     known: &mut Known,
+    repairs: &Repairs,
 ) -> Result<(), Fatal> {
     let disk = &platform.disk;
     let (log, state) = (is_there(disk, LOG_LOST).await?, is_there(disk, STATE_LOST).await?);
@@ -91,6 +93,7 @@ pub(super) async fn mend(
     if !log && !state && !differs {
         return Ok(());
     }
+    let began = platform.clock.now();
     let kept = Kept::read(&**disk).await.unwrap_or_default().members;
     let identity = known.identity;
     let others = if kept.is_empty() {
@@ -99,11 +102,13 @@ pub(super) async fn mend(
         others(&*platform.net, &kept, identity.member_id)
     };
     let mut repair = Repair { config, platform, identity, others };
-    if log {
+    let means = if log {
         repair.log().await?;
+        Means::LogFromPeer
     } else {
-        repair.state(!differs).await?;
-    }
+        repair.state(!differs).await?
+    };
+    repairs.found(means, began);
     // With a log that is lost, the state has been replaced too.
     for word in [STATE_LOST, STATE_DIFFERS, LOG_LOST] {
         snapshot::remove_if_there(disk, word).await?;
@@ -129,7 +134,7 @@ struct Repair<'a> {
 impl Repair<'_> {
     /// The log is whole, and says from where on a state is needed. The member's own `may_do` if nobody else
     /// has one.
-    async fn state(&mut self, may_do: bool) -> Result<(), Fatal> {
+    async fn state(&mut self, may_do: bool) -> Result<Means, Fatal> {
         let disk = &self.platform.disk;
         let (_, log) = open_log(self.config, self.platform, self.identity).await?;
         let start = log.snapshot.index;
@@ -138,17 +143,17 @@ impl Repair<'_> {
             disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
             probe!("state made anew from the log");
             tracing::warn!("the state was damaged: it is made anew from the log");
-            return Ok(());
+            return Ok(Means::StateFromLog);
         }
         if self.others.is_empty() {
             let is_whole = may_do && self.own_state_does(start).await?;
-            return if is_whole { Ok(()) } else { Err(Fatal::StateLost { start }) };
+            return if is_whole { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) };
         }
         let own = self.speaker(Life::default());
         for question in 0.. {
             self.say(question, "the state is damaged: waiting for another member to send its own");
             if question == QUESTIONS_BEFORE_OWN && may_do && self.own_state_does(start).await? {
-                return Ok(());
+                return Ok(Means::StateKept);
             }
             let (to, addr) = self.other(question).await;
             if self
@@ -156,7 +161,7 @@ impl Repair<'_> {
                 .await?
                 .is_some()
             {
-                return Ok(());
+                return Ok(Means::StateFromPeer);
             }
             self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
         }

@@ -34,6 +34,7 @@ pub(super) struct Equipment {
     pub(super) register: Arc<Register>,
     pub(super) allowance: Allowance,
     pub(super) traffic: Traffic,
+    pub(super) metrics: Arc<Metrics>,
     pub(super) tasks: Tasks,
     pub(super) inbox: mpsc::Sender<Event>,
     pub(super) members: Vec<MemberRecord>,
@@ -57,6 +58,7 @@ impl Running {
             register,
             allowance,
             traffic,
+            metrics,
             tasks,
             inbox,
             members,
@@ -75,7 +77,6 @@ impl Running {
             own_url: config.own_peer_url(),
         };
         let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
-        let metrics = Arc::new(Metrics::default());
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
         let writes = writer::run(

@@ -8,6 +8,7 @@ use crate::consensus::types::{Index, Role, SnapshotMark};
 use crate::node::audit::Finding;
 use crate::node::event::Proposal;
 use crate::node::handle::Shared;
+use crate::node::repairs::Means;
 use crate::node::{Fatal, applier, writer};
 use crate::{planted, probe};
 
@@ -39,10 +40,17 @@ impl EventLoop {
     /// A member has said what its state adds up to.
     fn on_statement(&mut self, said: Statement) {
         let digest = self.shared.store().digest_after(said.index);
+        if digest.is_some_and(|own| own != said.digest) {
+            self.shared.metrics.digests_differed.add(1);
+        }
         match self.audit.hear(said, digest) {
             Finding::Nothing => {}
             Finding::Speak(statement) => {
-                tracing::error!(index = said.index, "the members' states differ after this entry");
+                tracing::error!(
+                    index = said.index,
+                    said_by = format_args!("{:x}", said.member),
+                    "the members' states differ after this entry"
+                );
                 self.tell_state(statement);
             }
             Finding::Wrong { index } => self.ending = Some(Fatal::Differs { index }),
@@ -82,7 +90,9 @@ impl EventLoop {
         {
             let mark = SnapshotMark { index, term, ..SnapshotMark::default() };
             let _ = self.writer.send(writer::Job::Cut(mark));
+            self.tell_whole(Means::LogCut);
         }
+        self.tell_whole(Means::StateFromMemory);
         self.cutting.done(self.core.log_bytes());
     }
 

@@ -31,6 +31,7 @@ impl EventLoop {
             }
             self.process_ready(ready);
         }
+        self.end_first_repair();
         self.reads.release(self.applied);
         self.publish();
         self.ending.take().map_or(Ok(()), Err)

@@ -1,12 +1,34 @@
 //! A member that lost its disk, or a part of it, never comes back as though it remembered, and gets back what
 //! it lost from the others.
 
-use super::cluster::{Cluster, Program, etcdctl_missing};
+use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
 use super::members::join;
 
 fn get(cluster: &Cluster, n: usize) -> String {
     let endpoint = format!("endpoints={}", cluster.client_addr(n));
     cluster.etcdctl(&["--command-timeout=3s", &endpoint, "get", "k", "--print-value-only"], "")
+}
+
+/// Asserts that the process of a member tells of one repair, in its metrics and in its log.
+fn assert_mended(cluster: &Cluster, n: usize, what: &str, by: &str) {
+    let page = cluster.metrics(n);
+    let value = |name: &str| {
+        let sample = format!("mettle_{name}{{what=\"{what}\",by=\"{by}\"}} ");
+        page.lines().find_map(|line| line.strip_prefix(sample.as_str())).expect(&page)
+    };
+    assert_eq!([value("damage_found_total"), value("damage_mended_total")], ["1", "1"], "{page}");
+    let seconds = |name: &str| value(name).parse::<f64>().unwrap();
+    let took = seconds("last_repair_duration_seconds");
+    assert!(took > 0.0 && took < 60.0, "{took} s");
+    assert!(seconds("last_repair_timestamp_seconds") > 1e9, "{page}");
+    let words = [
+        "the member is whole again".to_owned(),
+        format!("\"what\":\"{what}\""),
+        format!("\"by\":\"{by}\""),
+    ];
+    let says_it = |line: &str| words.iter().all(|word| line.contains(word.as_str()));
+    let said = wait_until(|| cluster.log(n).lines().any(says_it));
+    assert_eq!(said, Ok(()), "{}", cluster.log(n));
 }
 
 #[test]
@@ -28,6 +50,18 @@ fn a_wiped_member_is_taken_in_anew_and_the_acknowledged_write_stays() {
     cluster.wait_until_serving();
     for n in 0..3 {
         assert_eq!(get(&cluster, n), "acknowledged\n");
+    }
+    assert_mended(&cluster, 1, "log", "peer");
+    let unharmed = "mettle_damage_found_total{what=\"log\",by=\"peer\"} 0";
+    assert!(cluster.metrics(0).contains(unharmed));
+    // The first member's log begins at the first entry, and the new log of the second does not.
+    for (n, file, by) in [(0, "m1/state.redb", "log"), (1, "m2/state.redb", "peer")] {
+        cluster.kill(n);
+        std::fs::write(cluster.path(file), vec![0; 73_728]).unwrap();
+        cluster.start_member(n);
+        cluster.wait_until_serving();
+        assert_eq!(get(&cluster, n), "acknowledged\n");
+        assert_mended(&cluster, n, "state", by);
     }
 }
 
