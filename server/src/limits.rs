@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+/// Most bytes of the proposals of a member's clients that wait for their answers; more are refused at once.
+pub const PROPOSALS_BYTES_MAX: usize = 64 << 20;
+
 /// How much a member takes, keeps and does at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -20,10 +23,14 @@ pub struct Limits {
     pub inflight_appends: usize,
     /// Events that wait for the event loop.
     pub inbox_events: usize,
+    /// Bytes of clients' proposals that wait for the event loop, and as many of a leader's entries.
+    pub inbox_bytes: usize,
     /// Events that the event loop takes in one turn.
     pub turn_events: usize,
     /// Proposals that wait for a leader.
     pub waiting_proposals: usize,
+    /// Linearizable reads that wait for a read index, or until the index is applied.
+    pub waiting_reads: usize,
     /// Bytes of entries that are not applied yet, after which a leader takes no more proposals, and a
     /// follower no more entries.
     pub unapplied_bytes: usize,
@@ -67,8 +74,10 @@ impl Default for Limits {
             append_bytes: 512 << 10,
             inflight_appends: 512,
             inbox_events: 4096,
+            inbox_bytes: 64 << 20,
             turn_events: 64,
             waiting_proposals: 1024,
+            waiting_reads: 65_536,
             unapplied_bytes: 64 << 20,
             outbox_messages: 1024,
             outbox_bytes: 32 << 20,

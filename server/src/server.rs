@@ -29,7 +29,7 @@ use crate::node::ballasted::Ballasted;
 use crate::node::event::Event;
 use crate::node::event_loop::election_ticks;
 use crate::node::metrics::Metrics;
-use crate::node::{Fatal, Tasks, bootstrap};
+use crate::node::{Entrance, Fatal, Tasks, bootstrap};
 use crate::peer::{Allowance, PeerService};
 use crate::platform::{Platform, timeout};
 use crate::probe::{Fact, fact};
@@ -194,7 +194,7 @@ async fn begin(
         platform.clock.clone(),
         allowance.clone(),
         config.election_timeout,
-        sender.clone(),
+        Entrance::new(sender.clone(), config.limits.inbox_bytes),
     );
     let traffic = service.traffic().clone();
     serve_peers(listeners.peer, service, &platform, &tasks);

@@ -6,7 +6,7 @@ use clap::Parser as _;
 
 use super::Flags;
 use crate::config::Config;
-use crate::limits::{Limits, StoreLimits, WatchLimits};
+use crate::limits::{Limits, PROPOSALS_BYTES_MAX, StoreLimits, WatchLimits};
 
 const HEAD: &str = "# How much `mettled` takes at a time
 
@@ -76,14 +76,51 @@ fn of_requests(config: &Config) -> Vec<Row> {
     ]
 }
 
+fn of_what_waits(limits: &Limits) -> Vec<Row> {
+    vec![
+        (
+            "proposals that wait for a leader",
+            limits.waiting_proposals.to_string(),
+            "",
+            "`etcdserver: too many requests`",
+        ),
+        (
+            "bytes of proposals that wait for their answers",
+            size(PROPOSALS_BYTES_MAX),
+            "",
+            "`etcdserver: too many requests`",
+        ),
+        (
+            "linearizable reads that wait for a read index, or until it is applied",
+            limits.waiting_reads.to_string(),
+            "",
+            "`etcdserver: too many requests`",
+        ),
+        (
+            "bytes of clients' proposals that wait for the event loop",
+            size(limits.inbox_bytes),
+            "",
+            "`etcdserver: too many requests`",
+        ),
+        (
+            "bytes of a leader's entries that wait for the event loop",
+            size(limits.inbox_bytes),
+            "",
+            "the message is dropped, and the leader sends the entries again",
+        ),
+    ]
+}
+
 fn of_the_member(limits: &Limits) -> Vec<Row> {
     // Whoever adds a bound is told here that it has no row.
     let Limits {
         append_bytes,
         inflight_appends,
         inbox_events,
+        inbox_bytes: _,
         turn_events,
-        waiting_proposals,
+        waiting_proposals: _,
+        waiting_reads: _,
         unapplied_bytes,
         outbox_messages,
         outbox_bytes,
@@ -102,13 +139,7 @@ fn of_the_member(limits: &Limits) -> Vec<Row> {
     } = *limits;
     let mut rows = vec![
         (
-            "proposals that wait for a leader",
-            waiting_proposals.to_string(),
-            "",
-            "`etcdserver: too many requests`",
-        ),
-        (
-            "bytes of entries that are not applied",
+            "bytes of entries that are not applied, with the proposals of peers that wait for the event loop",
             size(unapplied_bytes),
             "",
             "a leader lets proposals wait before the log, a follower takes no entries",
@@ -273,6 +304,7 @@ fn the_page_has_every_bound() {
     let mut page = HEAD.to_owned();
     let rows = [
         of_requests(&config),
+        of_what_waits(&config.limits),
         of_the_member(&config.limits),
         of_the_state(StoreLimits::USUAL),
         of_watches(config.limits.watch),

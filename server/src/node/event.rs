@@ -7,7 +7,7 @@ use crate::command::{Applied, Draft, ProposalId, Rejected};
 use crate::consensus::TransferError;
 use crate::consensus::types::{AppendToken, Index, Message, NodeId};
 use crate::mvcc::Store;
-use crate::peer::{Closed, Inbox, Received};
+use crate::peer::{Closed, Inbox, Received, Share};
 
 /// Why the node gave no answer. For a proposal the outcome is unknown, but for `NoLeader` and `TooManyRequests`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -64,10 +64,10 @@ pub struct Written {
 
 /// Everything the loop reacts to, beside its tick.
 pub enum Event {
-    /// A peer said something, or sent its state.
-    Peer(Received),
-    /// A client wants a change.
-    Propose(Proposal),
+    /// A peer said something, or sent its state. Entries come with their share of the inbox.
+    Peer(Received, Option<Share>),
+    /// A client wants a change, which has its share of the inbox.
+    Propose(Proposal, Share),
     /// A client wants to read what is committed.
     Read {
         /// Who waits.
@@ -131,9 +131,9 @@ pub enum Event {
     Fatal(Fatal),
 }
 
-/// Peers speak to the loop as everybody else does: by its one inbox.
+/// The ways to the peers speak to the loop as everybody else does: by its one inbox. They bring no entries.
 impl Inbox for mpsc::Sender<Event> {
     async fn give(&self, received: Received) -> Result<(), Closed> {
-        self.send(Event::Peer(received)).await.map_err(|_| Closed)
+        self.send(Event::Peer(received, None)).await.map_err(|_| Closed)
     }
 }

@@ -90,7 +90,7 @@ impl EventLoop {
         let (member, boot) = (shared.identity.member_id, shared.beginning.life.boot);
         let first = ProposalId { member, boot, sequence: 1 };
         let proposals = Proposals::new(limits.waiting_proposals, first);
-        let reads = Reads::new(shared.identity.member_id, start, retry_ticks);
+        let reads = Reads::new(shared.identity.member_id, start, retry_ticks, limits.waiting_reads);
         let cutting = Cutting::new(&shared.config, applied);
         let audit = Audit::new(shared.identity.member_id, shared.config.initial_cluster.len());
         let commit = core.status().commit;
@@ -200,8 +200,8 @@ impl EventLoop {
 
     fn on_event(&mut self, event: Event) {
         match event {
-            Event::Peer(received) => self.on_received(received),
-            Event::Propose(proposal) => self.proposals.join(proposal),
+            Event::Peer(received, _share) => self.on_received(received),
+            Event::Propose(proposal, _share) => self.proposals.join(proposal),
             Event::Read { reply } => self.reads.join(reply),
             Event::Persisted(token) => {
                 self.backlog.wrote(token);

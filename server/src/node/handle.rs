@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::event::{Event, NodeError, Proposal};
 use super::metrics::Metrics;
-use super::storing;
+use super::{entrance, storing};
 use crate::command::{Alarm, Draft, Header, Proposable, ProposalId, Rejected};
 use crate::config::Config;
 use crate::consensus::TransferError;
@@ -142,7 +142,10 @@ impl Handle {
         }
         let draft = Draft::new(Header::of(ProposalId::default()), &body);
         let (reply, answer) = oneshot::channel();
-        let answer = self.ask(Event::Propose(Proposal { draft, reply }), answer).await;
+        let answer = match entrance::proposed(&self.0.proposed, Proposal { draft, reply }) {
+            Ok(event) => self.ask(event, answer).await,
+            Err(error) => Err(error),
+        };
         let answer = answer
             .and_then(|answer| answer)
             .inspect_err(|_| self.0.metrics.proposals_failed.add(1))?;

@@ -34,6 +34,7 @@ pub mod compactor;
 mod connections;
 mod cutting;
 pub mod declared;
+mod entrance;
 mod fatal;
 mod gathered;
 mod held;
@@ -60,6 +61,7 @@ mod tasks;
 pub mod watchers;
 pub mod writer;
 
+pub(crate) use entrance::Entrance;
 pub use event::NodeError;
 pub use fatal::{Fatal, Loss};
 pub use handle::{Handle, Member, NodeStatus};

@@ -7,7 +7,7 @@
 //! first copy only (`mvcc`, proposals). So a client waits for one election, and not for its timeout.
 //!
 //! # Invariants
-//! - Together the proposals take at most [`BYTES_MAX`], and their names span less than the window
+//! - Together the proposals take at most [`PROPOSALS_BYTES_MAX`], and their names span less than the window
 //!   in which the state machine knows copies.
 //! - What is refused has no name: the state machine remembers a range of names for each gap.
 
@@ -18,11 +18,9 @@ use bytes::Bytes;
 use super::event::{NodeError, Proposal, ProposalWaiter};
 use crate::command::{Applied, Command, MemberChangeKind, ProposalId, Rejected};
 use crate::consensus::types::{NodeId, Term};
+use crate::limits::PROPOSALS_BYTES_MAX;
 use crate::mvcc::WINDOW;
 use crate::{planted, probe};
-
-/// Most bytes of proposals that wait here; more are refused at once.
-const BYTES_MAX: usize = 64 << 20;
 
 /// Who leads, and since which election.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -79,7 +77,7 @@ impl Proposals {
         let oldest = self.waiting.first_key_value().map_or(id.sequence, |(oldest, _)| *oldest);
         let span = id.sequence - oldest;
         let is_full = self.is_leaderless && self.idle >= self.waiting_max
-            || self.bytes + draft.size() > BYTES_MAX;
+            || self.bytes + draft.size() > PROPOSALS_BYTES_MAX;
         if is_full || span >= WINDOW {
             probe!("proposal refused, too many wait");
             let _ = reply.send(Err(NodeError::TooManyRequests));
@@ -208,7 +206,7 @@ impl Proposals {
     pub fn check_invariants(&self) {
         let bytes: usize = self.waiting.values().map(|waiting| waiting.command.len()).sum();
         assert_eq!(bytes, self.bytes, "bytes of the proposals that wait");
-        assert!(bytes <= BYTES_MAX, "{bytes} bytes of proposals wait");
+        assert!(bytes <= PROPOSALS_BYTES_MAX, "{bytes} bytes of proposals wait");
         let idle = self.waiting.values().filter(|waiting| !waiting.is_handed_out).count();
         assert_eq!(idle, self.idle, "proposals that are not handed out");
         let first = self.waiting.first_key_value().map_or(0, |(first, _)| *first);

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use super::event::ReadWaiter;
+use super::event::{NodeError, ReadWaiter};
 use crate::consensus::types::{Index, NodeId};
 use crate::probe::{Talk, talk};
 use crate::{planted, probe};
@@ -20,6 +20,9 @@ pub struct Reads {
     next: Vec<ReadWaiter>,
     round: Option<Round>,
     confirmed: Vec<(Index, Vec<ReadWaiter>)>,
+    /// How many reads wait, in all three places.
+    waiting: usize,
+    waiting_max: usize,
     retry_ticks: u32,
     /// Who led when the core dropped a context: nobody is asked under the same leader before the next tick.
     held: Option<NodeId>,
@@ -39,21 +42,29 @@ struct Round {
 const RETRY_GROWS_MAX: u32 = 16;
 
 impl Reads {
-    /// `start` must be random; a round without an answer first asks again after `retry_ticks`.
-    pub fn new(member: NodeId, start: u64, retry_ticks: u32) -> Reads {
+    /// `start` must be random; a round without an answer first asks again after `retry_ticks`. At most `waiting_max`
+    /// reads wait.
+    pub fn new(member: NodeId, start: u64, retry_ticks: u32, waiting_max: usize) -> Reads {
         Reads {
             member,
             attempt: start,
             next: vec![],
             round: None,
             confirmed: vec![],
+            waiting: 0,
+            waiting_max,
             retry_ticks,
             held: None,
         }
     }
 
-    /// A caller arrives.
+    /// A caller arrives, and is refused when too many wait.
     pub fn join(&mut self, waiter: ReadWaiter) {
+        if self.waiting >= self.waiting_max {
+            let _ = waiter.send(Err(NodeError::TooManyRequests));
+            return;
+        }
+        self.waiting += 1;
         match &mut self.round {
             Some(round) if planted!("M11") => round.waiters.push(waiter),
             _ => self.next.push(waiter),
@@ -123,6 +134,7 @@ impl Reads {
         let applied = applied + u64::from(planted!("M12"));
         let done = self.confirmed.extract_if(.., |(index, _)| *index <= applied);
         for waiter in done.flat_map(|(_, waiters)| waiters) {
+            self.waiting -= 1;
             let _ = waiter.send(Ok(()));
         }
     }
@@ -135,8 +147,11 @@ impl Reads {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()
         });
+        let confirmed: usize = self.confirmed.iter().map(|(_, waiters)| waiters.len()).sum();
+        self.waiting = self.next.len() + confirmed;
         let Some(round) = &mut self.round else { return };
         round.waiters.retain(|waiter| !waiter.is_closed());
+        self.waiting += round.waiters.len();
         round.retry_in_ticks = round.retry_in_ticks.saturating_sub(1);
         if round.waiters.is_empty() {
             probe!("read round left by all its callers");
@@ -155,116 +170,4 @@ impl Reads {
 }
 
 #[cfg(test)]
-mod tests {
-    use tokio::sync::oneshot;
-
-    use super::*;
-    use crate::node::NodeError;
-
-    fn waiter() -> (ReadWaiter, oneshot::Receiver<Result<(), NodeError>>) {
-        oneshot::channel()
-    }
-
-    #[test]
-    fn a_read_waits_for_a_round_that_began_after_it() {
-        let mut reads = Reads::new(1, 0, 5);
-        let (first, mut first_answer) = waiter();
-        reads.join(first);
-        let round_1 = reads.start(1).expect("a read waits");
-        let (second, mut second_answer) = waiter();
-        reads.join(second);
-        assert_eq!(reads.start(1), None, "one round at a time");
-        reads.confirm(&round_1, 7);
-        reads.release(7);
-        assert_eq!(first_answer.try_recv(), Ok(Ok(())));
-        assert!(second_answer.try_recv().is_err(), "the second read came after round 1 began");
-        let round_2 = reads.start(1).expect("the second read waits");
-        assert_ne!(round_1, round_2);
-    }
-
-    #[test]
-    fn a_slow_answer_is_good_although_the_round_has_asked_again() {
-        let mut reads = Reads::new(1, 0, 2);
-        let (caller, mut answer) = waiter();
-        reads.join(caller);
-        let first = reads.start(1).expect("a read waits");
-        reads.tick();
-        assert_eq!(reads.start(1), None, "not yet");
-        reads.tick();
-        let again = reads.start(1).expect("no answer came");
-        assert_ne!(first, again, "a context is used once");
-        let (late, mut late_answer) = waiter();
-        reads.join(late);
-        reads.confirm(&first, 9);
-        reads.release(8);
-        assert!(answer.try_recv().is_err(), "index 9 is not applied yet");
-        reads.release(9);
-        assert_eq!(answer.try_recv(), Ok(Ok(())));
-        assert!(late_answer.try_recv().is_err(), "it came after both contexts");
-        reads.confirm(&again, 9);
-        reads.release(9);
-        assert!(late_answer.try_recv().is_err(), "that round has ended");
-    }
-
-    #[test]
-    fn a_round_waits_longer_each_time() {
-        let mut reads = Reads::new(1, 0, 2);
-        let (caller, _answer) = waiter();
-        reads.join(caller);
-        reads.start(1).expect("a read waits");
-        let mut waits = vec![];
-        for _ in 0..3 {
-            let mut ticks = 0;
-            while reads.start(1).is_none() {
-                reads.tick();
-                ticks += 1;
-            }
-            waits.push(ticks);
-        }
-        assert_eq!(waits, [2, 4, 8]);
-    }
-
-    #[test]
-    fn a_dropped_context_is_asked_again_after_a_tick() {
-        let mut reads = Reads::new(1, 0, 5);
-        let (caller, mut answer) = waiter();
-        reads.join(caller);
-        let dropped = reads.start(1).expect("a read waits");
-        reads.dropped(&dropped, 0);
-        assert_eq!(reads.start(0), None, "not in the same turn");
-        let dropped = reads.start(2).expect("somebody leads now");
-        reads.dropped(&dropped, 2);
-        assert_eq!(reads.start(2), None, "not in the same turn");
-        reads.tick();
-        let again = reads.start(2).expect("the read still waits");
-        reads.confirm(&again, 1);
-        reads.release(1);
-        assert_eq!(answer.try_recv(), Ok(Ok(())));
-    }
-
-    #[test]
-    fn callers_that_left_are_forgotten_while_nothing_is_applied() {
-        let mut reads = Reads::new(1, 0, 5);
-        for _ in 0..3 {
-            let (caller, answer) = waiter();
-            reads.join(caller);
-            let context = reads.start(1).expect("a read waits");
-            reads.confirm(&context, 7);
-            drop(answer);
-        }
-        assert_eq!(reads.confirmed.len(), 3);
-        reads.tick();
-        assert!(reads.confirmed.is_empty());
-    }
-
-    #[test]
-    fn callers_that_left_start_no_round() {
-        let mut reads = Reads::new(1, 0, 1);
-        let (caller, answer) = waiter();
-        reads.join(caller);
-        reads.start(1).expect("a read waits");
-        drop(answer);
-        reads.tick();
-        assert_eq!(reads.start(1), None);
-    }
-}
+mod tests;

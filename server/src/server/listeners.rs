@@ -3,14 +3,12 @@
 use std::net::SocketAddr;
 
 use mettle_api::peer::peer_server::PeerServer;
-use tokio::sync::mpsc;
 use tonic::service::Routes;
 
 use super::ok;
 use crate::api;
 use crate::config::Config;
-use crate::node::event::Event;
-use crate::node::{Fatal, Tasks};
+use crate::node::{Entrance, Fatal, Tasks};
 use crate::peer::PeerService;
 use crate::platform::{Listener, Platform};
 use crate::transport::{Settings, serve};
@@ -48,7 +46,7 @@ async fn bind_all(
 
 pub(super) fn serve_peers(
     listeners: Vec<Box<dyn Listener>>,
-    service: PeerService<mpsc::Sender<Event>>,
+    service: PeerService<Entrance>,
     platform: &Platform,
     tasks: &Tasks,
 ) {

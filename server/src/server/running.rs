@@ -102,6 +102,7 @@ impl Running {
             status: RwLock::new(NodeStatus::default()),
             serves: watch::Sender::new(false),
             inbox,
+            proposed: Allowance::new(config.limits.inbox_bytes),
             lessor,
             metrics: metrics.clone(),
             traffic,

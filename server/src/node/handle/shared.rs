@@ -27,6 +27,8 @@ pub(crate) struct Shared {
     pub(crate) platform: Platform,
     pub(crate) ballast: Arc<Ballast>,
     pub(crate) inbox: mpsc::Sender<Event>,
+    /// Bytes of clients' proposals on their way to the loop.
+    pub(crate) proposed: Allowance,
     pub(crate) lessor: mpsc::Sender<Word>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traffic: Traffic,

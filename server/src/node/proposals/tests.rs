@@ -97,7 +97,7 @@ fn what_a_snapshot_applied_has_no_answer() {
 #[test]
 fn too_many_bytes_are_refused_and_nothing_else() {
     let mut proposals = Proposals::new(8, FIRST);
-    let mut fits = join(&mut proposals, BYTES_MAX - 100);
+    let mut fits = join(&mut proposals, PROPOSALS_BYTES_MAX - 100);
     let mut refused = join(&mut proposals, 100);
     assert_eq!(refused.try_recv(), Ok(Err(NodeError::TooManyRequests)));
     assert!(fits.try_recv().is_err(), "it waits");
