@@ -175,7 +175,7 @@ impl Disk for RealDisk {
 }
 
 /// As many as the machine runs at once, and two at least: one long list delays no other reader.
-fn readers() -> usize {
+pub(super) fn readers() -> usize {
     std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2))
 }
 

@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::{Open, Platform, blocking, timeout};
+use crate::{Open, Platform, blocking, reading, timeout};
 
 /// A directory that is removed when the test ends.
 struct TempDir(PathBuf);
@@ -179,4 +180,24 @@ fn entropy_does_not_repeat() {
     let dir = TempDir::new();
     let entropy = dir.platform().entropy;
     assert_ne!(entropy.next_u64(), entropy.next_u64());
+}
+
+#[tokio::test]
+async fn a_read_whose_caller_has_left_is_not_done() {
+    let dir = TempDir::new();
+    let disk = dir.platform().disk;
+    let readers = super::disk::readers();
+    let gate = Arc::new(std::sync::Barrier::new(readers + 1));
+    for _ in 0..readers {
+        let gate = Arc::clone(&gate);
+        drop(disk.read(Box::new(move || {
+            gate.wait();
+        })));
+    }
+    let (works, worked) = tokio::sync::oneshot::channel();
+    // The caller asks while every reader is busy, and leaves.
+    assert!(reading(&disk, move || works.send(()).is_ok()).now_or_never().is_none());
+    gate.wait();
+    assert!(worked.await.is_err(), "the work is dropped, and not done");
+    assert_eq!(reading(&disk, || 7).await, 7);
 }
