@@ -9,6 +9,7 @@ mod records;
 mod script;
 mod snapshot;
 mod stale;
+mod steps;
 pub(crate) mod words;
 
 use bytes::Bytes;

@@ -2,5 +2,6 @@
 
 mod figures;
 mod invariants;
+mod previous;
 mod property;
 mod script;

@@ -7,7 +7,7 @@ use super::{IDENTITY, UNCACHED, all, apply_one, backends, events_in, put};
 use crate::command::{Body, CompactRequest, DeleteRangeRequest, KeyRange, RangeRequest};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
-use crate::mvcc::{Store, StoreError};
+use crate::mvcc::{Store, StoreError, record};
 
 fn read_all() -> RangeRequest {
     RangeRequest { range: all(), ..RangeRequest::default() }
@@ -50,7 +50,17 @@ fn another_members_file_is_refused_with_both_names() {
 }
 
 #[test]
-fn any_flipped_bit_is_found_at_boot_or_harmless() {
+fn a_journal_of_an_earlier_program_is_refused_by_name() {
+    let mark = record::seal(&[], &(u64::from_le_bytes(*b"mettle-j"), 4u64, 8192u64, 77u32));
+    let disk = Disk::default();
+    disk.file().set_len(16 << 10).unwrap();
+    disk.file().write(0, &[&[mark.len() as u8], &mark[..]].concat()).unwrap();
+    let error = Store::open(disk.file(), IDENTITY, StoreLimits::default()).unwrap_err();
+    assert!(error.to_string().contains("--state-journal"), "{error}");
+}
+
+#[test]
+fn any_flipped_bit_is_found_or_harmless() {
     for limits in backends() {
         let disk = filled(limits);
         let whole = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -62,7 +72,15 @@ fn any_flipped_bit_is_found_at_boot_or_harmless() {
             let damaged = disk.after_power_loss(|| true);
             // A prime stride visits all parts of the file.
             damaged.flip_bit((turn * 1_000_003 + 17) % bits);
-            match Store::open(damaged.file(), IDENTITY, limits) {
+            let opened = Store::open(damaged.file(), IDENTITY, limits);
+            // redb reads all when it is opened. Segments leave the values to the scrubber's first pass.
+            let scrubbed = opened.and_then(|store| {
+                if !limits.is_redb {
+                    store.scrub(None, usize::MAX)?;
+                }
+                Ok(store)
+            });
+            match scrubbed {
                 Ok(store) => {
                     assert_eq!(store.state_hash().unwrap(), hash);
                     assert_eq!(store.range(&read_all()).unwrap(), answer);
@@ -82,8 +100,9 @@ fn any_flipped_bit_is_found_at_boot_or_harmless() {
 
 #[test]
 fn a_value_damaged_while_open_is_found_when_it_is_read() {
+for is_redb in [false, true] {
     let disk = Disk::default();
-    let store = Store::open(disk.file(), IDENTITY, UNCACHED).unwrap();
+    let store = Store::open(disk.file(), IDENTITY, StoreLimits { is_redb, ..UNCACHED }).unwrap();
     let mut request = put("key", "");
     request.value = Bytes::from(vec![0x5a; 3000]);
     apply_one(&store, Body::Put(request)).unwrap();
@@ -95,7 +114,8 @@ fn a_value_damaged_while_open_is_found_when_it_is_read() {
     disk.flip_bit_of(&[0x5a; 100]);
     let error = store.range(&read_all()).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
-    assert!(error.to_string().contains("has checksum"), "{error}");
+    assert!(error.to_string().contains("checksum"), "{error}");
+}
 }
 
 #[test]

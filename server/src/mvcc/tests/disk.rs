@@ -85,6 +85,21 @@ impl Disk {
         contents.now[place.expect("the bytes are in the file")] ^= 1;
     }
 
+    /// The same in the first places that hold them, at most so many.
+    pub(crate) fn flip_bit_of_all(&self, bytes: &[u8], most: usize) {
+        let now = &mut self.0.lock().unwrap().now;
+        let places = (0..now.len()).filter(|place| now[*place..].starts_with(bytes));
+        for place in places.take(most).collect::<Vec<_>>() {
+            now[place] ^= 1;
+        }
+    }
+
+    /// Bytes of the pages that hold anything but zeros.
+    pub(crate) fn used_bytes(&self) -> usize {
+        let now = &self.0.lock().unwrap().now;
+        now.chunks(PAGE_BYTES).filter(|page| page.iter().any(|byte| *byte != 0)).count() * PAGE_BYTES
+    }
+
     /// Another file with the same bytes, all of them synced.
     pub(crate) fn copy(&self) -> Disk {
         let now = self.0.lock().unwrap().now.clone();

@@ -3,6 +3,7 @@
 use super::disk::Disk;
 use super::{Greedy, IDENTITY, UNCACHED, apply_one, exported, put};
 use crate::command::Body;
+use crate::limits::StoreLimits;
 use crate::mvcc::{History, Store, StoreError, Walk};
 
 /// Puts and flushes until the file uses its pages again.
@@ -35,16 +36,25 @@ fn history(store: &Store) -> Result<History, StoreError> {
 
 /// Whether `read` finds every page out that matters to it.
 fn is_truthful<T: PartialEq + std::fmt::Debug>(read: impl Fn(&Store) -> Result<T, StoreError>) {
+    for is_redb in [false, true] {
+        is_truthful_with(StoreLimits { is_redb, ..UNCACHED }, &read);
+    }
+}
+
+fn is_truthful_with<T: PartialEq + std::fmt::Debug>(
+    limits: StoreLimits,
+    read: impl Fn(&Store) -> Result<T, StoreError>,
+) {
     let (disk, older) = {
         let disk = Disk::default();
-        let store = Store::open(disk.file(), IDENTITY, UNCACHED).unwrap();
+        let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
         fill(&store, "old");
         let older = disk.copy();
         fill(&store, "new");
         drop(store);
         (disk, older)
     };
-    let open = |disk: &Disk| Store::open(disk.file(), IDENTITY, UNCACHED).unwrap();
+    let open = |disk: &Disk| Store::open(disk.file(), IDENTITY, limits).unwrap();
     let truth = read(&open(&disk.copy())).unwrap();
     let mut found = 0;
     for page in disk.pages_changed_since(&older) {

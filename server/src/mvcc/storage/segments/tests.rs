@@ -1,1 +1,210 @@
-//! x
+//! A file of segments that is tidied, torn, set back and mended.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::Segments;
+use super::space::{BLOCK, Extent, Space};
+use crate::mvcc::StoreError;
+use crate::mvcc::record::{Record, Revision};
+use crate::mvcc::storage::{Batch, ReadView, ScanRange, Storage as _};
+use crate::mvcc::tests::cases;
+use crate::mvcc::tests::disk::Disk;
+
+const SEGMENT_BYTES: usize = 32 << 10;
+const VALUE_BYTES: usize = 1000;
+const ALL: ScanRange = (Bound::Unbounded, Bound::Unbounded);
+
+fn revision(main: i64) -> Revision {
+    Revision { main, sub: 0 }
+}
+
+fn sealed(main: i64) -> Bytes {
+    let value = Bytes::from(vec![main as u8; VALUE_BYTES]);
+    let key = Bytes::from(format!("key-{main}."));
+    Record { key, value, create_revision: main, version: 1, lease: 0 }.seal(revision(main)).into()
+}
+
+fn write(file: &Segments, added: impl IntoIterator<Item = i64>, removed: &[i64], is_durable: bool) {
+    let records: Vec<_> = added.into_iter().map(|main| (revision(main), sealed(main))).collect();
+    let removed: Vec<_> = removed.iter().copied().map(revision).collect();
+    let batch = Batch { records: &records, removed: &removed, ..Batch::default() };
+    file.write(&batch, is_durable).unwrap();
+}
+
+fn begin(disk: &Disk) -> Segments {
+    let file = Segments::begin(disk.file(), SEGMENT_BYTES).unwrap();
+    write(&file, [], &[], true);
+    file
+}
+
+fn open(disk: &Disk) -> Result<Segments, StoreError> {
+    Segments::open(disk.file(), SEGMENT_BYTES)
+}
+
+/// The revisions of a view, as a start and a reader find them.
+fn held(view: &dyn ReadView) -> Result<BTreeSet<i64>, StoreError> {
+    let (mut outlined, mut read) = (Vec::new(), Vec::new());
+    view.outlines(None, usize::MAX, &mut |outline| {
+        outlined.push(outline.revision.main);
+        Ok(())
+    })?;
+    view.records(ALL, &mut |at, found| {
+        Record::look(at, found)?;
+        assert_eq!(found, sealed(at.main));
+        read.push(at.main);
+        Ok(true)
+    })?;
+    assert_eq!(outlined, read);
+    Ok(read.into_iter().collect())
+}
+
+fn found(disk: &Disk) -> Result<BTreeSet<i64>, StoreError> {
+    held(&*open(disk)?.view()?)
+}
+
+/// Tidies and commits as a member does, until nothing is left to do.
+fn settle(file: &Segments) {
+    for _ in 0..1000 {
+        write(file, [], &[], true);
+        if !file.is_untidy() {
+            return;
+        }
+        file.tidy().unwrap();
+    }
+    panic!("the file is never tidy");
+}
+
+proptest! {
+    #![proptest_config(cases(48))]
+
+    /// Power is lost before each sync, and after each step. Readers of earlier moments stay all the time.
+    #[test]
+    fn a_power_loss_leaves_the_last_commit_or_the_next_and_readers_keep_their_moment(
+        steps in prop::collection::vec((0..30i64, any::<u64>(), 0..4u8), 1..25),
+    ) {
+        let disk = Disk::default();
+        let file = begin(&disk);
+        let (mut now, mut durable, mut next) = (BTreeSet::new(), BTreeSet::new(), 1);
+        let mut readers: Vec<(Arc<dyn ReadView>, BTreeSet<i64>)> = Vec::new();
+        for (added, coins, what) in steps {
+            now.extend(next..next + added);
+            let removed: Vec<i64> = now.extract_if(.., |main| coins >> (main % 64) & 3 == 0).collect();
+            let mut turn = 0;
+            let mut toss = || {
+                turn += 1;
+                coins.rotate_left(turn) & 1 == 0
+            };
+            let moments = disk.before_syncs(|| write(&file, next..next + added, &removed, what == 0));
+            next += added;
+            for moment in moments {
+                let left = found(&moment.after_power_loss(&mut toss)).unwrap();
+                prop_assert!(left == durable || left == now);
+            }
+            match what {
+                0 => durable.clone_from(&now),
+                1 => readers.push((file.view().unwrap(), now.clone())),
+                _ => file.tidy().unwrap(),
+            }
+            prop_assert_eq!(&found(&disk.after_power_loss(&mut toss)).unwrap(), &durable);
+            prop_assert_eq!(&held(&*file.view().unwrap()).unwrap(), &now);
+        }
+        settle(&file);
+        for (view, then) in readers {
+            prop_assert_eq!(held(&*view).unwrap(), then);
+        }
+    }
+}
+
+#[test]
+fn space_returns_wherever_the_removed_records_lay() {
+    let kinds: [fn(&i64) -> bool; 3] = [|main| *main < 1500, |main| *main > 500, |main| main % 4 > 0];
+    for is_removed in kinds {
+        let disk = Disk::default();
+        let file = begin(&disk);
+        (0..200).for_each(|n| write(&file, n * 10..n * 10 + 10, &[], n % 20 == 0));
+        let (removed, kept): (Vec<i64>, Vec<i64>) = (0..2000).partition(is_removed);
+        write(&file, [], &removed, false);
+        settle(&file);
+        let alive = (kept.len() * VALUE_BYTES) as u64;
+        assert!(file.size() < alive * 14 / 10 + 3 * SEGMENT_BYTES as u64, "{file:?} for {alive}");
+        assert!(disk.used_bytes() as u64 <= file.size(), "what is given back reads as zeros");
+        assert!(found(&disk).unwrap().into_iter().eq(kept));
+    }
+}
+
+#[test]
+fn many_small_commits_leave_few_segments() {
+    let file = begin(&Disk::default());
+    for main in 0..300 {
+        write(&file, [main], &[], true);
+        file.tidy().unwrap();
+    }
+    let segments = file.state().tables().segments.len();
+    assert!(segments < 50, "{segments} segments");
+}
+
+#[test]
+fn a_start_reads_no_value() {
+    let disk = Disk::default();
+    write(&begin(&disk), 1..100, &[], true);
+    disk.flip_bit_of(&[77; VALUE_BYTES]);
+    let view = open(&disk).unwrap().view().unwrap();
+    view.outlines(None, usize::MAX, &mut |_| Ok(())).unwrap();
+    assert!(matches!(held(&*view), Err(StoreError::Corrupt(why)) if why.contains("revision 77")));
+}
+
+#[test]
+fn rot_in_what_only_a_start_reads_is_found_and_mended() {
+    let disk = Disk::default();
+    let file = begin(&disk);
+    let mut batch = Batch { leases: vec![(7, Some(b"a lease".to_vec()))], ..Batch::default() };
+    batch.put("name", &"a value by name");
+    file.write(&batch, false).unwrap();
+    write(&file, 1..20, &[], true);
+    // An outline has the key's length before it, and no value's length behind it.
+    let outline = b"key-5.\x0a\x02";
+    for (part, stops_a_start) in
+        [(&b"a value by name"[..], true), (outline, true), (b"a lease", true), (b"mettle-s", false)]
+    {
+        assert!(file.is_whole(ALL).unwrap());
+        disk.flip_bit_of_all(part, if stops_a_start { usize::MAX } else { 1 });
+        assert_eq!(found(&disk.copy()).is_err(), stops_a_start);
+        assert!(!file.is_whole(ALL).unwrap());
+        write(&file, [], &[], true);
+        assert!(found(&disk.copy()).unwrap().into_iter().eq(1..20));
+    }
+}
+
+#[test]
+fn a_block_that_is_set_back_is_found_or_harmless() {
+    let disk = Disk::default();
+    let file = begin(&disk);
+    (1..20).for_each(|main| write(&file, [main], &[main - 5], true));
+    let older = disk.copy();
+    (20..40).for_each(|main| write(&file, [main], &[main - 5], true));
+    let mut refused = 0;
+    for block in disk.pages_changed_since(&older) {
+        let disk = disk.copy();
+        disk.go_back(block, &older);
+        match found(&disk) {
+            Ok(left) => assert!(left.into_iter().eq(35..40), "block {block}"),
+            Err(_) => refused += 1,
+        }
+    }
+    assert!(refused >= 5, "{refused} blocks matter");
+}
+
+#[test]
+#[should_panic(expected = "an extent begins where the one before ends")]
+fn a_block_has_one_use() {
+    let first = Extent { begin: 0, end: BLOCK };
+    let mut space = Space::around(vec![first], 2 * BLOCK).unwrap();
+    space.check_invariants(vec![first]);
+    space.free(first);
+    space.check_invariants(vec![first]);
+}

@@ -1,0 +1,70 @@
+//! What the writer leaves undone so that no write waits: the rest of a compaction, and a value that nobody wants.
+
+use super::disk::Disk;
+use super::{IDENTITY, UNCACHED, all, apply_one, backends, entry, events_in, exported, put};
+use crate::apply::apply_batch;
+use crate::command::{Body, CompactRequest, DeleteRangeRequest, KeyRange, PutRequest};
+use crate::limits::StoreLimits;
+use crate::mvcc::{Store, Walk};
+
+/// Sixty keys, each put three times and some deleted, compacted twice.
+fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
+    let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
+    for n in 0..200 {
+        let key = format!("key-{:02}", n * 7 % 60);
+        let body = match n {
+            ..180 => Body::Put(put(&key, &n.to_string())),
+            _ => Body::DeleteRange(DeleteRangeRequest { range: KeyRange::single(key), prev_kv: false }),
+        };
+        apply_one(&store, body).unwrap();
+    }
+    for revision in [100, 190] {
+        apply_one(&store, Body::Compact(CompactRequest { revision, physical: false })).unwrap();
+    }
+    store
+}
+
+/// All that a store tells of its records.
+fn told(store: &Store) -> impl PartialEq + std::fmt::Debug + use<> {
+    let backup = store.whole().unwrap().changes(&mut Walk::default(), usize::MAX).unwrap();
+    let history = events_in(store, &all(), 190, 100).unwrap().unwrap();
+    (store.state_hash().unwrap(), store.hash_kv(195).unwrap(), backup, history)
+}
+
+#[test]
+fn nobody_can_tell_how_far_the_index_has_forgotten() {
+    for limits in backends() {
+        let at_once = StoreLimits { compaction_step_records: 1000, ..limits };
+        let expected = told(&compacted(&Disk::default(), at_once));
+        let disk = Disk::default();
+        let (store, mut steps) = (compacted(&disk, limits), 0);
+        while store.is_removing() {
+            steps += usize::from(store.memory().forgetting.is_some());
+            assert_eq!(told(&store), expected);
+            store.flush().unwrap();
+            let restarted = Store::open(disk.copy().file(), IDENTITY, limits).unwrap();
+            assert_eq!(told(&restarted), expected);
+            let (_, chunks) = exported(&store).unwrap();
+            let copy = Store::import(Disk::default().file(), IDENTITY, limits, chunks).unwrap();
+            assert_eq!(told(&copy), expected);
+        }
+        assert!(steps > 10, "{steps} steps");
+    }
+}
+
+#[test]
+fn a_put_leaves_the_value_before_in_the_file_unless_somebody_wants_it() {
+    let store = Store::open(Disk::default().file(), IDENTITY, UNCACHED).unwrap();
+    let event = |request: PutRequest| {
+        let entry = entry(store.applied().index + 1, Body::Put(request));
+        apply_batch(&store, &[entry]).unwrap().events.remove(0).1.remove(0)
+    };
+    assert!(!event(put("key", "1")).lacks_previous(), "there was none");
+    assert_eq!(event(put("key", "2")).prev_kv.unwrap().value, "1");
+    store.want_previous(false);
+    let unread = event(put("key", "3"));
+    assert!(unread.lacks_previous());
+    assert_eq!((unread.kv.version, unread.kv.create_revision), (3, 2));
+    assert_eq!(event(PutRequest { ignore_value: true, ..put("key", "") }).kv.value, "3");
+    assert!(!event(PutRequest { prev_kv: true, ..put("key", "4") }).lacks_previous());
+}
