@@ -99,6 +99,18 @@ pub(crate) fn compare(root: &Path, peer: &Path, seconds: u64) -> bool {
     said("compare", &args, command.status())
 }
 
+/// How far `mettled` can be taken, in all parts or in some; writes their sections of the page.
+pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
+    let page = root.join("server/SCALE.md");
+    let page = page.to_string_lossy();
+    let mut args = vec!["bench", "--package", "mettle-server", "--bench", "scale", "--"];
+    args.extend(["--write", &*page]);
+    if let Some(parts) = parts {
+        args.extend(["--parts", parts]);
+    }
+    run(root, "scale", &args)
+}
+
 /// The crate that uses the simulator as its user would: its own workspace, its own lock file, plain
 /// `cargo test`. It builds beside `cargo sim`, and so takes over what is compiled there.
 pub(crate) fn example(root: &Path) -> bool {

@@ -54,6 +54,12 @@ enum Verb {
         #[arg(long, default_value_t = 4)]
         seconds: u64,
     },
+    /// Takes `mettled` to many keys, a large store, many watchers and long values, and writes server/SCALE.md
+    Scale {
+        /// Parts among keys, large, watchers, values, absence and leases; the rest of the page stays
+        #[arg(long, value_name = "A,B")]
+        parts: Option<String>,
+    },
     /// Client libraries from crates.io, PyPI and npm against a server; see ci/clients/README.md
     Clients {
         /// The program `mettled`, or `etcd`
@@ -87,6 +93,7 @@ fn main() -> ExitCode {
         }
         Verb::Nightly(args) => nightly::run(&root, &args),
         Verb::Compare { peer, seconds } => cargo::compare(&root, &peer, seconds),
+        Verb::Scale { parts } => cargo::scale(&root, parts.as_deref()),
         Verb::Clients { server } => clients::run(&root, &server),
         Verb::Fuzz(args) => fuzz::run(&root, &args),
         Verb::Example => cargo::example(&root),

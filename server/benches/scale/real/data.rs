@@ -1,0 +1,99 @@
+//! Keys and values that cost the client next to nothing, and a store that is filled with them.
+
+use std::cell::Cell;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::request_op::Request;
+use mettle_server::transport::Channel;
+
+use super::calls::answer;
+
+/// Every key begins so.
+pub(crate) const PREFIX: &str = "/registry/pods/";
+/// The first key behind all of them.
+pub(crate) const END: &str = "/registry/pods0";
+
+/// No store has more keys. Both strides are primes above, so multiplying by one permutes the numbers of the keys.
+pub(crate) const KEYS_MAX: u64 = 2_000_000_000;
+pub(crate) const STRIDE: u64 = 2_654_435_761;
+pub(crate) const OTHER_STRIDE: u64 = 2_246_822_519;
+
+/// Puts of a transaction. With values of 2 KiB a request has 260 KiB.
+const OPERATIONS: u64 = 128;
+/// Transactions that are under way during a fill.
+const WRITERS: usize = 8;
+const PROGRESS_EVERY: Duration = Duration::from_secs(10);
+
+/// 16 MiB of random bytes, of which every value is a slice.
+static NOISE: LazyLock<Bytes> =
+    LazyLock::new(|| (0..(2 << 20)).flat_map(|_| random().to_le_bytes()).collect());
+
+fn random() -> u64 {
+    static DRAWN: AtomicU64 = AtomicU64::new(0);
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(DRAWN.fetch_add(1, Ordering::Relaxed))
+}
+
+pub(crate) fn random_below(end: u64) -> u64 {
+    random() % end
+}
+
+/// Keys are sorted as their numbers are.
+pub(crate) fn key(number: u64) -> Bytes {
+    format!("{PREFIX}{number:08x}").into()
+}
+
+/// A put of random bytes.
+pub(crate) fn put(number: u64, value_bytes: usize) -> pb::PutRequest {
+    let from = random_below((NOISE.len() - value_bytes) as u64) as usize;
+    let value = NOISE.slice(from..from + value_bytes);
+    pb::PutRequest { key: key(number), value, ..Default::default() }
+}
+
+/// A read of all keys from one on.
+pub(crate) fn range_from(number: u64) -> pb::RangeRequest {
+    pb::RangeRequest { key: key(number), range_end: END.into(), ..Default::default() }
+}
+
+/// How many keys there are.
+pub(crate) async fn count(channel: Channel) -> u64 {
+    let mut kv = KvClient::new(channel);
+    let request = pb::RangeRequest { count_only: true, ..range_from(0) };
+    answer(kv.range(request)).await.count as u64
+}
+
+/// Writes every key once, in the order that a stride gives; answers how long that took.
+pub(crate) async fn fill(channel: Channel, keys: u64, value_bytes: usize, stride: u64) -> Duration {
+    let began = Instant::now();
+    let (next, told) = (&Cell::new(0_u64), &Cell::new(began));
+    let operation = move |at: u64| {
+        let request = Request::RequestPut(put(at * stride % keys, value_bytes));
+        pb::RequestOp { request: Some(request) }
+    };
+    let writers = (0..WRITERS).map(|_| {
+        let mut kv = KvClient::new(channel.clone());
+        async move {
+            while next.get() < keys {
+                let end = keys.min(next.get() + OPERATIONS);
+                let success: Vec<pb::RequestOp> = (next.replace(end)..end).map(operation).collect();
+                let asked = success.len();
+                let done = answer(kv.txn(pb::TxnRequest { success, ..Default::default() })).await;
+                assert_eq!(done.responses.len(), asked, "answers of a transaction");
+                if told.get().elapsed() >= PROGRESS_EVERY {
+                    told.set(Instant::now());
+                    eprintln!("  {end} of {keys} keys after {} s", began.elapsed().as_secs());
+                }
+            }
+        }
+    });
+    join_all(writers).await;
+    let took = began.elapsed();
+    assert_eq!(count(channel).await, keys, "keys in the store");
+    took
+}

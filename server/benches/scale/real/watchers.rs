@@ -1,0 +1,122 @@
+//! One member with watchers: very many, many of one key, and some that never read.
+
+use std::time::{Duration, Instant};
+
+use mettle_api::etcdserverpb as pb;
+
+use super::cluster::{Cluster, Setup};
+use super::data;
+use super::load::{Load, Pace};
+use super::rows::{Rows, mib, ms, seconds};
+use super::streams::{Events, Watching, follow};
+
+pub(crate) const BEYOND: &str = "when 128 responses or 1 MiB wait for a stream, its watchers are behind, and read \
+history when there is room. When 64 MiB wait for all streams together, a stream is given one small response at a time. \
+Connections beyond the descriptors of the process, less 150, wait.";
+
+const WATCHERS: usize = 100_000;
+const CONNECTIONS: usize = 100;
+const PREFIXES: usize = 10_000;
+const SLOW_READERS: usize = 300;
+
+pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
+    rows.attempt("watchers", many(setup, rows)).await;
+    rows.attempt("watchers of one key", one_key(setup, rows)).await;
+    rows.attempt("slow readers", slow_readers(setup, rows)).await;
+}
+
+/// A watcher of the 16 keys that differ only in their last digit.
+fn of_prefix(number: usize) -> pb::WatchCreateRequest {
+    let prefix = format!("{}{number:07x}", data::PREFIX).into_bytes();
+    let mut end = prefix.clone();
+    *end.last_mut().unwrap() += 1;
+    pb::WatchCreateRequest { key: prefix.into(), range_end: end.into(), ..Default::default() }
+}
+
+fn of_everything() -> pb::WatchCreateRequest {
+    let (key, range_end) = (data::PREFIX.into(), data::END.into());
+    pb::WatchCreateRequest { key, range_end, ..Default::default() }
+}
+
+/// A row on whether all events came.
+fn judge_count(dimension: &str, tried: &str, events: &Events, rows: &Rows) {
+    let measured = format!("{} of {}", events.count, events.due);
+    rows.judge(dimension, tried, &measured, "all", events.count == events.due && events.due > 0);
+}
+
+async fn many(setup: &Setup, rows: &Rows) {
+    let cluster = Cluster::start(setup, "watchers", 1).await;
+    let duration = Duration::from_secs(10);
+    let load = Load { pace: Pace::PerSecond(500), keys: 16 * PREFIXES as u64, value_bytes: 256 };
+    let alone = load.run(&cluster, duration).await.figures();
+    rows.tell("puts, no watchers", "256 B, 500 a second for 10 s", &alone.to_string());
+    let before = cluster.memory_at_rest().await;
+    let began = Instant::now();
+    let mut streams = Vec::new();
+    let share = WATCHERS / CONNECTIONS;
+    for first in (0..WATCHERS).step_by(share) {
+        let watchers = (first..first + share).map(|number| of_prefix(number % PREFIXES)).collect();
+        streams.push(Watching::open(&cluster, watchers).await);
+    }
+    let took = seconds(began.elapsed());
+    let memory = mib(cluster.memory_at_rest().await);
+    let measured = format!("made in {took}; {memory} of memory, {} before", mib(before));
+    rows.tell("watchers", "100,000 on 100 connections, over 10,000 prefixes", &measured);
+    let (puts, events) = follow(&cluster, &mut streams, load, duration, WATCHERS / PREFIXES).await;
+    rows.tell("puts with these watchers", "as without them", &puts.figures().to_string());
+    judge_count("events of these watchers", "ten watchers for each put", &events, rows);
+}
+
+async fn one_key(setup: &Setup, rows: &Rows) {
+    let cluster = Cluster::start(setup, "one-key", 1).await;
+    let watcher = pb::WatchCreateRequest { key: data::key(0), ..Default::default() };
+    let mut streams = Vec::new();
+    for _ in 0..10 {
+        streams.push(Watching::open(&cluster, vec![watcher.clone(); 100]).await);
+    }
+    let load = Load { pace: Pace::Clients(1), keys: 1, value_bytes: 256 };
+    let process = cluster.process(0);
+    let (before, began) = (process.cpu(), Instant::now());
+    let (_, events) = follow(&cluster, &mut streams, load, Duration::from_secs(5), 1_000).await;
+    let rate = events.count as f64 / began.elapsed().as_secs_f64();
+    let cpu = process.cpu().saturating_sub(before).as_secs_f64() * 1e6 / events.count as f64;
+    let tried = "1,000 on 10 connections; one client puts 256 B for 5 s; until the last event";
+    let measured = format!("{rate:.0} events a second; {cpu:.2} µs of CPU an event, with the puts");
+    rows.tell("watchers of one key", tried, &measured);
+    judge_count("events of one key", "1,000 for each put", &events, rows);
+}
+
+async fn slow_readers(setup: &Setup, rows: &Rows) {
+    let cluster = Cluster::start(setup, "slow-readers", 1).await;
+    let duration = Duration::from_secs(20);
+    let load = Load { pace: Pace::PerSecond(1_000), keys: 10_000, value_bytes: 4096 };
+    let process = cluster.process(0);
+    let alone = load.run(&cluster, duration).await.figures();
+    let measured = format!("{alone}; peak of memory {}", mib(process.peak()));
+    rows.tell("puts, no readers", "4 KiB, 1,000 a second for 20 s", &measured);
+    let mut streams = Vec::new();
+    for _ in 0..=SLOW_READERS {
+        streams.push(Watching::open(&cluster, vec![of_everything()]).await);
+    }
+    process.forget_peak();
+    // Only the last stream is read.
+    let (puts, events) = follow(&cluster, &mut streams[SLOW_READERS..], load, duration, 1).await;
+    let tried = "the same, while 300 connections watch everything and never read";
+    let measured = format!("{}; peak of memory {}", puts.figures(), mib(process.peak()));
+    rows.tell("slow readers", tried, &measured);
+    let mut delays: Vec<Duration> = puts
+        .acknowledged()
+        .into_iter()
+        .filter_map(|(revision, answered)| {
+            Some(events.arrivals.get(&revision)?.saturating_duration_since(answered))
+        })
+        .collect();
+    assert!(!delays.is_empty(), "the watcher that reads got no event");
+    delays.sort_unstable();
+    let came = delays.len();
+    let (p99, longest) = (ms(delays[came * 99 / 100]), ms(delays[came - 1]));
+    let measured = format!("{came} of {} events; p99 {p99}, longest {longest}", events.due);
+    let tried = "one more watcher of everything, which reads; from a put's answer to its event";
+    let met = came == events.due && events.count == came;
+    rows.judge("a watcher beside slow readers", tried, &measured, "every event, once", met);
+}
