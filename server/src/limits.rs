@@ -104,7 +104,8 @@ pub struct StoreLimits {
     pub compaction_step_records: usize,
     /// Most bytes of one chunk of a snapshot.
     pub snapshot_chunk_bytes: usize,
-    /// Bytes of records kept in memory, so that what was written or read of late needs no file.
+    /// Bytes of records kept in memory, so that what was written or read of late needs no file. Few, since a record
+    /// that the system has cached is read as good as at once.
     pub values_bytes: usize,
     /// Bytes of records that are applied and not given to the storage yet, after which nothing is applied until the
     /// storage has taken them. It begins to take them at a sixteenth.
@@ -123,7 +124,7 @@ impl StoreLimits {
     pub const USUAL: StoreLimits = StoreLimits {
         compaction_step_records: 2000,
         snapshot_chunk_bytes: 256 << 10,
-        values_bytes: 64 << 20,
+        values_bytes: 16 << 20,
         unstored_bytes: 16 << 20,
         cache_bytes: 1 << 20,
         segment_bytes: 4 << 20,

@@ -96,7 +96,7 @@ impl LimitSettings<Draw> {
             wal_read_back,
             compaction_step: limit("compaction_step", 1, 2000)?,
             chunk_bytes: limit("chunk_bytes", 64, 256 << 10)?,
-            values_bytes: limit("values_bytes", 0, 64 << 20)?,
+            values_bytes: limit("values_bytes", 0, 16 << 20)?,
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,
             redb,
             stream_responses: limit("stream_responses", 1, 128)?,

@@ -52,6 +52,13 @@ pub trait StateFile: fmt::Debug + Send + Sync + 'static {
     fn size(&self) -> io::Result<u64>;
     /// Fills `out` from `offset` on; `UnexpectedEof` when the file ends before.
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
+    /// Whether the system has these bytes in memory, so that reading them now would wait for no disk. False where that
+    /// cannot be known.
+    fn is_cached(&self, offset: u64, len: usize) -> bool {
+        let _ = (offset, len);
+        false
+    }
+
     /// Writes all of it. Nothing is durable before [`StateFile::sync_data`].
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Cuts the file, or lengthens it by zeros.

@@ -68,17 +68,27 @@ impl Kv {
             }
             return Ok((found, along));
         }
-        let asked = request.clone();
-        // Either the answer, or how many bytes it will have.
-        let looked = read(node, move |store| match store.weigh(&asked) {
-            bytes if bytes > small_bytes => Ok(Ok(Err(bytes))),
-            _ => Ok(store.range(&asked)?.map(Ok)),
+        let (asked, answers) = (request.clone(), node.answers().clone());
+        let long_bytes = LONG_PIECES * piece_bytes;
+        // Either the answer and its room, or how many bytes it will have.
+        let looked = read(node, move |store| {
+            let bytes = store.weigh(&asked);
+            let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
+            let room = fits.then(|| Room::take(&answers, bytes)).flatten();
+            if bytes > small_bytes && room.is_none() {
+                return Ok(Ok(Err(bytes)));
+            }
+            Ok(store.range(&asked)?.map(|found| Ok((found, room))))
         });
         let bytes = match looked.await? {
-            Ok(found) => return Ok((found, along)),
+            Ok((found, room)) => {
+                if let Some(room) = room {
+                    along.insert(room);
+                }
+                return Ok((found, along));
+            }
             Err(bytes) => bytes,
         };
-        let long_bytes = LONG_PIECES * piece_bytes;
         if self.may_be_long && bytes > long_bytes && range_stream::check(&request).is_ok() {
             along.insert(Room::wait(node, long_bytes).await?);
             along.insert(LongAnswer::measure(node, request).await?);

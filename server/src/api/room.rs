@@ -14,7 +14,7 @@ use tonic::body::Body;
 use super::Refusal;
 use super::long_answer::LongAnswer;
 use crate::node::Handle;
-use crate::peer::Share;
+use crate::peer::{Allowance, Share};
 use crate::platform::timeout;
 use crate::transport::Patience;
 
@@ -31,6 +31,12 @@ pub(super) struct Room {
 }
 
 impl Room {
+    /// So many bytes of room, if nobody has to wait for them.
+    pub(super) fn take(answers: &Allowance, bytes: u64) -> Option<Room> {
+        let share = answers.take(usize::try_from(bytes).ok()?)?;
+        Some(Room { _share: Arc::new(share) })
+    }
+
     /// Waits for so many bytes of room. Whoever wants more than all gets all.
     ///
     /// # Errors

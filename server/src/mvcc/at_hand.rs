@@ -1,10 +1,14 @@
-//! What is *at hand*: it lies in memory, so that whoever needs it waits for no storage and changes no thread.
+//! What is *at hand*: it lies in memory, ours or the system's, so that whoever needs it waits for no storage and changes
+//! no thread.
 
 use super::index::IndexEntry;
-use super::range::View;
+use super::range::{View, has_bounds};
 use super::storage::guarded;
 use super::{Applies, Store};
 use crate::command::{Body, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest};
+
+/// A range with a higher limit is read on another thread.
+const FEW: i64 = 4;
 
 impl Store {
     /// Answers a range from memory in next to no time, if that can be done.
@@ -16,7 +20,7 @@ impl Store {
         let is_at_hand = if range.is_single() {
             view.is_at_hand(&range.key, if is_current { i64::MAX } else { *revision })
         } else {
-            *count_only && is_current
+            *count_only && is_current || view.has_first_at_hand(request)
         };
         let answer = || self.check_whole().and_then(|()| guarded(|| view.range(request)));
         is_at_hand.then(answer)
@@ -35,7 +39,27 @@ impl View<'_> {
     /// Whether a key's value as of `revision` is in memory, or there is none.
     fn is_at_hand(&self, key: &[u8], revision: i64) -> bool {
         let found = self.index.get(key, revision);
-        found.is_none_or(|entry| self.is_in_memory(&entry))
+        found.is_none_or(|entry| self.has_record_at_hand(&entry))
+    }
+
+    fn has_record_at_hand(&self, entry: &IndexEntry) -> bool {
+        self.is_in_memory(entry) || self.records.is_cached(entry.revision)
+    }
+
+    /// Whether a range asks for its first few keys, and these and its count are at hand.
+    fn has_first_at_hand(&self, request: &RangeRequest) -> bool {
+        let is_plain = request.sort.is_none() && !has_bounds(request);
+        if !is_plain || !(1..=FEW).contains(&request.limit) {
+            return false;
+        }
+        // One more tells whether there are more.
+        let (limit, revision) = (request.limit as usize, self.asked_revision(request));
+        self.index.finds_at_once(&request.range, revision, limit + 1)
+            && self
+                .index
+                .range(&request.range, revision)
+                .take(limit)
+                .all(|entry| self.has_record_at_hand(&entry))
     }
 
     /// Whether a record is read without the file.

@@ -11,8 +11,12 @@ use super::record::{Outline, Revision};
 use super::storage::{ReadView, guarded};
 use crate::planted;
 
-/// Records of a portion. Few in tests, so that there are several portions.
-const PORTION: usize = if cfg!(test) { 7 } else { 32 << 10 };
+/// Records of a portion. Many, since keys in order fill the index fast and without gaps; they take about 100 bytes
+/// each meanwhile. Few in tests, so that there are several portions.
+const PORTION: usize = if cfg!(test) { 7 } else { 2 << 20 };
+/// A portion with so many records gets room for a whole one, with keys of at most this length.
+const MANY: usize = 32 << 10;
+const USUAL_KEY_BYTES: usize = 128;
 
 /// Reads the outline of every record, in order.
 pub struct Reader {
@@ -27,6 +31,9 @@ pub struct Portion {
     /// The keys, one behind another.
     keys: Vec<u8>,
     records: Vec<Found>,
+    /// The numbers of the records in the order of their keys; those of one key in their own order. Before each
+    /// stands what it was sorted by last.
+    order: Vec<(u64, usize)>,
 }
 
 #[derive(Debug)]
@@ -69,6 +76,7 @@ impl Reader {
                 Ok(())
             })
         })?;
+        portion.sort();
         let Some(last) = portion.records.last() else { return Ok(false) };
         self.last = Some(last.entry.revision);
         Ok(true)
@@ -77,38 +85,63 @@ impl Reader {
 
 impl Portion {
     fn add(&mut self, outline: &Outline<'_>) {
+        if self.records.len() == MANY {
+            // Memory that is never touched costs nothing, and each growth would touch more.
+            let rest = PORTION + MANY;
+            self.keys.reserve(rest * (self.keys.len() / MANY).min(USUAL_KEY_BYTES));
+            self.records.reserve(rest);
+        }
         self.keys.extend_from_slice(outline.key);
         let (end, lease) = (self.keys.len(), outline.lease);
         self.records.push(Found { end, lease, entry: IndexEntry::outlined(outline) });
     }
 
-    /// The records with their keys, in the order of these; those of one key in their own order.
-    fn by_key(&self) -> Vec<(&[u8], &Found)> {
-        let mut begin = 0;
-        let first = &self.keys[..self.records.first().map_or(0, |found| found.end)];
-        let mut shared = first.len();
-        let mut records = Vec::with_capacity(self.records.len());
-        for found in &self.records {
-            let key = &self.keys[begin..found.end];
-            begin = found.end;
-            shared = first.iter().zip(key).take(shared).take_while(|(a, b)| a == b).count();
-            records.push((0, key, found));
+    fn key(&self, number: usize) -> &[u8] {
+        let begin = number.checked_sub(1).map_or(0, |before| self.records[before].end);
+        &self.keys[begin..self.records[number].end]
+    }
+
+    /// Sorts by the first bytes of the keys, those that are alike in these by the next ones, and so on. Numbers are
+    /// compared so, and no key is looked at for a comparison.
+    fn sort(&mut self) {
+        let mut order = std::mem::take(&mut self.order);
+        order.clear();
+        order.extend((0..self.records.len()).map(|number| (0, number)));
+        let mut unsorted = vec![(0..order.len(), 0)];
+        while let Some((places, depth)) = unsorted.pop() {
+            let (mut begin, part) = (places.start, &mut order[places]);
+            for (head, number) in part.iter_mut() {
+                *head = head_of(&self.key(*number)[depth..]);
+            }
+            part.sort_unstable();
+            for alike in part.chunk_by(|one, next| one.0 == next.0) {
+                if alike.len() > 1 && alike[0].0 as u8 == MORE {
+                    unsorted.push((begin..begin + alike.len(), depth + HEAD_BYTES));
+                }
+                begin += alike.len();
+            }
         }
-        // Keys begin alike. What follows tells nearly all of them apart, and is compared as one number.
-        for (head, key, _) in &mut records {
-            *head = number(&key[shared..]);
-        }
-        records.sort_by(|(a, one, _), (b, other, _)| a.cmp(b).then_with(|| one.cmp(other)));
-        records.into_iter().map(|(_, key, found)| (key, found)).collect()
+        self.order = order;
+    }
+
+    /// The records with their keys, in the order of these.
+    fn by_key(&self) -> impl Iterator<Item = (&[u8], &Found)> {
+        self.order.iter().map(|(_, number)| (self.key(*number), &self.records[*number]))
     }
 }
 
-/// The first eight bytes as a number that orders as they do.
-fn number(bytes: &[u8]) -> u64 {
-    let mut first = [0; 8];
-    let len = bytes.len().min(first.len());
-    first[..len].copy_from_slice(&bytes[..len]);
-    u64::from_be_bytes(first)
+/// So many bytes of a key are sorted by at a time.
+const HEAD_BYTES: usize = 7;
+/// Stands for the length of a key that has more.
+const MORE: u8 = 8;
+
+/// The first bytes of a key and its length, as a number that orders as keys do.
+fn head_of(key: &[u8]) -> u64 {
+    let mut head = [0; 8];
+    let len = key.len().min(HEAD_BYTES);
+    head[..len].copy_from_slice(&key[..len]);
+    head[HEAD_BYTES] = if key.len() > len { MORE } else { len as u8 };
+    u64::from_be_bytes(head)
 }
 
 impl Contents {
@@ -122,19 +155,18 @@ impl Contents {
     /// [`StoreError::Corrupt`] when a record cannot follow those before it.
     pub fn add(&mut self, portion: &Portion) -> Result<(), StoreError> {
         guarded(|| {
-            let mut records = portion.by_key();
-            if planted!("R13") {
-                let mut last = None;
-                records.retain(|(key, found)| {
-                    let is_known = last.replace(*key) == Some(*key)
-                        || self.index.changes(key, 0).next().is_some();
-                    is_known || !found.entry.is_tombstone()
-                });
-            }
-            for (key, found) in &records {
-                self.leases.attach(key, found.lease);
-            }
-            self.index.add_all(records.into_iter().map(|(key, found)| (key, found.entry)));
+            let Contents { index, leases } = self;
+            let (before, mut last) = (planted!("R13").then(|| index.clone()), None);
+            let records = portion.by_key().filter(|(key, found)| {
+                let Some(before) = &before else { return true };
+                let is_known =
+                    last.replace(*key) == Some(*key) || before.changes(key, 0).next().is_some();
+                is_known || !found.entry.is_tombstone()
+            });
+            index.add_all(records.map(|(key, found)| {
+                leases.attach(key, found.lease);
+                (key, found.entry)
+            }));
             Ok(())
         })
     }
@@ -150,8 +182,10 @@ mod tests {
     proptest! {
         #[test]
         fn records_come_in_the_order_of_their_keys(
-            keys in vec(vec(prop_oneof![Just(0), Just(b'a'), Just(0xff)], 0..12), 0..40),
+            keys in vec(vec(prop_oneof![Just(0), Just(b'a'), Just(0xff)], 0..20), 0..40),
+            shared in 0..20usize,
         ) {
+            let keys: Vec<Vec<u8>> = keys.into_iter().map(|key| [vec![0; shared], key].concat()).collect();
             let mut portion = Portion::default();
             for (key, main) in keys.iter().zip(1..) {
                 let revision = Revision { main, sub: 0 };
@@ -161,7 +195,8 @@ mod tests {
             }
             let mut expected: Vec<(&[u8], i64)> = keys.iter().map(Vec::as_slice).zip(1..).collect();
             expected.sort_by_key(|(key, _)| *key);
-            let found = portion.by_key().into_iter();
+            portion.sort();
+            let found = portion.by_key();
             let found: Vec<_> = found.map(|(key, found)| (key, found.entry.revision.main)).collect();
             prop_assert_eq!(found, expected);
         }

@@ -17,6 +17,8 @@ use tree::Tree;
 
 /// All entries are looked at after this many were added.
 const SCAN_ADDED: u64 = 4096;
+/// So many keys are visited in a few steps.
+const NEAR_KEYS: usize = 16;
 
 /// Every key with the revisions of it that are still readable or watchable.
 ///
@@ -79,6 +81,17 @@ impl Index {
             return u64::from(self.get(&range.key, revision).is_some());
         }
         self.keys.count(&range.key, range.end(), revision)
+    }
+
+    /// Whether the first so many keys of a range at `revision` and the range's count take a few steps: no key has
+    /// appeared or gone since, and few that are gone lie between the first ones.
+    pub(crate) fn finds_at_once(&self, range: &KeyRange, revision: i64, first: usize) -> bool {
+        if self.keys.turned() > revision || range.is_empty() {
+            return false;
+        }
+        let near: Vec<_> = self.keys.walk(&range.key, range.end()).take(NEAR_KEYS).collect();
+        let alive = near.iter().filter(|changes| changes.alive_at(revision).is_some());
+        near.len() < NEAR_KEYS || alive.count() >= first
     }
 
     /// How many keys exist now.

@@ -8,7 +8,7 @@ use super::index::Index;
 use super::index::IndexEntry;
 use super::memory::State;
 use super::record::{Record, Revision};
-use super::records::{Records, missing};
+use super::records::Records;
 use super::values::Values;
 use super::{Applies, StoreError};
 use crate::command::{
@@ -37,7 +37,7 @@ impl View<'_> {
         if let Some(record) = self.values.get(entry.revision) {
             return Ok(record);
         }
-        self.records.get(entry.revision)?.ok_or_else(|| missing(entry.revision))
+        Ok(self.records.get_all(&[entry.revision], entry.bytes as usize)?.remove(0))
     }
 
     /// Reads a key value.
@@ -128,7 +128,10 @@ impl View<'_> {
         let mut missing: Vec<_> = places.map(|place| (entries[place].revision, place)).collect();
         missing.sort_unstable();
         let revisions: Vec<Revision> = missing.iter().map(|(revision, _)| *revision).collect();
-        for ((_, place), record) in missing.into_iter().zip(self.records.get_all(&revisions)?) {
+        let bytes = missing.iter().map(|(_, place)| entries[*place].bytes as usize).sum();
+        for ((_, place), record) in
+            missing.into_iter().zip(self.records.get_all(&revisions, bytes)?)
+        {
             records[place] = Some(record);
         }
         let found = records.into_iter().map(|record| record.expect("all that was missing is read"));
@@ -194,7 +197,7 @@ fn wanted(request: &RangeRequest) -> usize {
     }
 }
 
-fn has_bounds(request: &RangeRequest) -> bool {
+pub(super) fn has_bounds(request: &RangeRequest) -> bool {
     let bounds = [
         request.min_mod_revision,
         request.max_mod_revision,

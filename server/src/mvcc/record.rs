@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
@@ -79,6 +80,15 @@ impl Record {
     }
 }
 
+impl Record<&[u8]> {
+    /// The same with a share of the memory that it lies in.
+    pub(crate) fn within(self, memory: &Bytes) -> Record {
+        let Record { key, value, create_revision, version, lease } = self;
+        let (key, value) = (memory.slice_ref(key), memory.slice_ref(value));
+        Record { key, value, create_revision, version, lease }
+    }
+}
+
 impl<B> Record<B> {
     pub(crate) fn is_tombstone(&self) -> bool {
         self.version == 0
@@ -120,12 +130,11 @@ fn salt(revision: Revision) -> [u8; 12] {
     salt
 }
 
-/// Most sealed values need no more: their buffer grows once.
-const USUAL_BYTES: usize = 512;
-
 /// Writes a value with a CRC32C over the value and `salt`, which names its place.
 pub(crate) fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
-    let mut sealed = Vec::with_capacity(USUAL_BYTES);
+    let len: usize = postcard::serialize_with_flavor(value, Size::default())
+        .expect("values of ours always serialize");
+    let mut sealed = Vec::with_capacity(4 + len);
     sealed.extend([0; 4]);
     let mut sealed = postcard::to_extend(value, sealed).expect("values of ours always serialize");
     let crc = crc32c::crc32c_append(crc32c::crc32c(salt), &sealed[4..]);

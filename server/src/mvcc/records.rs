@@ -20,11 +20,8 @@ use super::storage::{ReadView, ScanRange, Scanned, Visit};
 /// Recent records that a walk takes at a time: the writer waits no longer.
 const PIECE: usize = 64;
 
-/// Records that are so many requests apart are read in one walk, with what lies between them.
-const NEAR: i64 = 8;
-
 /// A record that the index names is gone.
-pub(crate) fn missing(revision: Revision) -> StoreError {
+fn missing(revision: Revision) -> StoreError {
     StoreError::Corrupt(format!("revision {revision} is missing"))
 }
 
@@ -74,40 +71,40 @@ impl Records {
         self.bytes
     }
 
-    /// One record, if it is there.
-    pub(crate) fn get(&self, revision: Revision) -> Result<Option<Record>, StoreError> {
-        if let Some(sealed) = self.get_recent(revision) {
-            return Record::open(revision, &sealed).map(Some);
-        }
-        let mut record = None;
-        self.stored
-            .record(revision, &mut |sealed| record = Some(Record::open(revision, sealed)))?;
-        record.transpose()
-    }
-
-    /// Records by their revisions, which rise; all of them are there.
-    pub(crate) fn get_all(&self, revisions: &[Revision]) -> Result<Vec<Record>, StoreError> {
-        let mut records = Vec::with_capacity(revisions.len());
-        for near in revisions.chunk_by(|one, next| next.main - one.main <= NEAR) {
-            let [first, .., last] = near else {
-                records.push(self.get(near[0])?.ok_or_else(|| missing(near[0]))?);
-                continue;
-            };
-            let mut wanted = near.iter().peekable();
-            self.scan(
-                (Bound::Included(*first), Bound::Included(*last)),
-                &mut |revision, sealed| {
-                    if wanted.next_if_eq(&&revision).is_some() {
-                        records.push(Record::open(revision, sealed)?);
-                    }
-                    Ok(true)
-                },
-            )?;
-            if let Some(revision) = wanted.next() {
-                return Err(missing(*revision));
+    /// Records by their revisions, which rise; all of them are there. They share one piece of memory, for which
+    /// about so many bytes are needed.
+    pub(crate) fn get_all(
+        &self,
+        revisions: &[Revision],
+        bytes: usize,
+    ) -> Result<Vec<Record>, StoreError> {
+        let first_recent = self.recent().first().map(|(first, _)| *first);
+        let stored = revisions.partition_point(|at| first_recent.is_none_or(|first| *at < first));
+        let (mut all, mut ends) = (Vec::with_capacity(bytes), Vec::with_capacity(stored));
+        self.stored.each(&revisions[..stored], &mut |revision, sealed| {
+            let is_next = revisions.get(ends.len()) == Some(&revision);
+            if is_next {
+                all.extend_from_slice(sealed);
+                ends.push(all.len());
             }
+            Ok(is_next)
+        })?;
+        let (all, mut begin) = (Bytes::from(all), 0);
+        let mut records = Vec::with_capacity(revisions.len());
+        for (revision, end) in revisions.iter().zip(ends) {
+            records.push(Record::look(*revision, &all[begin..end])?.within(&all));
+            begin = end;
+        }
+        for revision in &revisions[records.len()..] {
+            let sealed = self.get_recent(*revision).ok_or_else(|| missing(*revision))?;
+            records.push(Record::look(*revision, &sealed)?.within(&sealed));
         }
         Ok(records)
+    }
+
+    /// Whether a record that the storage has would be read in next to no time.
+    pub(crate) fn is_cached(&self, revision: Revision) -> bool {
+        self.stored.is_cached(revision)
     }
 
     /// Whether a record is in memory.

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::event::{Changes, Event, EventKind};
 use super::index::IndexEntry;
 use super::memory::Memory;
@@ -263,7 +265,8 @@ impl Writer<'_> {
     fn delete(&mut self, entry: IndexEntry) -> Result<KeyValue, StoreError> {
         let main = self.memory.state.revision + 1;
         let prev_kv = self.view().kv(&entry)?;
-        let key = prev_kv.key.clone();
+        // A share of the old record would keep its value in memory as long as the tombstone.
+        let key = Bytes::copy_from_slice(&prev_kv.key);
         let told = if entry.revision.main == main && !planted!("M16") {
             self.view().kv_before(&key, 0, main)?
         } else {
@@ -283,6 +286,10 @@ impl Writer<'_> {
         self.memory.index.add(&added.key, IndexEntry::of(revision, &added, &sealed));
         self.memory.records.add(revision, sealed);
         self.memory.values.keep(revision, added);
+        if self.events.is_empty() {
+            // Most requests have one, and the hub keeps them.
+            self.events.reserve_exact(1);
+        }
         self.events.push(event);
     }
 

@@ -146,6 +146,10 @@ impl StateFile for BallastedStateFile {
         self.file.read(offset, out)
     }
 
+    fn is_cached(&self, offset: u64, len: usize) -> bool {
+        self.file.is_cached(offset, len)
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         let set = self.file.set_len(len);
         if self.ballast.helps(&set) { self.file.set_len(len) } else { set }

@@ -3,7 +3,7 @@
 //! The state is made durable after every `snapshot_count` entries, or 16 MiB of them. Then the log may go, but for
 //! what other members may still want. What one of them is known to lack stays: cut off, it could only come as a
 //! snapshot, and the member could not tell its clients what became of their writes. The last 32 MiB stay in any case:
-//! whoever follows does not know how far the others are, and may lead next.
+//! whoever follows does not know how far the others are, and may lead next. A member that is alone keeps 4 MiB.
 //!
 //! In all that, the log takes 128 MiB at most: a minute of 5000 writes a second, with values of 256 bytes. A large
 //! snapshot is on its way for longer, and would be followed by another. So from its begin until its receiver has
@@ -17,6 +17,8 @@ use crate::{planted, probe};
 const FLUSH_BYTES: usize = 16 << 20;
 /// Kept whether or not somebody lacks it, at most.
 const SPARED_BYTES_MAX: usize = 32 << 20;
+/// The same where there is nobody.
+const ALONE_BYTES_MAX: usize = 4 << 20;
 /// Kept for whatever reason, at most.
 const LOG_BYTES_MAX: usize = 128 << 20;
 /// Or this part of the state, for the receiver of a snapshot.
@@ -36,6 +38,8 @@ pub(super) struct Cutting {
     is_damaged: bool,
     /// Snapshots on their way.
     snapshots: usize,
+    /// What is kept whether or not somebody lacks it.
+    spared_bytes: usize,
     /// What the log may take.
     bytes_max: usize,
 }
@@ -51,6 +55,7 @@ impl Cutting {
             flushing: false,
             is_damaged: false,
             snapshots: 0,
+            spared_bytes: SPARED_BYTES_MAX,
             bytes_max: LOG_BYTES_MAX,
         }
     }
@@ -62,6 +67,11 @@ impl Cutting {
         let is_due = !self.flushing && (is_long || log_bytes > self.bytes + FLUSH_BYTES);
         self.flushing |= is_due;
         is_due
+    }
+
+    /// The cluster has so many members.
+    pub(super) fn among(&mut self, members: usize) {
+        self.spared_bytes = if members > 1 { SPARED_BYTES_MAX } else { ALONE_BYTES_MAX };
     }
 
     /// A snapshot of a state of so many bytes is sent.
@@ -95,7 +105,7 @@ impl Cutting {
     ) -> Index {
         self.flushing = false;
         self.durable = durable;
-        let spared = durable.saturating_sub(self.spared).max(place_of_tail(SPARED_BYTES_MAX));
+        let spared = durable.saturating_sub(self.spared).max(place_of_tail(self.spared_bytes));
         let usual = if planted!("M33") { 0 } else { spared };
         if held < usual {
             probe!("log kept for a follower");
@@ -189,5 +199,7 @@ mod tests {
         assert_eq!(cutting.place(100, Index::MAX, mebibytes(100)), 68);
         assert_eq!(cutting.place(200, 80, mebibytes(200)), 80);
         assert_eq!(cutting.place(400, 80, mebibytes(400)), 272, "128 MiB are enough");
+        cutting.among(1);
+        assert_eq!(cutting.place(500, Index::MAX, mebibytes(500)), 496);
     }
 }

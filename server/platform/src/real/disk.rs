@@ -51,7 +51,7 @@ impl RealDisk {
             files: Worker::start("mettle-files", 1)?,
             applier: Worker::start("mettle-applier", 1)?,
             store: Worker::start("mettle-store", 1)?,
-            readers: Worker::start("mettle-reader", readers())?,
+            readers: Worker::start_behind("mettle-reader", readers())?,
             syncs,
             lock: Arc::default(),
         })

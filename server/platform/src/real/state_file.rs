@@ -63,6 +63,14 @@ impl StateFile for RealStateFile {
         self.file.read_exact_at(out, offset)
     }
 
+    #[cfg(target_os = "linux")]
+    fn is_cached(&self, offset: u64, len: usize) -> bool {
+        use rustix::io::{ReadWriteFlags, preadv2};
+        let mut bytes = vec![0; len];
+        let into = &mut [io::IoSliceMut::new(&mut bytes)];
+        preadv2(&self.file, into, offset, ReadWriteFlags::NOWAIT) == Ok(len)
+    }
+
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let _changing = self.change();
         self.file.write_all_at(bytes, offset)

@@ -11,6 +11,9 @@ use crate::BoxFuture;
 
 type Job = Box<dyn FnOnce() + Send>;
 
+/// How much nicer a thread is that stands behind: it gets a third of what another gets.
+const BEHIND: i32 = 5;
+
 /// Hands jobs to its threads; they end with the last clone of this.
 #[derive(Clone)]
 pub(super) struct Worker {
@@ -18,13 +21,28 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    #[expect(clippy::disallowed_methods, reason = "the real world's disk has a thread")]
     pub(super) fn start(name: &str, threads: usize) -> io::Result<Worker> {
+        Worker::start_after(name, threads, || ())
+    }
+
+    /// The same with threads that let the others of the process go first where processors are short.
+    pub(super) fn start_behind(name: &str, threads: usize) -> io::Result<Worker> {
+        Worker::start_after(name, threads, || {
+            // On Linux a priority is that of one thread; elsewhere it would be the process's.
+            if cfg!(target_os = "linux") {
+                let _ = rustix::process::nice(BEHIND);
+            }
+        })
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the real world's disk has a thread")]
+    fn start_after(name: &str, threads: usize, begin: fn()) -> io::Result<Worker> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let queue = Arc::new(Mutex::new(queue));
         for _ in 0..threads {
             let queue = Arc::clone(&queue);
             thread::Builder::new().name(name.to_owned()).spawn(move || {
+                begin();
                 while let Some(job) = next(&queue) {
                     job();
                 }

@@ -15,8 +15,6 @@ pub(super) struct KeyChanges {
     last: IndexEntry,
     /// Each run is longer than the next.
     older: Option<Arc<Vec<Run>>>,
-    /// The lowest revision at which a compaction may find something to drop.
-    due: i64,
 }
 
 type Run = Arc<[IndexEntry]>;
@@ -26,15 +24,13 @@ impl KeyChanges {
         if cfg!(debug_assertions) {
             first.check_follows(None);
         }
-        let due = if first.is_tombstone() { first.revision.main + 1 } else { i64::MAX };
-        KeyChanges { last: first, older: None, due }
+        KeyChanges { last: first, older: None }
     }
 
     /// The same changes as a list, which must not be empty.
     pub(super) fn of(mut entries: Vec<IndexEntry>) -> KeyChanges {
         let mut changes = KeyChanges::new(*entries.first().expect("a key has a change"));
-        if let [_, second, ..] = entries[..] {
-            changes.due = changes.due.min(second.revision.main);
+        if entries.len() > 1 {
             changes.last = entries.pop().expect("there are two");
             changes.older = Some(Arc::new(vec![entries.into()]));
         }
@@ -46,10 +42,8 @@ impl KeyChanges {
         if cfg!(debug_assertions) {
             entry.check_follows(Some(&self.last));
         }
-        if self.older.is_none() {
-            self.due = self.due.min(entry.revision.main);
-        }
-        let runs = Arc::make_mut(self.older.get_or_insert_default());
+        let runs = self.older.get_or_insert_with(|| Arc::new(Vec::with_capacity(1)));
+        let runs = Arc::make_mut(runs);
         let mut run: Run = Arc::new([std::mem::replace(&mut self.last, entry)]);
         while let Some(before) = runs.pop_if(|before| before.len() <= run.len()) {
             run = before.iter().chain(&*run).copied().collect();
@@ -103,7 +97,10 @@ impl KeyChanges {
 
     /// The lowest revision at which a compaction may find something to drop.
     pub(super) fn due(&self) -> i64 {
-        self.due
+        let mut changes = self.runs().iter().flat_map(|run| run.iter()).chain([&self.last]);
+        let first = changes.next().expect("a key has a change");
+        let own = if first.is_tombstone() { first.revision.main + 1 } else { i64::MAX };
+        changes.next().map_or(own, |second| own.min(second.revision.main))
     }
 
     /// Drops what compaction at `revision` makes unreachable, and hands it over. False when nothing is left.

@@ -79,7 +79,7 @@ impl<T> Keyed<T> {
         let (start, count) = (self.start(at), self.len());
         // Nodes are many: what a vector would keep for more would be much of the memory.
         if self.bytes.capacity() < self.bytes.len() + key.len() {
-            self.bytes.reserve_exact(FEW * key.len());
+            self.bytes.reserve_exact(FEW.min(WIDTH + 1 - count) * key.len());
         }
         self.bytes.extend_from_slice(key);
         self.bytes[start..].rotate_right(key.len());
@@ -123,6 +123,10 @@ impl<T> Keyed<T> {
         right.bytes = self.bytes.split_off(start);
         for (end, old) in right.ends.iter_mut().zip(&self.ends[at..count]) {
             *end = old - start as u32;
+        }
+        if right.len() > FEW {
+            // What stays moves into less memory: the allocator would keep the old for a vector that only shrinks.
+            (self.bytes, self.items) = (self.bytes.clone(), self.items.drain(..).collect());
         }
         right
     }

@@ -85,6 +85,11 @@ impl Tree {
         self.root.below().alive
     }
 
+    /// The newest revision at which a key appeared or went.
+    pub(super) fn turned(&self) -> i64 {
+        self.root.below().turned
+    }
+
     /// How many keys of such a range exist at a revision.
     pub(super) fn count(&self, from: &[u8], end: Option<&[u8]>, revision: i64) -> u64 {
         if end.is_some_and(|end| end <= from) {

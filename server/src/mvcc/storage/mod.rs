@@ -66,8 +66,13 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
 
 /// The tables as of one moment; later batches do not change it. The storage has to stay open as long.
 pub(crate) trait ReadView: Send + Sync {
-    /// Shows one record; false when there is none of this revision.
-    fn record(&self, revision: Revision, show: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError>;
+    /// Shows records by their revisions, which rise. Those that are not there are left out.
+    fn each(&self, revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned;
+
+    /// Whether a record is small, and would be read without waiting for the disk.
+    fn is_cached(&self, _revision: Revision) -> bool {
+        false
+    }
 
     /// Shows the records of a range, in order, until `visit` says that it has enough.
     fn records(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned;

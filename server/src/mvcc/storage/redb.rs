@@ -27,6 +27,9 @@ const RECORDS: TableDefinition<'static, RecordKey, &'static [u8]> =
 const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
 const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("meta");
 
+/// So many requests, or changes of one request, may lie between two records that are read in one walk.
+const NEAR: u32 = 8;
+
 /// See the head of the file.
 pub(super) struct Redb {
     /// Taken when dropped only.
@@ -134,12 +137,25 @@ struct Tables {
 }
 
 impl ReadView for Tables {
-    fn record(&self, revision: Revision, show: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
-        let sealed = self.seen.told(|| Ok(self.records.get(key(revision))?))?;
-        if let Some(sealed) = &sealed {
-            show(sealed.value());
+    fn each(&self, revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned {
+        for near in revisions.chunk_by(|one, next| is_near(*one, *next)) {
+            let goes_on = if let [first, .., last] = near {
+                let mut wanted = near.iter().peekable();
+                self.records(
+                    (Bound::Included(*first), Bound::Included(*last)),
+                    &mut |at, sealed| {
+                        wanted.next_if_eq(&&at).map_or(Ok(true), |_| visit(at, sealed))
+                    },
+                )?
+            } else {
+                let sealed = self.seen.told(|| Ok(self.records.get(key(near[0]))?))?;
+                sealed.map_or(Ok(true), |sealed| visit(near[0], sealed.value()))?
+            };
+            if !goes_on {
+                return Ok(false);
+            }
         }
-        Ok(sealed.is_some())
+        Ok(true)
     }
 
     fn records(&self, (from, to): ScanRange, visit: &mut Visit<'_>) -> Scanned {
@@ -177,6 +193,15 @@ impl ReadView for Tables {
             let sealed = table.get(name)?;
             Ok(sealed.map(|sealed| sealed.value().to_vec()))
         })
+    }
+}
+
+/// Whether two records are read in one walk, with what lies between them. Large transactions would be much of that.
+fn is_near(one: Revision, next: Revision) -> bool {
+    let is_in_large = one.sub.max(next.sub) > NEAR;
+    match next.main - one.main {
+        0 => next.sub - one.sub <= NEAR,
+        requests => requests <= NEAR.into() && !is_in_large,
     }
 }
 

@@ -100,22 +100,23 @@ fn any_flipped_bit_is_found_or_harmless() {
 
 #[test]
 fn a_value_damaged_while_open_is_found_when_it_is_read() {
-for is_redb in [false, true] {
-    let disk = Disk::default();
-    let store = Store::open(disk.file(), IDENTITY, StoreLimits { is_redb, ..UNCACHED }).unwrap();
-    let mut request = put("key", "");
-    request.value = Bytes::from(vec![0x5a; 3000]);
-    apply_one(&store, Body::Put(request)).unwrap();
-    // More than one page: redb keeps the first page of an open table in memory.
-    for key in ["b", "c", "d"] {
-        apply_one(&store, Body::Put(put(key, &"v".repeat(3000)))).unwrap();
+    for is_redb in [false, true] {
+        let disk = Disk::default();
+        let store =
+            Store::open(disk.file(), IDENTITY, StoreLimits { is_redb, ..UNCACHED }).unwrap();
+        let mut request = put("key", "");
+        request.value = Bytes::from(vec![0x5a; 3000]);
+        apply_one(&store, Body::Put(request)).unwrap();
+        // More than one page: redb keeps the first page of an open table in memory.
+        for key in ["b", "c", "d"] {
+            apply_one(&store, Body::Put(put(key, &"v".repeat(3000)))).unwrap();
+        }
+        store.flush().unwrap();
+        disk.flip_bit_of(&[0x5a; 100]);
+        let error = store.range(&read_all()).unwrap_err();
+        assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
+        assert!(error.to_string().contains("checksum"), "{error}");
     }
-    store.flush().unwrap();
-    disk.flip_bit_of(&[0x5a; 100]);
-    let error = store.range(&read_all()).unwrap_err();
-    assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
-    assert!(error.to_string().contains("checksum"), "{error}");
-}
 }
 
 #[test]

@@ -97,7 +97,8 @@ impl Disk {
     /// Bytes of the pages that hold anything but zeros.
     pub(crate) fn used_bytes(&self) -> usize {
         let now = &self.0.lock().unwrap().now;
-        now.chunks(PAGE_BYTES).filter(|page| page.iter().any(|byte| *byte != 0)).count() * PAGE_BYTES
+        now.chunks(PAGE_BYTES).filter(|page| page.iter().any(|byte| *byte != 0)).count()
+            * PAGE_BYTES
     }
 
     /// Another file with the same bytes, all of them synced.

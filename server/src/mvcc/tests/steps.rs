@@ -14,7 +14,10 @@ fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
         let key = format!("key-{:02}", n * 7 % 60);
         let body = match n {
             ..180 => Body::Put(put(&key, &n.to_string())),
-            _ => Body::DeleteRange(DeleteRangeRequest { range: KeyRange::single(key), prev_kv: false }),
+            _ => Body::DeleteRange(DeleteRangeRequest {
+                range: KeyRange::single(key),
+                prev_kv: false,
+            }),
         };
         apply_one(&store, body).unwrap();
     }

@@ -75,6 +75,7 @@ impl EventLoop {
     /// The state is durable up to `index`.
     pub(super) fn on_flushed(&mut self, index: Index) {
         let index = if planted!("M45") { self.applied } else { index };
+        self.cutting.among(self.shared.known_members().map_or(usize::MAX, |known| known.len()));
         let place_of_tail = |bytes_max| self.core.place_of_tail(bytes_max);
         let cut = self.cutting.place(index, self.held_by_all(), place_of_tail);
         if cut > self.core.first_index()

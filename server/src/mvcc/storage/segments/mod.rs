@@ -15,6 +15,7 @@
 
 mod blob;
 mod manifest;
+mod places;
 mod segment;
 mod space;
 mod state;

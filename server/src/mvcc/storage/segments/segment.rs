@@ -3,21 +3,26 @@
 //! The sealed records lie one behind another. Behind them lies a blob with the [`Outline`] of each. Memory holds where
 //! each record ends, so a record costs one read.
 
-use std::ops::{Bound, Range};
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::blob::{self, Blob};
+use super::places::Places;
 use super::space::{Extent, Space};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Outline, Revision};
-use crate::mvcc::storage::{ScanRange, Scanned, Visit};
+use crate::mvcc::storage::{Scanned, Visit};
 use crate::platform::StateFile;
 
 /// A walk reads so many bytes of records at a time, or one record.
 const READ_BYTES: u32 = 64 << 10;
+/// Copying so many bytes that nobody wants costs about as much as another read.
+const GAP_BYTES: u32 = 2 << 10;
+/// A record of no more bytes is read in next to no time.
+const SMALL_BYTES: u32 = 16 << 10;
 
 /// What a manifest says of a segment.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -37,60 +42,6 @@ impl Label {
     /// Bytes of all records, removed ones too.
     pub(super) fn record_bytes(&self) -> u64 {
         self.outlines.begin - self.begin
-    }
-}
-
-/// A record's revision, and where in its segment the record ends. A [`Revision`] and a number would take half more.
-#[derive(Clone, Copy, Debug)]
-struct Place {
-    main: i64,
-    sub: u32,
-    end: u32,
-}
-
-impl Place {
-    fn revision(self) -> Revision {
-        Revision { main: self.main, sub: self.sub }
-    }
-}
-
-/// Where each record of a segment lies, in order. Records are numbered from 0.
-#[derive(Debug, Default)]
-pub(super) struct Places(Vec<Place>);
-
-impl Places {
-    fn push(&mut self, Revision { main, sub }: Revision, len: usize) {
-        let end = u32::try_from(self.begin(self.0.len()) as usize + len);
-        self.0.push(Place { main, sub, end: end.expect("a segment is far smaller than 4 GiB") });
-    }
-
-    fn begin(&self, number: usize) -> u32 {
-        number.checked_sub(1).map_or(0, |before| self.0[before].end)
-    }
-
-    pub(super) fn bytes_of(&self, number: usize) -> u32 {
-        self.0[number].end - self.begin(number)
-    }
-
-    pub(super) fn find(&self, revision: Revision) -> Option<usize> {
-        self.0.binary_search_by_key(&revision, |place| place.revision()).ok()
-    }
-
-    /// The numbers of the records in a range.
-    fn within(&self, (from, to): ScanRange) -> Range<usize> {
-        let before = |at| self.0.partition_point(|place| place.revision() < at);
-        let upto = |at| self.0.partition_point(|place| place.revision() <= at);
-        let first = match from {
-            Bound::Included(at) => before(at),
-            Bound::Excluded(at) => upto(at),
-            Bound::Unbounded => 0,
-        };
-        let end = match to {
-            Bound::Included(at) => upto(at),
-            Bound::Excluded(at) => before(at),
-            Bound::Unbounded => self.0.len(),
-        };
-        first..end
     }
 }
 
@@ -138,9 +89,8 @@ impl Segment {
         let (known, label) = match self {
             Segment::Written(known, label) => (known, label),
             Segment::Waiting(places, records) => {
-                let mut records = places.0.iter().zip(records).enumerate();
-                return records.try_for_each(|(number, (place, sealed))| {
-                    show(number, &Outline::of(place.revision(), sealed)?)
+                return records.iter().enumerate().try_for_each(|(number, sealed)| {
+                    show(number, &Outline::of(places.revision(number), sealed)?)
                 });
             }
         };
@@ -150,10 +100,10 @@ impl Segment {
             let outline: Outline<'_>;
             (outline, rest) = postcard::take_from_bytes(rest)
                 .map_err(|error| StoreError::Corrupt(format!("an outline: {error}")))?;
-            show(places.0.len(), &outline)?;
+            show(places.len(), &outline)?;
             places.push(outline.revision, outline.len as usize);
         }
-        places.0.shrink_to_fit();
+        places.shrink_to_fit();
         known.get_or_init(|| places);
         Ok(())
     }
@@ -162,38 +112,58 @@ impl Segment {
         self.label().map_or(Ok(true), |label| label.outlines.is_whole(file))
     }
 
-    /// Shows those records of a range whose numbers are wanted, until `visit` says that it has enough.
-    pub(super) fn scan(
+    /// Whether a record is small, and would be read without waiting for the disk.
+    pub(super) fn is_cached(&self, file: &dyn StateFile, revision: Revision) -> bool {
+        let Segment::Written(places, label) = self else { return false };
+        let Some(places) = places.get() else { return false };
+        places.find(revision).is_some_and(|number| {
+            let (begin, len) = (places.bytes(number).start, places.bytes_of(number));
+            len <= SMALL_BYTES && file.is_cached(label.begin + u64::from(begin), len as usize)
+        })
+    }
+
+    /// Shows records by their numbers, which rise, until `visit` says that it has enough. `read` is memory for that.
+    pub(super) fn read(
         &self,
         file: &dyn StateFile,
-        range: ScanRange,
-        is_wanted: impl Fn(usize) -> bool,
+        mut numbers: impl Iterator<Item = usize> + Clone,
+        read: &mut Vec<u8>,
         visit: &mut Visit<'_>,
     ) -> Scanned {
         let places = self.places(file)?;
-        let numbers = places.within(range);
-        // What was read last, and where in the segment that begins.
-        let (mut read, mut from) = (Vec::new(), 0);
-        for number in numbers.clone().filter(|number| is_wanted(*number)) {
-            let (begin, place) = (places.begin(number), places.0[number]);
+        // The bytes of the segment that were read last.
+        let mut held = 0..0;
+        while let Some(number) = numbers.next() {
+            let (bytes, revision) = (places.bytes(number), places.revision(number));
             let sealed = match self {
                 Segment::Waiting(_, records) => &records[number],
                 Segment::Written(_, label) => {
-                    if (place.end - from) as usize > read.len() {
-                        let rest = places.begin(numbers.end) - begin;
-                        read.resize(rest.min(READ_BYTES).max(place.end - begin) as usize, 0);
-                        blob::read(file, label.begin + u64::from(begin), &mut read)?;
-                        from = begin;
+                    if bytes.end > held.end {
+                        held =
+                            together(bytes.clone(), numbers.clone().map(|next| places.bytes(next)));
+                        read.resize(held.len(), 0);
+                        blob::read(file, label.begin + u64::from(held.start), read)?;
                     }
-                    &read[(begin - from) as usize..(place.end - from) as usize]
+                    &read[(bytes.start - held.start) as usize..][..bytes.len()]
                 }
             };
-            if !visit(place.revision(), sealed)? {
+            if !visit(revision, sealed)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
+}
+
+/// The bytes of a record, and of as many of the next ones as are worth being read with it.
+fn together(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Range<u32> {
+    for next in next {
+        if next.start - bytes.end > GAP_BYTES || next.end - bytes.start > READ_BYTES {
+            break;
+        }
+        bytes.end = next.end;
+    }
+    bytes
 }
 
 /// A segment that is being put together.
@@ -217,7 +187,7 @@ impl Draft {
 
     /// How many records there are, and their bytes.
     pub(super) fn holds(&self) -> (usize, u64) {
-        (self.places.0.len(), self.records.len() as u64)
+        (self.places.len(), self.records.len() as u64)
     }
 
     /// Writes the segment, which has a record. The draft is empty then, and keeps its memory.
@@ -230,10 +200,10 @@ impl Draft {
         self.records.append(&mut self.outlines);
         let written = space.write(file, &mut self.records).map(|begin| {
             let outlines = Blob::of(begin + record_bytes as u64, &self.records[record_bytes..]);
-            Label { begin, outlines, last: places.0.last().expect("it has a record").revision() }
+            Label { begin, outlines, last: places.revision(places.len() - 1) }
         });
         self.records.clear();
-        places.0.shrink_to_fit();
+        places.shrink_to_fit();
         Ok(Segment::Written(places.into(), written.map_err(StoreError::Storage)?))
     }
 }

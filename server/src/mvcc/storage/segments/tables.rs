@@ -70,7 +70,9 @@ impl Held {
         range: ScanRange,
         visit: &mut Visit<'_>,
     ) -> Scanned {
-        self.segment.scan(file, range, |number| self.alive.has(number), visit)
+        let numbers = self.segment.places(file)?.within(range);
+        let numbers = numbers.filter(|number| self.alive.has(*number));
+        self.segment.read(file, numbers, &mut Vec::new(), visit)
     }
 }
 
@@ -128,13 +130,26 @@ fn put<K: Ord + Clone>(map: &mut Arc<BTreeMap<K, Bytes>>, key: K, sealed: Option
 }
 
 impl ReadView for Tables {
-    fn record(&self, revision: Revision, show: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
-        let only = (Bound::Included(revision), Bound::Included(revision));
-        let is_missing = self.records(only, &mut |_, sealed| {
-            show(sealed);
-            Ok(false)
-        })?;
-        Ok(!is_missing)
+    fn each(&self, mut revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned {
+        let mut read = Vec::new();
+        while let Some(first) = revisions.first()
+            && let Some(Held { last, segment, alive }) = self.from(Bound::Included(*first)).first()
+        {
+            let here;
+            (here, revisions) = revisions.split_at(revisions.partition_point(|at| at <= last));
+            let places = segment.places(&*self.file)?;
+            let numbers = here.iter().filter_map(|revision| places.find(*revision));
+            let numbers: Vec<usize> = numbers.filter(|number| alive.has(*number)).collect();
+            if !segment.read(&*self.file, numbers.into_iter(), &mut read, visit)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn is_cached(&self, revision: Revision) -> bool {
+        let held = self.from(Bound::Included(revision)).first();
+        held.is_some_and(|held| held.segment.is_cached(&*self.file, revision))
     }
 
     fn records(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned {

@@ -122,7 +122,8 @@ proptest! {
 
 #[test]
 fn space_returns_wherever_the_removed_records_lay() {
-    let kinds: [fn(&i64) -> bool; 3] = [|main| *main < 1500, |main| *main > 500, |main| main % 4 > 0];
+    let kinds: [fn(&i64) -> bool; 3] =
+        [|main| *main < 1500, |main| *main > 500, |main| main % 4 > 0];
     for is_removed in kinds {
         let disk = Disk::default();
         let file = begin(&disk);
