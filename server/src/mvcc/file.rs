@@ -108,7 +108,7 @@ pub(crate) fn load(
     let cluster = read_cluster(meta)?;
     let proposals: Proposals = need_meta(meta, PROPOSALS)?;
     proposals.check_invariants();
-    let Contents { mut index, leases } = contents;
+    let (mut index, leases) = contents.build();
     let is_used = state.applied.index > state.installed;
     if planted!("R9") && is_used {
         state.revision = index.newest_alive().max(state.compact_revision);

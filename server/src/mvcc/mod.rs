@@ -17,7 +17,7 @@
 //! [`Store::flush`] makes the file durable from time to time; after a crash the store falls
 //! back to that moment and the log is applied again from there.
 //!
-//! The *index* is in memory: for every key its revisions in order, rebuilt at boot. It answers
+//! The *index* is in memory: for every key its revisions in order, rebuilt at boot from their outlines. It answers
 //! which record is wanted and how many there are; only wanted records are read, from memory when they
 //! were written or read of late ([`values`]), else from the file.
 //!
@@ -26,8 +26,8 @@
 //!
 //! *Compaction* at C makes history below C unreadable at once and for good: for each key the newest
 //! revision at or below C is kept, and a tombstone only when it stands at exactly C, which can
-//! still be watched. The records are removed in bounded steps, one with each batch
-//! or flush; boot finds what is left by reading the file against the compact revision.
+//! still be watched. The index forgets the others in bounded steps, and then their records are removed in
+//! such steps ([`compact`]); boot finds what is left by reading the file against the compact revision.
 
 mod at_hand;
 mod checkpoints;
@@ -48,6 +48,7 @@ mod members;
 mod memory;
 mod opened;
 mod pieces;
+mod portion;
 mod proposals;
 mod range;
 mod readable;
@@ -67,7 +68,7 @@ mod write;
 
 pub use cluster::Cluster;
 pub use complete::Walk;
-pub use contents::{Contents, Portion, Reader};
+pub use contents::{Contents, Reader};
 pub use error::{Applies, StoreError};
 pub use event::{Changes, Event, EventKind};
 pub use hash::{HashKv, StateHash};
@@ -77,6 +78,7 @@ pub use members::Members;
 pub use memory::AppliedMark;
 pub use opened::Opened;
 pub use pieces::{Moment, Piece, Rest};
+pub use portion::Portion;
 pub use proposals::WINDOW;
 pub use record::Revision;
 pub use snapshot::{Build, Export, Import};

@@ -1,7 +1,8 @@
 //! A state file that is open and checked by its backend, before its records are read.
 
-use super::contents::{Contents, Portion, Reader};
+use super::contents::{Contents, Reader};
 use super::file::{begin, begin_reading, load};
+use super::portion::Portion;
 use super::storage::{Storage, guarded, open};
 use super::values::Values;
 use super::{Store, StoreError};
@@ -50,7 +51,7 @@ impl Opened {
     ) -> Result<Store, StoreError> {
         let mut portion = Portion::default();
         while reader.read(&mut portion)? {
-            contents.add(&portion)?;
+            contents.add(&portion);
         }
         drop(reader);
         self.finish(contents)

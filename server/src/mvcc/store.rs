@@ -43,7 +43,7 @@ impl std::fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the state file, or makes a fresh one, and checks all that is in it.
+    /// Opens the state file, or makes a fresh one, and checks all of it that a start reads.
     pub fn open(
         file: Box<dyn StateFile>,
         identity: Identity,

@@ -1,4 +1,5 @@
-//! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help.
+//! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help. After a
+//! start it reads the state at once.
 //!
 //! A state with a damaged record ends the member, which then takes another member's. What only a start reads of the state
 //! is written anew if it is damaged. A damaged segment of the log is left behind: the state is made durable, and

@@ -46,7 +46,7 @@ pub async fn open_state(
     Ok(store)
 }
 
-/// Reads all records. While a portion of them is read, the one before finds its place in memory.
+/// Reads all records. While a portion of them is read, the one before is sorted.
 async fn read_contents(
     disk: &Arc<dyn Disk>,
     mut reader: Reader,
@@ -55,10 +55,12 @@ async fn read_contents(
     let (mut next, mut before) = (Portion::default(), Portion::default());
     loop {
         let read = reading(disk, move || (reader.read(&mut next), next, reader));
-        let added = blocking(disk, move || (contents.add(&before), before, contents));
-        let ((is_more, filled, same), (added, used, more)) = join(read, added).await;
+        let added = blocking(disk, move || {
+            contents.add(&before);
+            (before, contents)
+        });
+        let ((is_more, filled, same), (used, more)) = join(read, added).await;
         (next, before, reader, contents) = (used, filled, same, more);
-        added?;
         if !is_more? {
             return Ok(contents);
         }

@@ -209,7 +209,8 @@ impl State {
     }
 
     pub(super) fn is_untidy(&self) -> bool {
-        // Whoever asked for the commit still held the tables from before it.
+        // Whoever asked for the commit still held the tables from before it. A reader that stays is looked for again
+        // after each commit.
         let may_free = self.has_committed && !self.read.is_empty();
         may_free || self.has_much_spare() || self.next_to_tidy().is_some()
     }

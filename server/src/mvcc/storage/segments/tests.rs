@@ -113,10 +113,14 @@ proptest! {
             prop_assert_eq!(&found(&disk.after_power_loss(&mut toss)).unwrap(), &durable);
             prop_assert_eq!(&held(&*file.view().unwrap()).unwrap(), &now);
         }
-        settle(&file);
+        for _ in 0..3 {
+            write(&file, [], &[], true);
+            file.tidy().unwrap();
+        }
         for (view, then) in readers {
             prop_assert_eq!(held(&*view).unwrap(), then);
         }
+        settle(&file);
     }
 }
 
