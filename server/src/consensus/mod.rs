@@ -94,6 +94,7 @@ pub use self::core::{Core, ProposeError};
 pub use self::membership::MembershipChange;
 pub use self::transfer::TransferError;
 pub use self::types::*;
+pub use progress::INFLIGHT_BYTES_MAX;
 
 #[cfg(test)]
 mod tests;

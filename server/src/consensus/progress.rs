@@ -2,7 +2,7 @@
 //!
 //! - *Probe*: the follower's log is unknown; one append at a time, then wait for an answer or a
 //!   heartbeat's answer.
-//! - *Replicate*: the logs match; appends leave ahead of the answers, up to a window.
+//! - *Replicate*: the logs match; appends leave ahead of the answers, up to a window of appends and of bytes.
 //! - *Snapshot*: the follower needs what the log no longer holds; no appends until it is there.
 //!
 //! Invariants
@@ -10,9 +10,16 @@
 //! - `inflight` rises, holds no more than a window, and lies above `matched` and below `next`.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::types::Index;
 use crate::probe;
+
+/// No further append leaves while those in flight have so many bytes of entries.
+///
+/// That is well below what may wait for a peer. With more, the appends for a follower that is far behind would be
+/// dropped, and made again after each of its answers.
+pub const INFLIGHT_BYTES_MAX: usize = 8 << 20;
 
 /// How appends are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -24,8 +31,8 @@ pub(super) enum ProgressState {
     },
     /// Ahead of the answers; `inflight` holds the last index of each unanswered append.
     Replicate {
-        /// Last indexes, rising.
-        inflight: VecDeque<Index>,
+        /// Last indexes, rising; each with where its bytes lie among those of all appends.
+        inflight: VecDeque<(Index, Range<u64>)>,
     },
     /// A snapshot is on its way.
     Snapshot {
@@ -70,19 +77,20 @@ impl Progress {
     pub(super) fn is_paused(&self, inflight_max: usize) -> bool {
         match &self.state {
             ProgressState::Probe { paused } => *paused,
-            ProgressState::Replicate { inflight } => inflight.len() >= inflight_max,
+            ProgressState::Replicate { inflight } => is_full(inflight, inflight_max),
             ProgressState::Snapshot { .. } => true,
         }
     }
 
-    /// Entries up to `last` were sent (none when `last` is below `next`).
-    pub(super) fn sent(&mut self, last: Index) {
+    /// Entries of so many bytes up to `last` were sent (none when `last` is below `next`).
+    pub(super) fn sent(&mut self, last: Index, bytes: usize) {
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = true,
             ProgressState::Replicate { inflight } => {
                 if last >= self.next {
                     self.next = last + 1;
-                    inflight.push_back(last);
+                    let before = inflight.back().map_or(0, |(_, bytes)| bytes.end);
+                    inflight.push_back((last, before..before + bytes as u64));
                 }
             }
             ProgressState::Snapshot { .. } => {}
@@ -101,7 +109,7 @@ impl Progress {
                 self.replicate();
             }
             ProgressState::Replicate { inflight } => {
-                while inflight.front().is_some_and(|&last| last <= index) {
+                while inflight.front().is_some_and(|(last, _)| *last <= index) {
                     inflight.pop_front();
                 }
             }
@@ -135,7 +143,7 @@ impl Progress {
         self.active = true;
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = false,
-            ProgressState::Replicate { inflight } if inflight.len() >= inflight_max => {
+            ProgressState::Replicate { inflight } if is_full(inflight, inflight_max) => {
                 probe!("consensus full window opened by a heartbeat");
                 inflight.pop_front();
             }
@@ -160,7 +168,7 @@ impl Progress {
             inflight.len()
         );
         let mut before = matched;
-        for &last in inflight {
+        for &(last, _) in inflight {
             assert!(before < last, "an append up to {last} is in flight after {before}");
             before = last;
         }
@@ -171,4 +179,11 @@ impl Progress {
         self.next = self.matched + 1;
         self.state = ProgressState::Replicate { inflight: VecDeque::new() };
     }
+}
+
+/// Whether the window has no room for another append.
+fn is_full(inflight: &VecDeque<(Index, Range<u64>)>, inflight_max: usize) -> bool {
+    let bytes =
+        inflight.front().zip(inflight.back()).map_or(0, |(first, last)| last.1.end - first.1.start);
+    inflight.len() >= inflight_max || bytes >= INFLIGHT_BYTES_MAX as u64
 }

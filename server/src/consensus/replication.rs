@@ -223,7 +223,8 @@ impl Core {
             }
             let is_answered = force || !entries.is_empty() || !follower.is_replicating();
             force = false;
-            follower.sent(prev_index + entries.len() as Index);
+            follower
+                .sent(prev_index + entries.len() as Index, entries.iter().map(Entry::size).sum());
             follower.sent_commit = commit;
             let body = if is_answered {
                 MessageBody::Append { prev_index, prev_term, entries, commit }

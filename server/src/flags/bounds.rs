@@ -163,6 +163,7 @@ fn of_the_member(limits: &Limits) -> Vec<Row> {
             "",
             "the next waits for an answer",
         ),
+        ("bytes of entries in those", size(crate::consensus::INFLIGHT_BYTES_MAX), "", "the same"),
         (
             "messages that wait for a peer, on each connection",
             outbox_messages.to_string(),

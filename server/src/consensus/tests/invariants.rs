@@ -98,7 +98,7 @@ fn no_follower_holds_more_than_there_is() {
 #[should_panic(expected = "an append up to 1 is in flight after 2")]
 fn appends_in_flight_rise() {
     broken_progress(|follower| {
-        follower.state = ProgressState::Replicate { inflight: [2, 1].into() };
+        follower.state = ProgressState::Replicate { inflight: [(2, 0..1), (1, 1..2)].into() };
     });
 }
 
@@ -106,7 +106,8 @@ fn appends_in_flight_rise() {
 #[should_panic(expected = "17 appends in flight, at most 16")]
 fn appends_in_flight_keep_to_the_window() {
     broken_progress(|follower| {
-        follower.state = ProgressState::Replicate { inflight: (1..=17).collect() };
+        follower.state =
+            ProgressState::Replicate { inflight: (1..=17).map(|last| (last, 0..0)).collect() };
     });
 }
 

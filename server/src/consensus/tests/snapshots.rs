@@ -2,7 +2,7 @@
 
 use super::bench::{Bench, accepted, heartbeat};
 use super::cluster::entries_of;
-use crate::consensus::{Broken, HardState, MessageBody, SnapshotMark, Stored};
+use crate::consensus::{Broken, HardState, INFLIGHT_BYTES_MAX, MessageBody, SnapshotMark, Stored};
 
 /// A leader of three that has forgotten its log up to 4, of which it knows 2 to lag.
 fn leader_with_a_laggard() -> Bench {
@@ -29,6 +29,27 @@ fn after_a_failed_snapshot_the_follower_is_asked_what_it_holds() {
     assert!(asked.len() == 1 && asks(&asked[0].body), "{asked:?}");
     bench.hear(2, 2, accepted(5));
     assert_eq!(bench.snapshots_to, [2], "no second snapshot");
+}
+
+#[test]
+fn a_follower_that_is_far_behind_is_sent_a_window_of_bytes_and_each_entry_once() {
+    let mut bench = leader_with_a_laggard();
+    let command = bytes::Bytes::from(vec![0; INFLIGHT_BYTES_MAX / 4]);
+    for _ in 0..12 {
+        bench.core.propose(command.clone()).unwrap();
+        bench.drain();
+    }
+    bench.core.snapshot_sent(2, true);
+    let mut sent_after = |held| -> Vec<u64> {
+        let sent = bench.hear(2, 2, accepted(held)).into_iter().filter(|sent| sent.to == 2);
+        let entries = sent.flat_map(|sent| match sent.body {
+            MessageBody::Append { entries, .. } => entries,
+            _ => Vec::new(),
+        });
+        entries.map(|entry| entry.index).collect()
+    };
+    assert_eq!(sent_after(5), [6, 7, 8, 9]);
+    assert_eq!(sent_after(7), [10, 11]);
 }
 
 #[test]
