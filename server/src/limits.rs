@@ -100,7 +100,10 @@ impl Default for Limits {
 /// How much the state does at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreLimits {
-    /// Most records that a compaction removes at a time.
+    /// Most records that a compaction removes at a time; the index forgets about as many at a time.
+    ///
+    /// # Source
+    /// etcd `--experimental-compaction-batch-limit`.
     pub compaction_step_records: usize,
     /// Most bytes of one chunk of a snapshot.
     pub snapshot_chunk_bytes: usize,
@@ -122,7 +125,7 @@ pub struct StoreLimits {
 impl StoreLimits {
     /// Those of a real member.
     pub const USUAL: StoreLimits = StoreLimits {
-        compaction_step_records: 2000,
+        compaction_step_records: 1000,
         snapshot_chunk_bytes: 256 << 10,
         values_bytes: 16 << 20,
         unstored_bytes: 16 << 20,

@@ -94,7 +94,7 @@ impl LimitSettings<Draw> {
             wal_batch_bytes: limit("wal_batch_bytes", 1, 512 << 10)?,
             wal_buffer_bytes: limit("wal_buffer_bytes", 1, 1 << 20)?,
             wal_read_back,
-            compaction_step: limit("compaction_step", 1, 2000)?,
+            compaction_step: limit("compaction_step", 1, 1000)?,
             chunk_bytes: limit("chunk_bytes", 64, 256 << 10)?,
             values_bytes: limit("values_bytes", 0, 16 << 20)?,
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,

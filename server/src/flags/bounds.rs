@@ -217,7 +217,7 @@ fn of_the_state(limits: StoreLimits) -> Vec<Row> {
     } = limits;
     vec![
         (
-            "compacted records that the state's file removes at a time",
+            "compacted records that the index forgets, or the state's file removes, at a time",
             compaction_step_records.to_string(),
             "",
             "the next ones go 10 ms later",

@@ -57,7 +57,9 @@ pub(super) enum Segment {
 impl Segment {
     pub(super) fn waiting(records: &[(Revision, Bytes)]) -> Segment {
         let mut places = Places::default();
-        records.iter().for_each(|(revision, sealed)| places.push(*revision, sealed.len()));
+        for (revision, sealed) in records {
+            places.push(*revision, sealed.len());
+        }
         Segment::Waiting(places, records.iter().map(|(_, sealed)| sealed.clone()).collect())
     }
 
@@ -185,9 +187,14 @@ impl Draft {
         Ok(())
     }
 
-    /// How many records there are, and their bytes.
-    pub(super) fn holds(&self) -> (usize, u64) {
-        (self.places.len(), self.records.len() as u64)
+    /// How many records there are.
+    pub(super) fn count(&self) -> usize {
+        self.places.len()
+    }
+
+    /// Bytes of the records.
+    pub(super) fn bytes(&self) -> u64 {
+        self.records.len() as u64
     }
 
     /// Writes the segment, which has a record. The draft is empty then, and keeps its memory.

@@ -63,7 +63,8 @@ impl State {
         let mark = Mark::newest(&*file)?;
         let Manifest { segments, leases: blob, meta } = mark.manifest(&*file)?;
         let leases = blob.map(|blob| blob.decode(&*file, "the leases")).transpose()?;
-        let held = |(label, alive): (Label, Alive)| {
+        let held = |(label, mut alive): (Label, Alive)| {
+            alive.removed_bytes = label.record_bytes() - alive.bytes;
             let segment = Arc::new(Segment::Written(OnceLock::new(), label));
             Held { last: label.last, segment, alive }
         };
@@ -126,8 +127,8 @@ impl State {
             draft.add(revision, sealed)?;
             left -= sealed.len() as u64;
             // A small rest stays with the segment before it.
-            if left == 0 || draft.holds().1 >= self.segment_bytes && left > self.segment_bytes / 2 {
-                let alive = Alive::all(draft.holds());
+            if left == 0 || draft.bytes() >= self.segment_bytes && left > self.segment_bytes / 2 {
+                let alive = Alive::all(draft.count(), draft.bytes());
                 let segment = Arc::new(draft.write(&**file, space)?);
                 new.push(Held { last: revision, segment, alive });
             }

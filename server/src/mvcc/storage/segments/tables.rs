@@ -38,14 +38,17 @@ pub(super) struct Held {
 pub(super) struct Alive {
     pub(super) count: usize,
     pub(super) bytes: u64,
+    /// Bytes of the others. A manifest leaves that to the label.
+    #[serde(skip)]
+    pub(super) removed_bytes: u64,
     /// A bit for each record that is removed, up to the last such record.
     removed: Option<Arc<Vec<u8>>>,
 }
 
 impl Alive {
     /// Nothing is removed of so many records and bytes.
-    pub(super) fn all((count, bytes): (usize, u64)) -> Alive {
-        Alive { count, bytes, removed: None }
+    pub(super) fn all(count: usize, bytes: u64) -> Alive {
+        Alive { count, bytes, removed_bytes: 0, removed: None }
     }
 
     fn has(&self, number: usize) -> bool {
@@ -59,6 +62,7 @@ impl Alive {
         removed[number / 8] |= 1 << (number % 8);
         self.count -= 1;
         self.bytes -= u64::from(bytes);
+        self.removed_bytes += u64::from(bytes);
     }
 }
 
@@ -83,7 +87,7 @@ impl Tables {
             let before = self.segments.last().map(|held| held.last);
             assert!(before < Some(*first), "{first} follows {before:?}");
             let bytes = batch.records.iter().map(|(_, sealed)| sealed.len() as u64).sum();
-            let alive = Alive::all((batch.records.len(), bytes));
+            let alive = Alive::all(batch.records.len(), bytes);
             let segment = Arc::new(Segment::waiting(batch.records));
             self.segments.push(Held { last: *last, segment, alive });
         }

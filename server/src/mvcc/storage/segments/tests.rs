@@ -93,7 +93,8 @@ proptest! {
         let mut readers: Vec<(Arc<dyn ReadView>, BTreeSet<i64>)> = Vec::new();
         for (added, coins, what) in steps {
             now.extend(next..next + added);
-            let removed: Vec<i64> = now.extract_if(.., |main| coins >> (main % 64) & 3 == 0).collect();
+            let goes = |main: &i64| (coins >> (main % 64)).is_multiple_of(4);
+            let removed: Vec<i64> = now.extract_if(.., goes).collect();
             let mut turn = 0;
             let mut toss = || {
                 turn += 1;

@@ -20,10 +20,10 @@ pub(super) fn next(
     segment_bytes: u64,
     spared: Option<usize>,
 ) -> Option<Range<usize>> {
-    let all = |held: &Held| held.segment.label().expect("it is written").record_bytes();
+    let all = |held: &Held| held.alive.bytes + held.alive.removed_bytes;
     let alive: u64 = segments.iter().map(|held| held.alive.bytes).sum();
     let others = || (0..segments.len()).filter(|at| Some(*at) != spared);
-    let removed: u64 = others().map(|at| all(&segments[at]) - segments[at].alive.bytes).sum();
+    let removed: u64 = others().map(|at| segments[at].alive.removed_bytes).sum();
     let chosen = if removed > alive / REMOVED_PART + segment_bytes / 16 {
         // Thousandths of it that have to be copied.
         let at =
