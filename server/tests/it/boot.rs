@@ -90,7 +90,7 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
     assert!(matches!(**why, Fatal::LogBehindState { last: 0, .. }), "{why}");
 }
 
-/// redb gives its file a length first, and its magic number last.
+/// Either backend gives its file a length first, and its magic number last.
 #[tokio::test]
 async fn a_half_made_state_is_damage_only_where_a_member_has_begun() {
     let mut config = config(free_addr(), free_addr());

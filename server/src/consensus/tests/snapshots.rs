@@ -40,6 +40,7 @@ fn a_follower_that_is_far_behind_is_sent_a_window_of_bytes_and_each_entry_once()
         bench.drain();
     }
     bench.core.snapshot_sent(2, true);
+    bench.drain();
     let mut sent_after = |held| -> Vec<u64> {
         let sent = bench.hear(2, 2, accepted(held)).into_iter().filter(|sent| sent.to == 2);
         let entries = sent.flat_map(|sent| match sent.body {

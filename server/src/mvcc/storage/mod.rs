@@ -140,15 +140,15 @@ pub(crate) fn open(
 ) -> Result<(Box<dyn Storage>, bool), StoreError> {
     let mut begin = vec![0; file.size().map_err(StoreError::Storage)?.min(BEGIN_BYTES) as usize];
     file.read(0, &mut begin).map_err(StoreError::Storage)?;
-    // The file is new, or its maker did not come to its first sync.
+    // Nothing but zeros is damage, unless the file's maker did not come to its first sync: the caller knows.
     let is_blank = begin.iter().all(|byte| *byte == 0);
     if Segments::owns(&begin) {
         Ok((Box::new(Segments::open(file, limits.segment_bytes)?), false))
-    } else if is_blank && !limits.is_redb {
+    } else if begin.is_empty() && !limits.is_redb {
         Ok((Box::new(Segments::begin(file, limits.segment_bytes)?), true))
     } else if is_journal(&begin) {
         Err(StoreError::Journal)
-    } else if is_blank || begin.starts_with(b"redb") {
+    } else if is_blank && limits.is_redb || begin.starts_with(b"redb") {
         let (redb, is_new) = Redb::open(file, limits.cache_bytes)?;
         Ok((Box::new(redb), is_new))
     } else {

@@ -48,7 +48,7 @@ impl Segments {
         Mark::copies(begin).iter().any(Option::is_some)
     }
 
-    /// Begins in a blank file. The file stays blank until the first commit.
+    /// Begins in an empty file. The file is no state before the first commit.
     pub(super) fn begin(
         file: Box<dyn StateFile>,
         segment_bytes: usize,
