@@ -1,8 +1,10 @@
-//! The store itself: opening, reading, the one writer, and making durable.
+//! The store itself: opening, reading, and the one writer.
+
+mod storing;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
@@ -10,8 +12,7 @@ use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
 use super::readable::{Readable, Shown};
-use super::storage::{ReadView, Storage, guarded};
-use super::unstored::Unstored;
+use super::storage::{Storage, guarded};
 use super::{Applies, Cluster, Lease, Opened, StoreError, Writer};
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
@@ -186,79 +187,6 @@ impl Store {
         self.read(|view| view.read_txn(request))
     }
 
-    /// Makes everything applied durable and returns how far that is.
-    pub fn flush(&self) -> Result<AppliedMark, StoreError> {
-        self.put_down(true)
-    }
-
-    /// Whether records that were compacted are still in the storage.
-    pub fn is_removing(&self) -> bool {
-        self.shown.fact(|facts| facts.is_removing)
-    }
-
-    /// Whether the storage is to take what it does not have yet: that is much, and will be too much.
-    pub fn has_much_unstored(&self) -> bool {
-        self.shown.fact(|facts| facts.unstored_bytes) > self.limits.unstored_bytes / 16
-    }
-
-    /// Gives the storage what it does not have yet, and has it remove some of what was compacted.
-    pub fn store_some(&self) -> Result<(), StoreError> {
-        self.put_down(false).map(|_| ())
-    }
-
-    /// Whether the file has space that [`Store::tidy`] would win.
-    pub fn is_untidy(&self) -> bool {
-        self.storage.is_untidy()
-    }
-
-    /// Has the storage take one short step to win that space.
-    pub fn tidy(&self) -> Result<(), StoreError> {
-        let _storing = self.lock_storing();
-        self.check_whole()?;
-        let stored = guarded(|| self.storage.tidy().and_then(|()| self.storage.view()));
-        let stored = self.or_fail(stored)?;
-        let mut memory = self.memory_mut();
-        memory.records = memory.records.after(0, stored);
-        self.shown.show(&mut memory);
-        Ok(())
-    }
-
-    /// Gives the storage what it does not have yet; returns how far the state is durable then. Others read and apply meanwhile.
-    fn put_down(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
-        let _storing = self.lock_storing();
-        self.check_whole()?;
-        let unstored = self.memory_mut().take_unstored(self.limits.compaction_step_records);
-        let stored = self.or_fail(guarded(|| self.store(&unstored, is_durable)))?;
-        let mut memory = self.memory_mut();
-        memory.is_stored(&unstored, stored);
-        if is_durable {
-            memory.durable = unstored.state.applied;
-        }
-        self.shown.show(&mut memory);
-        Ok(memory.durable)
-    }
-
-    /// Makes a mark durable ahead of the effects it speaks for (planted bug R1).
-    pub(crate) fn commit_mark_early(&self, mark: AppliedMark) -> Result<(), StoreError> {
-        let _storing = self.lock_storing();
-        let mut memory = self.memory_mut();
-        let mut unstored = memory.take_unstored(self.limits.compaction_step_records);
-        unstored.state.applied = mark;
-        let stored = self.store(&unstored, true)?;
-        memory.is_stored(&unstored, stored);
-        Ok(())
-    }
-
-    /// Returns what the storage shows then.
-    fn store(
-        &self,
-        unstored: &Unstored,
-        is_durable: bool,
-    ) -> Result<Arc<dyn ReadView>, StoreError> {
-        self.storage.write(&unstored.batch(), is_durable)?;
-        self.storage.view()
-    }
-
     /// Shows everything to readers before work that takes long: none of them has to wait for it.
     pub(crate) fn show_all(&self) {
         self.shown.show_all(&mut self.memory_mut());
@@ -325,20 +253,5 @@ impl Store {
 
     fn memory_mut(&self) -> RwLockWriteGuard<'_, Memory> {
         self.memory.write().expect("no writer panics")
-    }
-
-    fn lock_storing(&self) -> MutexGuard<'_, ()> {
-        self.storing.lock().expect("no writer panics")
-    }
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        // What only memory has is in the log too: an error here loses nothing.
-        let is_behind =
-            self.memory.get_mut().is_ok_and(|memory| memory.durable != memory.state.applied);
-        if is_behind {
-            let _ = self.put_down(true);
-        }
     }
 }
