@@ -176,7 +176,11 @@ impl Repair<'_> {
             opened => opened?,
         };
         let index = store.applied().index;
-        blocking(&platform.disk, move || drop(store)).await;
+        // A start from segments reads no value, and the damage may lie in one.
+        match blocking(&platform.disk, move || store.scrub(None, usize::MAX)).await {
+            Err(error) if error.is_corruption() => return Ok(false),
+            checked => checked?,
+        };
         if index >= start {
             probe!("state whole after all");
             tracing::warn!(index, "the member's own state is whole after all, and stays");

@@ -116,6 +116,35 @@ async fn a_half_made_state_is_damage_only_where_a_member_has_begun() {
     assert!(matches!(ended, Err(Fatal::StartsAnew(_))), "{ended:?}");
 }
 
+/// A start reads no value, so it must not pass for a check of the state.
+#[tokio::test]
+async fn a_member_alone_with_a_rotten_value_ends_for_good() {
+    let mut dir = folder("rotten-value");
+    let mut config = config(free_addr(), free_addr());
+    (config.snapshot_count, config.snapshot_catchup_entries) = (5, 0);
+    put_and_stop(&dir, config.clone(), 40).await;
+    let mut state = std::fs::read(dir.join("state.redb")).unwrap();
+    // A record has the length of its value behind the key, and an outline has not.
+    while let Some(at) = state.windows(4).position(|bytes| bytes == b"k17\0") {
+        state[at] ^= 1;
+    }
+    std::fs::write(dir.join("state.redb"), state).unwrap();
+    let any = SocketAddr::from(([127, 0, 0, 1], 0));
+    (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
+    let mut ends = Vec::new();
+    for name in ["rotten-value-found", "rotten-value-again"] {
+        // Elsewhere, since tasks of the member before may still hold its directory.
+        let copy = folder(name);
+        assert!(Command::new("cp").arg("-r").args([&dir, &copy]).status().unwrap().success());
+        dir = copy;
+        let platform = real::platform(&dir).unwrap();
+        let patience = platform.clock.sleep(Duration::from_mins(1));
+        ends.push(server::run(config.clone(), platform, patience).await);
+    }
+    let is_lost = matches!(ends[..], [Err(Fatal::StartsAnew(_)), Err(Fatal::StateLost { .. })]);
+    assert!(is_lost, "{ends:?}");
+}
+
 #[tokio::test]
 async fn a_member_whose_port_is_taken_leaves_no_identity_behind() {
     let dir = folder("port-taken");
