@@ -17,14 +17,12 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
 use tokio::sync::oneshot;
 
+use super::ports::free_addr;
+
 pub(crate) fn folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = std::fs::remove_dir_all(&folder);
     folder
-}
-
-pub(crate) fn free_addr() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
 pub(crate) fn config(client: SocketAddr, peer: SocketAddr) -> Config {

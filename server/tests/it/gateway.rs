@@ -10,8 +10,9 @@ use mettle_server::platform::real;
 use mettle_server::server;
 use tokio::sync::oneshot;
 
-use super::boot::{config, folder, free_addr};
+use super::boot::{config, folder};
 use super::etcdctl::wait_until;
+use super::ports::free_addr;
 
 fn post(to: SocketAddr, path: &str, body: &str) -> TcpStream {
     send(to, &format!("POST {path}"), "", body)

@@ -7,6 +7,7 @@ mod boot;
 mod etcdctl;
 mod gateway;
 mod panics;
+mod ports;
 mod ranges;
 mod rpcs;
 mod strangers;

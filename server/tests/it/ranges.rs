@@ -17,7 +17,8 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower_service::Service as _;
 
-use super::boot::{config, folder, free_addr};
+use super::boot::{config, folder};
+use super::ports::free_addr;
 
 const KEYS: usize = 200;
 const VALUE_BYTES: usize = 2000;

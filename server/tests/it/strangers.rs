@@ -1,6 +1,6 @@
 //! Whoever answers at a peer's address: only the peer itself can end a member.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings, serve};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+
+use super::ports::free_addrs;
 
 /// A gateway in front of a peer, as it answers whatever it has no rule for.
 struct Gateway;
@@ -82,9 +84,7 @@ pub(crate) fn config(n: usize, peers: &[SocketAddr], client: SocketAddr) -> Conf
 async fn a_gateway_that_denies_everything_ends_nobody() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("strangers");
     let _ = std::fs::remove_dir_all(&dir);
-    let free = |_| TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let peers: Vec<SocketAddr> = (0..3).map(free).collect();
-    let clients: Vec<SocketAddr> = (0..2).map(free).collect();
+    let (peers, clients) = (free_addrs(3), free_addrs(2));
     let platforms: Vec<Platform> =
         (0..3).map(|n| real::platform(&dir.join(n.to_string())).unwrap()).collect();
     let Platform { net, clock, .. } = platforms[2].clone();

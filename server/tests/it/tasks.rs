@@ -1,6 +1,6 @@
 //! A member is never half alive: a task that is gone ends it, and it stops though its disk hangs.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -19,6 +19,8 @@ use mettle_server::transport::{Channel, Settings};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_stream::StreamExt as _;
+
+use super::ports::free_addr;
 
 pub(crate) const FINE: u8 = 0;
 /// The next work of the store panics.
@@ -157,8 +159,7 @@ fn empty_dir(name: &str) -> PathBuf {
 }
 
 fn start_in(dir: &Path, mode: u8) -> Served {
-    let free = || TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let (client, peer) = (free(), free());
+    let (client, peer) = (free_addr(), free_addr());
     let (client_url, peer_url) = (format!("http://{client}"), format!("http://{peer}"));
     let flags = [
         ["--listen-client-urls", &client_url],

@@ -20,8 +20,10 @@ use mettle_server::transport::{Channel, Settings};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tonic::Status;
 
-use super::boot::{folder, free_addr};
+use super::boot::folder;
+use super::ports::{free_addr, free_addrs};
 use super::strangers::config;
 use super::tasks::{FINE, STORE_HANGS, Trap};
 
@@ -69,16 +71,28 @@ impl Member {
         status.leader != 0 && status.header.is_some_and(|header| header.member_id == status.leader)
     }
 
-    async fn put(&self) -> bool {
+    async fn put(&self) -> Result<(), Status> {
         let put = PutRequest { key: "a".into(), ..PutRequest::default() };
-        KvClient::new(self.channel()).put(put).await.is_ok()
+        KvClient::new(self.channel()).put(put).await.map(drop)
+    }
+
+    /// Waits until the member has taken a put.
+    async fn serves(&self) {
+        for _ in 0..ATTEMPTS {
+            assert!(!self.ended.is_finished(), "the member at {} has ended", self.client);
+            if self.put().await.is_ok() {
+                return;
+            }
+            self.clock.sleep(PAUSE).await;
+        }
+        panic!("the member at {} takes no put", self.client);
     }
 }
 
 /// Directory and configuration of each member.
 fn declare(name: &str) -> Vec<(PathBuf, Config)> {
     let dir = folder(name);
-    let peers: Vec<SocketAddr> = (0..3).map(|_| free_addr()).collect();
+    let peers = free_addrs(3);
     let member = |n: usize| {
         let config = config(n, &peers, free_addr());
         // A log that nobody needs is short.
@@ -109,22 +123,22 @@ async fn leader(members: &[Member], before: Option<usize>) -> usize {
 async fn a_leader_hands_over_before_its_state_is_written_anew() {
     let members = start(declare("trio-defragments"));
     let first = leader(&members, None).await;
-    while !members[first].put().await {}
+    members[first].serves().await;
     let mut maintenance = MaintenanceClient::new(members[first].channel());
     maintenance.defragment(DefragmentRequest {}).await.unwrap();
     let second = leader(&members, Some(first)).await;
-    assert!(members[second].put().await);
+    members[second].put().await.unwrap();
 }
 
 #[tokio::test]
 async fn a_leader_whose_state_hangs_hands_over() {
     let members = start(declare("trio-hangs"));
     let first = leader(&members, None).await;
-    while !members[first].put().await {}
+    members[first].serves().await;
     members[first].mode.store(STORE_HANGS, Ordering::Relaxed);
-    assert!(members[(first + 1) % 3].put().await, "its log goes on");
+    members[(first + 1) % 3].put().await.expect("its log goes on");
     let second = leader(&members, Some(first)).await;
-    assert!(members[second].put().await);
+    members[second].put().await.unwrap();
 }
 
 /// The members that stay have another leader meanwhile, who has never heard where the one stands that is away.
@@ -139,7 +153,7 @@ async fn a_member_that_was_away_comes_back_by_the_log() {
         let _entered = runtime.enter();
         Member::start(&dir, config.clone())
     };
-    while !away.put().await {}
+    away.serves().await;
     away.stop.send(()).unwrap();
     let ended = away.ended.await;
     tokio::task::spawn_blocking(|| drop(runtime)).await.unwrap();
@@ -149,13 +163,13 @@ async fn a_member_that_was_away_comes_back_by_the_log() {
     clock.sleep(3 * config.election_timeout).await;
     let first = leader(&members, None).await;
     for _ in 0..100 {
-        assert!(members[first].put().await);
+        members[first].put().await.unwrap();
     }
     let heir = members[1 - first].status().await.unwrap().header.unwrap().member_id;
     let mut maintenance = MaintenanceClient::new(members[first].channel());
     maintenance.move_leader(MoveLeaderRequest { target_id: heir }).await.unwrap();
     for _ in 0..100 {
-        assert!(members[1 - first].put().await);
+        members[1 - first].put().await.unwrap();
     }
     let last = members[1 - first].status().await.unwrap().raft_index;
     let state_file = || std::fs::metadata(dir.join("state.redb")).unwrap().ino();

@@ -1,7 +1,7 @@
 //! Real server processes on loopback, and etcdctl against them.
 
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use mettle_server::platform::{Clock, Net};
 use mettle_server::transport::{Channel, Settings};
+
+use crate::ports::free_addrs;
 
 /// How long a cluster may take to serve, and a watch to say what it is asked for.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -62,14 +64,6 @@ pub(crate) fn etcd_missing() -> bool {
 pub(crate) fn mettled(words: &[&str]) -> String {
     let output = Command::new(Program::Mettled.path()).env_clear().args(words).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
-}
-
-/// So many addresses that nobody uses.
-pub(crate) fn free_addrs(count: usize) -> Vec<SocketAddr> {
-    // All held at once, so that they differ; let go before the members take them.
-    let bind = |_| TcpListener::bind("127.0.0.1:0").unwrap();
-    let sockets: Vec<TcpListener> = (0..count).map(bind).collect();
-    sockets.iter().map(|socket| socket.local_addr().unwrap()).collect()
 }
 
 /// A cluster that dies with its value.

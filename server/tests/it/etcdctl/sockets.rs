@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::cluster::{etcdctl_missing, free_addrs, on_path, wait_until};
+use super::cluster::{etcdctl_missing, on_path, wait_until};
 use super::tls::Members;
+use crate::ports::free_addrs;
 
 #[test]
 fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {

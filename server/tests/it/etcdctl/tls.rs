@@ -8,7 +8,8 @@ use rcgen::{
     KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-use super::cluster::{etcdctl_missing, free_addrs, on_path, wait_until};
+use super::cluster::{etcdctl_missing, on_path, wait_until};
+use crate::ports::free_addrs;
 
 /// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by the authority.
 pub(super) fn certify(dir: &Path, name: &str, authority: &Issuer<'_, KeyPair>) {
