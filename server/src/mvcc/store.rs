@@ -12,7 +12,7 @@ use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
 use super::readable::{Readable, Shown};
-use super::storage::{Storage, guarded};
+use super::storage::{Storage, Ways, guarded};
 use super::{Applies, Cluster, Lease, Opened, StoreError, Writer};
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
@@ -75,6 +75,11 @@ impl Store {
 
     pub(super) fn storage(&self) -> &dyn Storage {
         &*self.storage
+    }
+
+    /// Those of the backend that is open.
+    pub(crate) fn ways(&self) -> Ways {
+        self.storage.ways()
     }
 
     /// How much the store does at a time.

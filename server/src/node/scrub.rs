@@ -30,7 +30,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// When the state is damaged, or cannot be read.
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     let Shared { platform, config, .. } = &*shared;
-    if !config.limits.store.is_redb {
+    if !shared.store().ways().checks_values_at_start {
         // The start has read no value, and the system has none in its cache.
         state(&shared, FIRST_PAUSE).await?;
     }

@@ -30,8 +30,18 @@ use segments::Segments;
 /// Every backend writes something here first.
 const BEGIN_BYTES: u64 = 8 << 10;
 
+/// What the users of a store have to know of its backend. The limits do not tell: they speak of a new state only.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ways {
+    /// A start reads every value, and checks it.
+    pub(crate) checks_values_at_start: bool,
+}
+
 /// What keeps the state in a file. Dropping it closes the file.
 pub(crate) trait Storage: fmt::Debug + Send + Sync {
+    /// How this backend differs from others.
+    fn ways(&self) -> Ways;
+
     /// Writes a batch. It survives a power loss once this returns, if it is to be durable; else it may be lost
     /// with all that came after the last durable one.
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError>;

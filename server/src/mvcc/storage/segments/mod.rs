@@ -27,7 +27,7 @@ use std::ops::{Bound, RangeBounds as _};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::{Batch, ReadView, ScanRange, Storage};
+use super::{Batch, ReadView, ScanRange, Storage, Ways};
 use crate::mvcc::StoreError;
 use crate::platform::StateFile;
 use manifest::Mark;
@@ -89,6 +89,10 @@ impl Segments {
 }
 
 impl Storage for Segments {
+    fn ways(&self) -> Ways {
+        Ways { checks_values_at_start: false }
+    }
+
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
         self.change(|state| state.write(batch, is_durable))
     }
