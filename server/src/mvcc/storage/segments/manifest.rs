@@ -13,7 +13,8 @@ use super::blob::{self, Blob};
 use super::segment::Label;
 use super::space::BLOCK;
 use super::tables::Alive;
-use crate::mvcc::{StoreError, record};
+use crate::mvcc::StoreError;
+use crate::mvcc::record::{self, Revision};
 use crate::platform::StateFile;
 use crate::probe;
 
@@ -31,8 +32,8 @@ const VERSION: u32 = 1;
 /// All that a commit keeps.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Manifest {
-    /// In the order of their revisions.
-    pub(super) segments: Vec<(Label, Alive)>,
+    /// In the order of their revisions, each with the revision of its last record.
+    pub(super) segments: Vec<(Label, Revision, Alive)>,
     /// Leases may be many, and are written only when one has changed.
     pub(super) leases: Option<Blob>,
     pub(super) meta: Arc<BTreeMap<String, Bytes>>,

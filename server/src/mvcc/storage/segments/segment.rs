@@ -24,14 +24,12 @@ const GAP_BYTES: u32 = 2 << 10;
 /// A record of no more bytes is read in next to no time.
 const SMALL_BYTES: u32 = 16 << 10;
 
-/// What a manifest says of a segment.
+/// Where a segment lies in the file.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Label {
     /// Where the first record lies.
     begin: u64,
     outlines: Blob,
-    /// The revision of the last record.
-    pub(super) last: Revision,
 }
 
 impl Label {
@@ -207,7 +205,7 @@ impl Draft {
         self.records.append(&mut self.outlines);
         let written = space.write(file, &mut self.records).map(|begin| {
             let outlines = Blob::of(begin + record_bytes as u64, &self.records[record_bytes..]);
-            Label { begin, outlines, last: places.revision(places.len() - 1) }
+            Label { begin, outlines }
         });
         self.records.clear();
         places.shrink_to_fit();

@@ -29,7 +29,6 @@ const RETURNED_SEGMENTS: u64 = 4;
 
 /// See the head of the file.
 pub(super) struct State {
-    file: Arc<dyn StateFile>,
     segment_bytes: u64,
     tables: Arc<Tables>,
     space: Space,
@@ -63,23 +62,23 @@ impl State {
         let mark = Mark::newest(&*file)?;
         let Manifest { segments, leases: blob, meta } = mark.manifest(&*file)?;
         let leases = blob.map(|blob| blob.decode(&*file, "the leases")).transpose()?;
-        let held = |(label, mut alive): (Label, Alive)| {
+        let held = |(label, last, mut alive): (Label, Revision, Alive)| {
             alive.removed_bytes = label.record_bytes() - alive.bytes;
             let segment = Arc::new(Segment::Written(OnceLock::new(), label));
-            Held { last: label.last, segment, alive }
+            Held { last, segment, alive }
         };
         let segments = segments.into_iter().map(held).collect();
         let tables = Tables { file, segments, leases: leases.unwrap_or_default(), meta };
         let mut state = State::new(tables, Space::default(), segment_bytes);
         (state.mark, state.leases) = (Some(mark), blob);
-        state.space = Space::around(state.used(), state.file.size().map_err(StoreError::Storage)?)?;
-        mark.mend(&*state.file)?;
+        state.space =
+            Space::around(state.used(), state.tables.file.size().map_err(StoreError::Storage)?)?;
+        mark.mend(&*state.tables.file)?;
         Ok(state)
     }
 
     fn new(tables: Tables, space: Space, segment_bytes: u64) -> State {
         State {
-            file: Arc::clone(&tables.file),
             segment_bytes,
             tables: Arc::new(tables),
             space,
@@ -120,7 +119,8 @@ impl State {
     /// Puts new segments in the place of some, with the records of those that are not removed. An error leaves the
     /// tables as they were.
     fn write_anew(&mut self, old: Range<usize>) -> Result<(), StoreError> {
-        let State { file, tables, space, .. } = self;
+        let State { tables, space, .. } = self;
+        let file = Arc::clone(&tables.file);
         let mut left: u64 = tables.segments[old.clone()].iter().map(|held| held.alive.bytes).sum();
         let (mut draft, mut new) = (Draft::default(), Vec::new());
         let mut add = |revision, sealed: &[u8]| {
@@ -129,15 +129,14 @@ impl State {
             // A small rest stays with the segment before it.
             if left == 0 || draft.bytes() >= self.segment_bytes && left > self.segment_bytes / 2 {
                 let alive = Alive::all(draft.count(), draft.bytes());
-                let segment = Arc::new(draft.write(&**file, space)?);
+                let segment = Arc::new(draft.write(&*file, space)?);
                 new.push(Held { last: revision, segment, alive });
             }
             Ok(true)
         };
         let all = (Bound::Unbounded, Bound::Unbounded);
         let mut segments = tables.segments[old.clone()].iter();
-        if let Err(error) =
-            segments.try_for_each(|held| held.scan(&**file, all, &mut add).map(drop))
+        if let Err(error) = segments.try_for_each(|held| held.scan(&*file, all, &mut add).map(drop))
         {
             self.retire(new);
             return Err(error);
@@ -175,16 +174,18 @@ impl State {
             let leases = self.write_blob(&tables.leases)?;
             replaced.push(self.leases.replace(leases));
         }
-        let listed = |held: &Held| (*held.segment.label().expect("none waits"), held.alive.clone());
+        let listed = |held: &Held| {
+            (*held.segment.label().expect("none waits"), held.last, held.alive.clone())
+        };
         let segments = tables.segments.iter().map(listed).collect();
         let manifest = Manifest { segments, leases: self.leases, meta: Arc::clone(&tables.meta) };
         let mark = Mark::after(self.mark, self.write_blob(&manifest)?);
         if !planted!("E2") {
-            self.file.sync_data().map_err(StoreError::Storage)?;
+            self.tables.file.sync_data().map_err(StoreError::Storage)?;
         }
-        mark.write(&*self.file, COPIES[0])?;
-        self.file.sync_data().map_err(StoreError::Storage)?;
-        mark.write(&*self.file, COPIES[1])?;
+        mark.write(&*self.tables.file, COPIES[0])?;
+        self.tables.file.sync_data().map_err(StoreError::Storage)?;
+        mark.write(&*self.tables.file, COPIES[1])?;
         replaced.into_iter().flatten().for_each(|blob| self.space.free(blob.extent()));
         (self.mark, self.is_full) = (Some(mark), false);
         self.read.append(&mut self.retired);
@@ -195,7 +196,8 @@ impl State {
 
     fn write_blob(&mut self, value: &impl Serialize) -> Result<Blob, StoreError> {
         let mut bytes = postcard::to_stdvec(value).expect("values of ours always serialize");
-        let begin = self.space.write(&*self.file, &mut bytes).map_err(StoreError::Storage)?;
+        let begin =
+            self.space.write(&*self.tables.file, &mut bytes).map_err(StoreError::Storage)?;
         Ok(Blob::of(begin, &bytes))
     }
 
@@ -221,7 +223,7 @@ impl State {
         self.free_unread();
         if self.has_much_spare() {
             let bytes = RETURNED_SEGMENTS * self.segment_bytes;
-            self.space.give_back(&*self.file, bytes).map_err(StoreError::Storage)?;
+            self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)?;
         }
         let Some(old) = self.next_to_tidy() else { return Ok(()) };
         probe!("segments of the state written anew");
@@ -242,9 +244,11 @@ impl State {
     /// Whether the file holds marks, manifest and leases. The next commit writes all of them anew if not.
     pub(super) fn has_whole_manifest(&mut self) -> Result<bool, StoreError> {
         let Some(mark) = self.mark else { return Ok(true) };
-        let has_leases = self.leases.map_or(Ok(true), |blob| blob.is_whole(&*self.file))?;
+        let has_leases = self.leases.map_or(Ok(true), |blob| blob.is_whole(&*self.tables.file))?;
         self.has_changed_leases |= !has_leases;
-        Ok(mark.mend(&*self.file)? && has_leases && mark.manifest.is_whole(&*self.file)?)
+        Ok(mark.mend(&*self.tables.file)?
+            && has_leases
+            && mark.manifest.is_whole(&*self.tables.file)?)
     }
 
     /// The extents that are not free.
