@@ -14,6 +14,7 @@
 //! reader still needs the bytes. Space that stays free goes back to the file system ([`space`]).
 
 mod blob;
+mod list;
 mod manifest;
 mod places;
 mod segment;
@@ -104,7 +105,7 @@ impl Storage for Segments {
     fn is_whole(&self, range: ScanRange) -> Result<bool, StoreError> {
         let tables = self.state().tables();
         let mut is_whole = true;
-        for held in tables.from(range.0).iter().take_while(|held| range.contains(&held.last)) {
+        for held in tables.from(range.0).take_while(|held| range.contains(&held.last)) {
             if !held.segment.has_whole_outlines(&*tables.file)? {
                 self.state().note_damage(held.last);
                 is_whole = false;

@@ -1,31 +1,26 @@
 //! What the writer of the file knows and does: it writes segments, commits, and frees what nobody needs.
 
+mod tidying;
+
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 use std::ops::{Bound, Range};
 use std::sync::{Arc, OnceLock};
 
 use serde::Serialize;
 
 use super::blob::Blob;
+use super::list::List;
 use super::manifest::{COPIES, MARKS_END, Manifest, Mark};
 use super::segment::{Draft, Label, Segment};
 use super::space::{Extent, Space};
 use super::tables::{Alive, Held, Tables};
-use super::tidy;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::mvcc::storage::Batch;
+use crate::planted;
 use crate::platform::StateFile;
-use crate::{planted, probe};
 
 const MARKS: Extent = Extent { begin: 0, end: MARKS_END };
-
-/// The file may keep so many segments' worth of spare blocks, and this part of its size.
-const SPARE_SEGMENTS: u64 = 2;
-const SPARE_PART: u64 = 64;
-/// One step gives back the bytes of so many segments.
-const RETURNED_SEGMENTS: u64 = 4;
 
 /// See the head of the file.
 pub(super) struct State {
@@ -54,7 +49,7 @@ impl State {
     pub(super) fn begin(file: Arc<dyn StateFile>, segment_bytes: u64) -> Result<State, StoreError> {
         file.set_len(MARKS_END).map_err(StoreError::Storage)?;
         let (leases, meta) = (Arc::default(), Arc::default());
-        let tables = Tables { file, segments: Vec::new(), leases, meta };
+        let tables = Tables { file, segments: List::default(), leases, meta };
         Ok(State::new(tables, Space::around(vec![MARKS], MARKS_END)?, segment_bytes))
     }
 
@@ -67,8 +62,9 @@ impl State {
             let segment = Arc::new(Segment::Written(OnceLock::new(), label));
             Held { last, segment, alive }
         };
-        let segments = segments.into_iter().map(held).collect();
-        let tables = Tables { file, segments, leases: leases.unwrap_or_default(), meta };
+        let mut list = List::default();
+        list.append(segments.into_iter().map(held).collect());
+        let tables = Tables { file, segments: list, leases: leases.unwrap_or_default(), meta };
         let mut state = State::new(tables, Space::default(), segment_bytes);
         (state.mark, state.leases) = (Some(mark), blob);
         state.space =
@@ -108,9 +104,8 @@ impl State {
         self.retire(emptied);
         self.has_changed_leases |= !batch.leases.is_empty();
         self.removed = batch.removed.last().copied();
-        let waiting = self.tables.first_waiting()..self.tables.segments.len();
-        let bytes: u64 = self.tables.segments[waiting.clone()].iter().map(|h| h.alive.bytes).sum();
-        if is_durable || bytes >= self.segment_bytes {
+        let waiting = self.tables.segments.waiting();
+        if is_durable || self.tables.segments.bytes_of(waiting.clone()) >= self.segment_bytes {
             self.write_anew(waiting)?;
         }
         if is_durable { self.commit() } else { Ok(()) }
@@ -121,7 +116,7 @@ impl State {
     fn write_anew(&mut self, old: Range<usize>) -> Result<(), StoreError> {
         let State { tables, space, .. } = self;
         let file = Arc::clone(&tables.file);
-        let mut left: u64 = tables.segments[old.clone()].iter().map(|held| held.alive.bytes).sum();
+        let mut left = tables.segments.bytes_of(old.clone());
         let (mut draft, mut new) = (Draft::default(), Vec::new());
         let mut add = |revision, sealed: &[u8]| {
             draft.add(revision, sealed)?;
@@ -135,14 +130,14 @@ impl State {
             Ok(true)
         };
         let all = (Bound::Unbounded, Bound::Unbounded);
-        let mut segments = tables.segments[old.clone()].iter();
-        if let Err(error) = segments.try_for_each(|held| held.scan(&*file, all, &mut add).map(drop))
-        {
+        let copy = |held: &Held| held.scan(&*file, all, &mut add).map(drop);
+        let copied = tables.segments.range(old.clone()).try_for_each(copy);
+        if let Err(error) = copied {
             self.retire(new);
             return Err(error);
         }
         assert_eq!(left, 0, "bytes of records that were counted and not copied");
-        let old = Arc::make_mut(tables).segments.splice(old, new).collect();
+        let old = Arc::make_mut(tables).segments.splice(old, new);
         self.retire(old);
         Ok(())
     }
@@ -165,7 +160,7 @@ impl State {
 
     fn commit(&mut self) -> Result<(), StoreError> {
         while let Some(last) = self.damaged.pop_first() {
-            let at = self.tables.position(Bound::Included(last));
+            let at = self.tables.segments.position(Bound::Included(last));
             self.write_anew(at..self.tables.segments.len().min(at + 1))?;
         }
         let mut replaced = vec![self.mark.map(|mark| mark.manifest)];
@@ -201,41 +196,6 @@ impl State {
         Ok(Blob::of(begin, &bytes))
     }
 
-    fn next_to_tidy(&self) -> Option<Range<usize>> {
-        let spared = self.removed.map(|revision| self.tables.position(Bound::Included(revision)));
-        let written = &self.tables.segments[..self.tables.first_waiting()];
-        tidy::next(written, self.segment_bytes, spared).filter(|_| !self.is_full)
-    }
-
-    fn has_much_spare(&self) -> bool {
-        self.space.returnable() > SPARE_SEGMENTS * self.segment_bytes + self.size() / SPARE_PART
-    }
-
-    pub(super) fn is_untidy(&self) -> bool {
-        // Whoever asked for the commit still held the tables from before it. A reader that stays is looked for again
-        // after each commit.
-        let may_free = self.has_committed && !self.read.is_empty();
-        may_free || self.has_much_spare() || self.next_to_tidy().is_some()
-    }
-
-    /// Gives some spare blocks back, and writes about one segment anew.
-    pub(super) fn tidy(&mut self) -> Result<(), StoreError> {
-        self.free_unread();
-        if self.has_much_spare() {
-            let bytes = RETURNED_SEGMENTS * self.segment_bytes;
-            self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)?;
-        }
-        let Some(old) = self.next_to_tidy() else { return Ok(()) };
-        probe!("segments of the state written anew");
-        match self.write_anew(old) {
-            Err(StoreError::Storage(error)) if error.kind() == ErrorKind::StorageFull => {
-                self.is_full = true;
-                Ok(())
-            }
-            written => written,
-        }
-    }
-
     /// The outlines of the segment with this last revision have rotted: the next commit writes the segment anew.
     pub(super) fn note_damage(&mut self, last: Revision) {
         self.damaged.insert(last);
@@ -261,8 +221,7 @@ impl State {
 
     /// Asserts that the segments are in order, and that no block has two uses.
     pub(super) fn check_invariants(&self) {
-        let segments = &self.tables.segments;
-        assert!(segments.is_sorted_by(|a, b| a.last < b.last), "segments in order: {segments:?}");
+        self.tables.segments.check_invariants();
         self.space.check_invariants(self.used());
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::list::List;
 use super::segment::Segment;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
@@ -19,7 +20,7 @@ use crate::platform::StateFile;
 pub(super) struct Tables {
     pub(super) file: Arc<dyn StateFile>,
     /// In the order of their revisions. Each has a record that is not removed. Those that wait come last.
-    pub(super) segments: Vec<Held>,
+    pub(super) segments: List,
     pub(super) leases: Arc<BTreeMap<i64, Bytes>>,
     pub(super) meta: Arc<BTreeMap<String, Bytes>>,
 }
@@ -56,7 +57,7 @@ impl Alive {
         byte.is_none_or(|byte| byte & 1 << (number % 8) == 0)
     }
 
-    fn remove(&mut self, number: usize, bytes: u32) {
+    pub(super) fn remove(&mut self, number: usize, bytes: u32) {
         let removed = Arc::make_mut(self.removed.get_or_insert_default());
         removed.resize(removed.len().max(number / 8 + 1), 0);
         removed[number / 8] |= 1 << (number % 8);
@@ -89,14 +90,18 @@ impl Tables {
             let bytes = batch.records.iter().map(|(_, sealed)| sealed.len() as u64).sum();
             let alive = Alive::all(batch.records.len(), bytes);
             let segment = Arc::new(Segment::waiting(batch.records));
-            self.segments.push(Held { last: *last, segment, alive });
+            self.segments.append(vec![Held { last: *last, segment, alive }]);
         }
+        let mut emptied = Vec::new();
         for revision in batch.removed {
-            let at = self.position(Bound::Included(*revision));
-            let Some(Held { segment, alive, .. }) = self.segments.get_mut(at) else { continue };
+            let at = self.segments.position(Bound::Included(*revision));
+            let Some(Held { segment, alive, .. }) = self.segments.get(at) else { continue };
             let places = segment.places(&*self.file)?;
             if let Some(number) = places.find(*revision).filter(|number| alive.has(*number)) {
-                alive.remove(number, places.bytes_of(number));
+                let bytes = places.bytes_of(number);
+                if self.segments.remove_record(at, number, bytes).count == 0 {
+                    emptied.extend(self.segments.splice(at..at + 1, Vec::new()));
+                }
             }
         }
         for (id, sealed) in &batch.leases {
@@ -105,22 +110,12 @@ impl Tables {
         for (name, sealed) in &batch.meta {
             put(&mut self.meta, (*name).to_owned(), sealed.clone());
         }
-        Ok(self.segments.extract_if(.., |held| held.alive.count == 0).collect())
+        Ok(emptied)
     }
 
-    /// The first segment that ends at a revision or behind it.
-    pub(super) fn position(&self, from: Bound<Revision>) -> usize {
-        self.segments.partition_point(|held| !(from, Bound::Unbounded).contains(&held.last))
-    }
-
-    /// That segment and all behind it.
-    pub(super) fn from(&self, from: Bound<Revision>) -> &[Held] {
-        &self.segments[self.position(from)..]
-    }
-
-    /// The first segment that waits.
-    pub(super) fn first_waiting(&self) -> usize {
-        self.segments.partition_point(|held| held.segment.label().is_some())
+    /// The first segment that ends at a revision or behind it, and all behind that one.
+    pub(super) fn from(&self, from: Bound<Revision>) -> impl Iterator<Item = &Held> {
+        self.segments.range(self.segments.position(from)..self.segments.len())
     }
 }
 
@@ -137,7 +132,7 @@ impl ReadView for Tables {
     fn each(&self, mut revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned {
         let mut read = Vec::new();
         while let Some(first) = revisions.first()
-            && let Some(Held { last, segment, alive }) = self.from(Bound::Included(*first)).first()
+            && let Some(Held { last, segment, alive }) = self.from(Bound::Included(*first)).next()
         {
             let here;
             (here, revisions) = revisions.split_at(revisions.partition_point(|at| at <= last));
@@ -152,7 +147,7 @@ impl ReadView for Tables {
     }
 
     fn is_cached(&self, revision: Revision) -> bool {
-        let held = self.from(Bound::Included(revision)).first();
+        let held = self.from(Bound::Included(revision)).next();
         held.is_some_and(|held| held.segment.is_cached(&*self.file, revision))
     }
 

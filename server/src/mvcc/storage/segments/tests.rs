@@ -155,6 +155,18 @@ fn many_small_commits_leave_few_segments() {
 }
 
 #[test]
+fn a_write_copies_few_entries_of_the_list() {
+    let file = begin(&Disk::default());
+    (0..100).for_each(|n| write(&file, [2 * n, 2 * n + 1], &[], true));
+    let before = file.state().tables();
+    write(&file, [200], &[100], true);
+    let after = file.state().tables();
+    let pairs = before.segments.iter().zip(after.segments.iter());
+    let shared = pairs.filter(|(before, after)| std::ptr::eq(*before, *after)).count();
+    assert!((90..100).contains(&shared), "{shared} of 100 entries are shared");
+}
+
+#[test]
 fn a_start_reads_no_value() {
     let disk = Disk::default();
     write(&begin(&disk), 1..100, &[], true);

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::list::List;
 use super::tables::Held;
 
 /// Removed records may take this part of what the others take. With the outlines and the spare blocks, a file of
@@ -12,40 +13,66 @@ const REMOVED_PART: u64 = 6;
 const SEGMENTS_FOR_A_FULL_ONE: u64 = 4;
 const FEW: u64 = 8;
 
-/// Neighbours among the written segments that are to become one, if the file is untidy.
+/// What makes a file untidy.
+pub(super) enum Flaw {
+    /// Too much of it is removed records.
+    Removed,
+    /// It has too many segments for its records.
+    Small,
+}
+
+/// What is wrong with the written segments, if anything is. Every write asks, so this goes by the running sums.
 ///
 /// A compaction is removing records from the segment at `spared`: what would be copied of it may go in a moment.
+pub(super) fn flaw(segments: &List, segment_bytes: u64, spared: Option<usize>) -> Option<Flaw> {
+    let (waiting, (mut alive, mut removed)) = (segments.waiting(), segments.bytes());
+    let written = waiting.start;
+    for held in segments.range(waiting) {
+        alive -= held.alive.bytes;
+        removed -= held.alive.removed_bytes;
+    }
+    removed -= spared.filter(|at| *at < written).map_or(0, |at| segments[at].alive.removed_bytes);
+    if removed > alive / REMOVED_PART + segment_bytes / 16 {
+        Some(Flaw::Removed)
+    } else if written as u64 > FEW + SEGMENTS_FOR_A_FULL_ONE * alive / segment_bytes {
+        Some(Flaw::Small)
+    } else {
+        None
+    }
+}
+
+/// Neighbours among the written segments that are to become one, if the file has a [`flaw`].
 pub(super) fn next(
-    segments: &[Held],
+    segments: &List,
     segment_bytes: u64,
     spared: Option<usize>,
 ) -> Option<Range<usize>> {
-    let all = |held: &Held| held.alive.bytes + held.alive.removed_bytes;
-    let alive: u64 = segments.iter().map(|held| held.alive.bytes).sum();
-    let others = || (0..segments.len()).filter(|at| Some(*at) != spared);
-    let removed: u64 = others().map(|at| segments[at].alive.removed_bytes).sum();
-    let chosen = if removed > alive / REMOVED_PART + segment_bytes / 16 {
-        // Thousandths of it that have to be copied.
-        let at =
-            others().min_by_key(|at| segments[*at].alive.bytes * 1000 / all(&segments[*at]))?;
-        at..at + 1
-    } else if segments.len() as u64 > FEW + SEGMENTS_FOR_A_FULL_ONE * alive / segment_bytes {
-        // The smallest pair fills at most half a segment.
-        let pair = |at: &usize| segments[*at - 1].alive.bytes + segments[*at].alive.bytes;
-        let at = (1..segments.len()).min_by_key(pair)?;
-        at - 1..at + 1
-    } else {
-        return None;
+    let written = || segments.range(0..segments.waiting().start);
+    let chosen = match flaw(segments, segment_bytes, spared)? {
+        Flaw::Removed => {
+            let all = |held: &Held| held.alive.bytes + held.alive.removed_bytes;
+            let others = written().enumerate().filter(|(at, _)| Some(*at) != spared);
+            // Thousandths of it that have to be copied.
+            let (at, _) = others.min_by_key(|&(_, held)| held.alive.bytes * 1000 / all(held))?;
+            at..at + 1
+        }
+        Flaw::Small => {
+            // The smallest pair fills at most half a segment.
+            let pairs = written().zip(written().skip(1)).enumerate();
+            let (at, _) = pairs.min_by_key(|(_, (a, b))| a.alive.bytes + b.alive.bytes)?;
+            at..at + 2
+        }
     };
     Some(widened(chosen, segments, segment_bytes))
 }
 
-/// With the neighbours that have room. None is larger than the rest together, so a record is copied few times.
-fn widened(mut chosen: Range<usize>, segments: &[Held], segment_bytes: u64) -> Range<usize> {
+/// With the written neighbours that have room. None is larger than the rest together, so a record is copied few times.
+fn widened(mut chosen: Range<usize>, segments: &List, segment_bytes: u64) -> Range<usize> {
+    let written = segments.waiting().start;
     loop {
-        let bytes: u64 = segments[chosen.clone()].iter().map(|held| held.alive.bytes).sum();
+        let bytes = segments.bytes_of(chosen.clone());
         let room = bytes.min(segment_bytes.saturating_sub(bytes));
-        let fits = |at: usize| segments.get(at).is_some_and(|held| held.alive.bytes <= room);
+        let fits = |at: usize| at < written && segments[at].alive.bytes <= room;
         if chosen.start.checked_sub(1).is_some_and(fits) {
             chosen.start -= 1;
         } else if fits(chosen.end) {

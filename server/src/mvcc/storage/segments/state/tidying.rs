@@ -1,0 +1,65 @@
+//! How the writer of the file wins space: it copies segments without their removed records, and gives blocks back.
+
+use std::io::ErrorKind;
+use std::ops::{Bound, Range};
+
+use super::State;
+use crate::mvcc::StoreError;
+use crate::mvcc::storage::segments::tidy;
+use crate::probe;
+
+/// The file may keep so many segments' worth of spare blocks, and this part of its size.
+const SPARE_SEGMENTS: u64 = 2;
+const SPARE_PART: u64 = 64;
+/// One step gives back the bytes of so many segments.
+const RETURNED_SEGMENTS: u64 = 4;
+
+impl State {
+    /// The segment from which a compaction is removing records.
+    fn spared(&self) -> Option<usize> {
+        self.removed.map(|revision| self.tables.segments.position(Bound::Included(revision)))
+    }
+
+    fn has_much_spare(&self) -> bool {
+        self.space.returnable() > SPARE_SEGMENTS * self.segment_bytes + self.size() / SPARE_PART
+    }
+
+    pub(crate) fn is_untidy(&self) -> bool {
+        // Whoever asked for the commit still held the tables from before it. A reader that stays is looked for again
+        // after each commit.
+        let may_free = self.has_committed && !self.read.is_empty();
+        let flaw = tidy::flaw(&self.tables.segments, self.segment_bytes, self.spared());
+        may_free || self.has_much_spare() || flaw.is_some() && !self.is_full
+    }
+
+    /// Gives some spare blocks back, and writes about one segment anew.
+    pub(crate) fn tidy(&mut self) -> Result<(), StoreError> {
+        self.free_unread();
+        if self.has_much_spare() {
+            self.give_back()?;
+        }
+        let next = tidy::next(&self.tables.segments, self.segment_bytes, self.spared());
+        match next {
+            Some(old) if !self.is_full => self.copy(old),
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives some spare blocks back.
+    fn give_back(&mut self) -> Result<(), StoreError> {
+        let bytes = RETURNED_SEGMENTS * self.segment_bytes;
+        self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)
+    }
+
+    /// Writes segments anew, or notes that the disk has no room for that.
+    fn copy(&mut self, old: Range<usize>) -> Result<(), StoreError> {
+        probe!("segments of the state written anew");
+        match self.write_anew(old) {
+            Err(StoreError::Storage(error)) if error.kind() == ErrorKind::StorageFull => {
+                self.is_full = true;
+                Ok(())
+            }
+            written => written,
+        }
+    }
+}
