@@ -59,6 +59,12 @@ pub trait StateFile: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// As [`File::forget_cached`], for some bytes. Nothing happens where every read shows what the medium holds.
+    fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
+        let _ = (offset, len);
+        Ok(())
+    }
+
     /// Writes all of it. Nothing is durable before [`StateFile::sync_data`].
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Cuts the file, or lengthens it by zeros.

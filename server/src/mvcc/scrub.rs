@@ -22,7 +22,7 @@ impl Store {
     }
 
     /// Reads about so many bytes of records after `last`, in order of revision. Returns the last one that was
-    /// read; none at the end.
+    /// read; none at the end. The records come from the medium, if the backend knows where they lie.
     ///
     /// # Errors
     /// [`StoreError::Corrupt`] when a record is not what was written.
@@ -32,6 +32,8 @@ impl Store {
         bytes_max: usize,
     ) -> Result<Option<Revision>, StoreError> {
         self.read(|view| {
+            let from = last.map_or(Bound::Unbounded, Bound::Excluded);
+            self.storage().forget_cached(from, bytes_max as u64)?;
             let (mut walk, mut bytes, mut read) = (Walk::after(last), 0, None);
             let scanned = view.records.scan(walk.rest(), &mut |revision, sealed| {
                 walk.meet(revision)?;

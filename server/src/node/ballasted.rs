@@ -150,6 +150,10 @@ impl StateFile for BallastedStateFile {
         self.file.is_cached(offset, len)
     }
 
+    fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.file.forget_cached(offset, len)
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         let set = self.file.set_len(len);
         if self.ballast.helps(&set) { self.file.set_len(len) } else { set }

@@ -36,10 +36,11 @@ pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     }
     loop {
         platform.clock.sleep(config.limits.scrub_after).await;
-        let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
-        let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
-        file.forget_cached().await.map_err(cannot())?;
-        drop(file);
+        if !shared.store().ways().forgets_in_parts {
+            let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
+            let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
+            file.forget_cached().await.map_err(cannot())?;
+        }
         state(&shared, PAUSE).await?;
         log(&shared).await?;
     }

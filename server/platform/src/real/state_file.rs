@@ -71,6 +71,14 @@ impl StateFile for RealStateFile {
         preadv2(&self.file, into, offset, ReadWriteFlags::NOWAIT) == Ok(len)
     }
 
+    fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
+        use rustix::fs::{Advice, fadvise};
+        // No length would mean the rest of the file.
+        let Some(len) = std::num::NonZeroU64::new(len) else { return Ok(()) };
+        drop(self.change());
+        Ok(fadvise(&self.file, offset, Some(len), Advice::DontNeed)?)
+    }
+
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let _changing = self.change();
         self.file.write_all_at(bytes, offset)

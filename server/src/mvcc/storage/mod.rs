@@ -35,6 +35,8 @@ const BEGIN_BYTES: u64 = 8 << 10;
 pub(crate) struct Ways {
     /// A start reads every value, and checks it.
     pub(crate) checks_values_at_start: bool,
+    /// [`Storage::forget_cached`] works. Else only the whole file can be dropped from the system's cache.
+    pub(crate) forgets_in_parts: bool,
 }
 
 /// What keeps the state in a file. Dropping it closes the file.
@@ -53,6 +55,12 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
     /// file. If not, the next durable batch mends it.
     fn is_whole(&self, _range: ScanRange) -> Result<bool, StoreError> {
         Ok(true)
+    }
+
+    /// Somebody walks over all records, and is about to read so many bytes of them. Has the system drop from its cache
+    /// the parts of the file that the walk enters then.
+    fn forget_cached(&self, _from: Bound<Revision>, _bytes: u64) -> Result<(), StoreError> {
+        Ok(())
     }
 
     /// Whether [`Storage::tidy`] has something to do.

@@ -20,6 +20,8 @@ struct Contents {
     /// Since the last sync, in order.
     unsynced: Vec<Change>,
     fails_sync: bool,
+    /// Offset and length of what the cache was told to drop.
+    forgotten: Vec<(u64, u64)>,
     /// How the file stood before each sync, while somebody wants to know.
     moments: Option<Vec<Disk>>,
 }
@@ -122,6 +124,11 @@ impl Disk {
         self.0.lock().unwrap().now[place].copy_from_slice(&then);
     }
 
+    /// Offset and length of what the cache was told to drop since the last question.
+    pub(crate) fn take_forgotten(&self) -> Vec<(u64, u64)> {
+        std::mem::take(&mut self.0.lock().unwrap().forgotten)
+    }
+
     pub(crate) fn fail_syncs(&self) {
         self.0.lock().unwrap().fails_sync = true;
     }
@@ -137,6 +144,11 @@ impl StateFile for Disk {
         let from = offset as usize;
         let bytes = contents.now.get(from..from + out.len());
         out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.0.lock().unwrap().forgotten.push((offset, len));
         Ok(())
     }
 

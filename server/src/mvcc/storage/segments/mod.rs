@@ -30,6 +30,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{Batch, ReadView, ScanRange, Storage, Ways};
 use crate::mvcc::StoreError;
+use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
 use manifest::Mark;
 use state::State;
@@ -91,7 +92,7 @@ impl Segments {
 
 impl Storage for Segments {
     fn ways(&self) -> Ways {
-        Ways { checks_values_at_start: false }
+        Ways { checks_values_at_start: false, forgets_in_parts: true }
     }
 
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
@@ -115,6 +116,23 @@ impl Storage for Segments {
             is_whole &= self.state().has_whole_manifest()?;
         }
         Ok(is_whole)
+    }
+
+    fn forget_cached(&self, from: Bound<Revision>, bytes: u64) -> Result<(), StoreError> {
+        let tables = self.state().tables();
+        let mut left = bytes;
+        for held in tables.from(from) {
+            let unread = held.bytes_from(&*tables.file, from)?;
+            // What the walk has read of a segment stays in the cache.
+            if let Some(label) = held.segment.label().filter(|_| unread == held.alive.bytes) {
+                label.extent().forget_cached(&*tables.file)?;
+            }
+            if unread >= left {
+                break;
+            }
+            left -= unread;
+        }
+        Ok(())
     }
 
     fn is_untidy(&self) -> bool {

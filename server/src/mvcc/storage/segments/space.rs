@@ -29,6 +29,11 @@ impl Extent {
     pub(super) fn len(self) -> u64 {
         self.end - self.begin
     }
+
+    /// The next read of these blocks comes from the medium.
+    pub(super) fn forget_cached(self, file: &dyn StateFile) -> Result<(), StoreError> {
+        file.forget_cached(self.begin, self.len()).map_err(StoreError::Storage)
+    }
 }
 
 /// Extents that do not touch each other.

@@ -201,9 +201,13 @@ impl State {
         self.damaged.insert(last);
     }
 
-    /// Whether the file holds marks, manifest and leases. The next commit writes all of them anew if not.
+    /// Whether the medium holds marks, manifest and leases. The next commit writes all of them anew if not.
     pub(super) fn has_whole_manifest(&mut self) -> Result<bool, StoreError> {
         let Some(mark) = self.mark else { return Ok(true) };
+        let blobs = self.leases.into_iter().chain([mark.manifest]);
+        for extent in blobs.map(|blob| blob.extent()).chain([MARKS]) {
+            extent.forget_cached(&*self.tables.file)?;
+        }
         let has_leases = self.leases.map_or(Ok(true), |blob| blob.is_whole(&*self.tables.file))?;
         self.has_changed_leases |= !has_leases;
         Ok(mark.mend(&*self.tables.file)?

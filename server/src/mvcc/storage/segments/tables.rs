@@ -68,6 +68,18 @@ impl Alive {
 }
 
 impl Held {
+    /// Bytes of its records from a revision on that are not removed.
+    pub(super) fn bytes_from(
+        &self,
+        file: &dyn StateFile,
+        from: Bound<Revision>,
+    ) -> Result<u64, StoreError> {
+        let places = self.segment.places(file)?;
+        let numbers = places.within((from, Bound::Unbounded));
+        let numbers = numbers.filter(|number| self.alive.has(*number));
+        Ok(numbers.map(|number| u64::from(places.bytes_of(number))).sum())
+    }
+
     /// Shows its records of a range that are not removed.
     pub(super) fn scan(
         &self,

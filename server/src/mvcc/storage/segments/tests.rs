@@ -167,6 +167,22 @@ fn a_write_copies_few_entries_of_the_list() {
 }
 
 #[test]
+fn a_walk_drops_each_segment_from_the_cache_when_it_enters_it() {
+    let disk = Disk::default();
+    let file = begin(&disk);
+    (0..3).for_each(|n| write(&file, n * 10..n * 10 + 10, &[], true));
+    let tables = file.state().tables();
+    for main in 0..30 {
+        file.forget_cached(Bound::Excluded(revision(main - 1)), 1).unwrap();
+        let extent = tables.segments[main as usize / 10].segment.label().unwrap().extent();
+        let entered = (main % 10 == 0).then_some((extent.begin, extent.len()));
+        assert_eq!(disk.take_forgotten(), entered.as_slice(), "before record {main}");
+    }
+    file.forget_cached(Bound::Excluded(revision(5)), u64::MAX).unwrap();
+    assert_eq!(disk.take_forgotten().len(), 2);
+}
+
+#[test]
 fn a_start_reads_no_value() {
     let disk = Disk::default();
     write(&begin(&disk), 1..100, &[], true);
