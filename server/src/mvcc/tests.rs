@@ -7,6 +7,7 @@ pub(crate) mod model;
 mod property;
 mod records;
 mod script;
+mod shrinking;
 mod snapshot;
 mod stale;
 mod steps;

@@ -10,8 +10,8 @@ use super::event::{Defragmented, Event, Written};
 use super::handle::Shared;
 use super::lessor::Word;
 use super::members_file::Kept;
-use super::storing::{Storing, flush, remove_compacted};
-use super::{Fatal, Tasks, declared, snapshot};
+use super::storing::{Storing, flush};
+use super::{Fatal, Tasks, declared, defragment, snapshot};
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
 use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
@@ -23,7 +23,7 @@ use crate::probe;
 /// A snapshot of which no more comes for so long is given up: its sender has tried other connections by then.
 const MORE_WITHIN: Duration = Duration::from_secs(20);
 
-/// What the loop asks of the applier, done strictly in order, but for [`Job::Flush`].
+/// What the loop asks of the applier, done strictly in order, but for [`Job::Flush`] and [`Job::Shrink`].
 pub enum Job {
     /// Apply these.
     Apply(Vec<Entry>),
@@ -33,6 +33,8 @@ pub enum Job {
     Export(Export),
     /// Write the state into a new file, which has no gaps.
     Defragment(Defragmented),
+    /// Let the state's file shrink in place, beside all else.
+    Shrink(Defragmented),
     /// Read the state for a member that has lost its own.
     Lend(oneshot::Sender<mpsc::Receiver<Bytes>>),
     /// Write a peer's snapshot beside the state, while it comes.
@@ -94,10 +96,11 @@ pub(crate) async fn run(
             Job::Flush => storing.flush(),
             Job::Export(wanted) => export(shared, wanted, &tasks),
             Job::Defragment(reply) => {
-                let is_done = defragment(shared).await?;
+                let is_done = defragment::write_anew(shared).await?;
                 let _ = shared.inbox.send(Event::Defragmented).await;
                 let _ = reply.send(Ok(is_done));
             }
+            Job::Shrink(reply) => storing.shrink(reply),
             Job::Lend(reply) => lend(shared, reply, &tasks),
             Job::Write { snapshot, given_up } => write(shared, snapshot, given_up, &tasks),
             Job::Install(written) => install(shared, *written).await?,
@@ -188,30 +191,6 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
         let _ = shared.inbox.send(Event::SnapshotSent { to, ok }).await;
         read
     });
-}
-
-/// Writes the state into a new file; nothing is applied meanwhile. False when the disk has no space for it.
-async fn defragment(shared: &Arc<Shared>) -> Result<bool, Fatal> {
-    let Shared { platform, identity, config, .. } = &**shared;
-    remove_compacted(shared).await?;
-    let (before, began) = (shared.store().size(), platform.clock.now());
-    let (_, chunks, read) = snapshot::read(shared).await?;
-    let written = snapshot::write(platform, *identity, config.limits.store, chunks, true);
-    let (read, written) = tokio::join!(read, written);
-    read?;
-    let store = match written {
-        Err(Fatal::Store(error)) if error.is_of_snapshot() => {
-            probe!("state not defragmented");
-            tracing::warn!(%error, "the state is not defragmented");
-            return Ok(false);
-        }
-        written => written?,
-    };
-    let after = snapshot::install(shared, store).await?.size();
-    shared.metrics.defragmentations.took(platform.clock.now() - began);
-    probe!("state defragmented");
-    tracing::info!(before, after, "the state is defragmented");
-    Ok(true)
 }
 
 /// Reads the state beside all other work, for whoever takes the chunks.

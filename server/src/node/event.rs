@@ -41,7 +41,7 @@ pub type ProposalWaiter = oneshot::Sender<Result<Result<Applied, Rejected>, Node
 /// Who waits for a read index.
 pub type ReadWaiter = oneshot::Sender<Result<(), NodeError>>;
 
-/// Who waits until the state is written anew; false when the disk has no space for that.
+/// Who waits until the state is defragmented; false when the disk has no space for that.
 pub type Defragmented = oneshot::Sender<Result<bool, NodeError>>;
 
 /// A change that a client wants.

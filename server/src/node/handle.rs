@@ -188,11 +188,11 @@ impl Handle {
         storing::remove_compacted(&self.0).await.map_err(|_| NodeError::Stopped)
     }
 
-    /// Lets the state's file take no more space than it needs; the member applies nothing meanwhile, so a leader hands
-    /// over first. False when the disk has no space for a second file.
+    /// Lets the state's file take no more space than it needs. Segments shrink while the member works. With redb the
+    /// member applies nothing meanwhile, so a leader hands over first. False when the disk has no space for the copies.
     ///
     /// # Errors
-    /// [`NodeError::TooManyRequests`] while the state is being defragmented, or replaced by a peer's.
+    /// [`NodeError::TooManyRequests`] while the state is being defragmented, or redb's file is replaced by a peer's state.
     pub async fn defragment(&self) -> Result<bool, NodeError> {
         let (reply, done) = oneshot::channel();
         let asked = self.0.inbox.send(Event::Defragment { reply }).await;

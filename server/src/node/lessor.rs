@@ -8,7 +8,7 @@
 //! What the log is to do may take long while writes do. Renewals go on meanwhile: they need no write, but for those
 //! of leases whose end or whose note is under way, and would outlive the renewal.
 //!
-//! A renewal is answered from the state. While nothing is applied, as during a defragmentation, nobody can renew, and
+//! A renewal is answered from the state. While nothing is applied, as while redb is written anew, nobody can renew, and
 //! such a time does not count: every lease ends later by it.
 //!
 //! # Source

@@ -34,6 +34,7 @@ pub mod compactor;
 mod connections;
 mod cutting;
 pub mod declared;
+mod defragment;
 mod entrance;
 mod fatal;
 mod gathered;

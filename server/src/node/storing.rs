@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Fatal;
-use super::event::Event;
+use super::defragment::InPlace;
+use super::event::{Defragmented, Event, NodeError};
 use super::handle::Shared;
-use crate::mvcc::Store;
+use crate::mvcc::{Shrinking, Store};
 use crate::platform::{BoxFuture, Sleep, storing};
 
 /// The state becomes durable this long after a change, whether or not the log wants to be cut: it
@@ -29,12 +30,17 @@ enum Step {
     Flush,
     Store,
     Tidy,
+    Shrink,
 }
 
 /// See the head of the file. One thing at a time goes to the state's file.
 pub(super) struct Storing<'a> {
     shared: &'a Arc<Shared>,
-    under_way: Option<BoxFuture<'static, Result<(), Fatal>>>,
+    /// A step of a defragmentation says how far that has come.
+    under_way: Option<BoxFuture<'static, Result<Option<Shrinking>, Fatal>>>,
+    in_place: Option<InPlace>,
+    /// A defragmentation takes turns with all other steps, so that neither starves.
+    last: Step,
     /// The state is to be durable, now if nothing is under way.
     wants_flush: bool,
     flush_at: Option<Pin<Box<dyn Sleep>>>,
@@ -45,7 +51,16 @@ pub(super) struct Storing<'a> {
 impl Storing<'_> {
     pub(super) fn new(shared: &Arc<Shared>) -> Storing<'_> {
         let (flush_at, remove_at, tidy_at) = (None, None, None);
-        Storing { shared, under_way: None, wants_flush: false, flush_at, remove_at, tidy_at }
+        Storing {
+            shared,
+            under_way: None,
+            in_place: None,
+            last: Step::Flush,
+            wants_flush: false,
+            flush_at,
+            remove_at,
+            tidy_at,
+        }
     }
 
     /// The state has changed.
@@ -57,6 +72,15 @@ impl Storing<'_> {
     /// Makes the state durable as soon as possible.
     pub(super) fn flush(&mut self) {
         self.wants_flush = true;
+    }
+
+    /// Begins a defragmentation in place, unless one goes on.
+    pub(super) fn shrink(&mut self, reply: Defragmented) {
+        if self.in_place.is_some() {
+            let _ = reply.send(Err(NodeError::TooManyRequests));
+        } else {
+            self.in_place = Some(InPlace::begin(self.shared, reply));
+        }
     }
 
     /// Does the next thing that is due, or goes on with it. Whoever stops waiting may go on later.
@@ -77,13 +101,17 @@ impl Storing<'_> {
             self.tidy_at.get_or_insert_with(|| clock.sleep(TIDY_AFTER));
         }
         drop(store);
+        let shrinks = self.in_place.is_some();
+        let has_turn = shrinks && !matches!(self.last, Step::Shrink);
         let step = tokio::select! {
             biased;
+            () = std::future::ready(()), if has_turn => Step::Shrink,
             () = std::future::ready(()), if self.wants_flush => Step::Flush,
             () = due(&mut self.flush_at) => Step::Flush,
             () = due(&mut self.tidy_at) => Step::Tidy,
             () = std::future::ready(()), if has_much => Step::Store,
             () = due(&mut self.remove_at) => Step::Store,
+            () = std::future::ready(()), if shrinks => Step::Shrink,
         };
         self.begin(step);
         Ok(())
@@ -97,15 +125,19 @@ impl Storing<'_> {
         let Some(work) = &mut self.under_way else { return Ok(()) };
         let done = work.await;
         self.under_way = None;
-        done
+        if let Some(shrinking) = done? {
+            self.in_place = self.in_place.take().and_then(|one| one.after(self.shared, shrinking));
+        }
+        Ok(())
     }
 
     fn begin(&mut self, step: Step) {
         let shared = Arc::clone(self.shared);
+        self.last = step;
         let work = match step {
             Step::Flush => {
                 (self.wants_flush, self.flush_at, self.remove_at) = (false, None, None);
-                self.under_way = Some(Box::pin(async move { flush(&shared).await }));
+                self.under_way = Some(Box::pin(async move { flush(&shared).await.map(|()| None) }));
                 return;
             }
             Step::Store => {
@@ -116,11 +148,23 @@ impl Storing<'_> {
                 self.tidy_at = None;
                 Store::tidy
             }
+            Step::Shrink => {
+                let shrinking = self.in_place.as_ref().expect("one goes on").shrinking;
+                // The loop hears at the next flush how far these steps have made the state durable.
+                self.applied();
+                self.under_way = Some(Box::pin(async move {
+                    let state = shared.store();
+                    let step = storing(&shared.platform.disk, move || state.shrink(shrinking));
+                    Ok(Some(step.await?))
+                }));
+                return;
+            }
         };
         self.applied();
         self.under_way = Some(Box::pin(async move {
             let state = shared.store();
-            Ok(storing(&shared.platform.disk, move || work(&state)).await?)
+            storing(&shared.platform.disk, move || work(&state)).await?;
+            Ok(None)
         }));
     }
 }

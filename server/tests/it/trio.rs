@@ -10,7 +10,8 @@ use std::time::Duration;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::etcdserverpb::{
-    DefragmentRequest, MoveLeaderRequest, PutRequest, StatusRequest, StatusResponse,
+    CompactionRequest, DefragmentRequest, MoveLeaderRequest, PutRequest, StatusRequest,
+    StatusResponse,
 };
 use mettle_server::config::Config;
 use mettle_server::node::Fatal;
@@ -121,13 +122,43 @@ async fn leader(members: &[Member], before: Option<usize>) -> usize {
 
 #[tokio::test]
 async fn a_leader_hands_over_before_its_state_is_written_anew() {
-    let members = start(declare("trio-defragments"));
+    let mut declared = declare("trio-defragments");
+    for (_, config) in &mut declared {
+        config.limits.store.is_redb = true;
+    }
+    let members = start(declared);
     let first = leader(&members, None).await;
     members[first].serves().await;
     let mut maintenance = MaintenanceClient::new(members[first].channel());
     maintenance.defragment(DefragmentRequest {}).await.unwrap();
     let second = leader(&members, Some(first)).await;
     members[second].put().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
+    let members = start(declare("trio-shrinks"));
+    let member = &members[leader(&members, None).await];
+    while !member.put().await {}
+    let (mut kv, mut revision) = (KvClient::new(member.channel()), 0);
+    for _ in 0..20 {
+        let put =
+            PutRequest { key: "b".into(), value: vec![7; 50_000].into(), ..PutRequest::default() };
+        revision = kv.put(put).await.unwrap().into_inner().header.unwrap().revision;
+    }
+    let before = member.status().await.unwrap();
+    kv.compact(CompactionRequest { revision, physical: false }).await.unwrap();
+    let mut maintenance = MaintenanceClient::new(member.channel());
+    let puts = async { while member.put().await {} };
+    tokio::select! {
+        biased;
+        () = puts => panic!("a put has failed"),
+        done = maintenance.defragment(DefragmentRequest {}) => assert!(done.is_ok(), "{done:?}"),
+    }
+    assert!(member.put().await);
+    let after = member.status().await.unwrap();
+    assert_eq!((after.leader, after.raft_term), (before.leader, before.raft_term));
+    assert!(after.db_size < before.db_size / 2, "{} of {}", after.db_size, before.db_size);
 }
 
 #[tokio::test]

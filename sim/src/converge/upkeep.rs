@@ -133,7 +133,7 @@ impl Attempt<'_> {
         }
     }
 
-    /// Every member writes its state anew, one after the other, twice.
+    /// Every member is defragmented, one after the other, twice.
     async fn defragment(&self, client: &Client, members: &[Member]) -> Result<(), String> {
         if !self.is_in("converge defragment") {
             return Ok(());

@@ -37,6 +37,19 @@ pub(crate) struct Ways {
     pub(crate) checks_values_at_start: bool,
     /// [`Storage::forget_cached`] works. Else only the whole file can be dropped from the system's cache.
     pub(crate) forgets_in_parts: bool,
+    /// [`Storage::copy_next`] and [`Storage::give_back`] work. Else only a new file is as small as it can be.
+    pub(crate) shrinks_in_place: bool,
+}
+
+/// What came of [`Storage::copy_next`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Copied {
+    /// The part of the file that ends with this revision.
+    Upto(Revision),
+    /// No part was left to copy.
+    Nothing,
+    /// The disk has no room for the copy.
+    NoRoom,
 }
 
 /// What keeps the state in a file. Dropping it closes the file.
@@ -71,6 +84,17 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
     /// Takes one short step towards a file without space that nothing uses. Others read meanwhile.
     fn tidy(&self) -> Result<(), StoreError> {
         Ok(())
+    }
+
+    /// Copies the next part of the file that holds removed records, without them. The old part is free after the next
+    /// durable batch. Others read meanwhile.
+    fn copy_next(&self, _from: Bound<Revision>) -> Result<Copied, StoreError> {
+        Ok(Copied::Nothing)
+    }
+
+    /// Gives some free space back to the file system, and says how many bytes.
+    fn give_back(&self) -> Result<u64, StoreError> {
+        Ok(0)
     }
 
     /// Closes the gaps in a file that was written just now. Nobody reads or writes meanwhile.

@@ -72,7 +72,7 @@ impl Drop for Redb {
 
 impl Storage for Redb {
     fn ways(&self) -> Ways {
-        Ways { checks_values_at_start: true, forgets_in_parts: false }
+        Ways { checks_values_at_start: true, forgets_in_parts: false, shrinks_in_place: false }
     }
 
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {

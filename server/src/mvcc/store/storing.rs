@@ -3,7 +3,7 @@
 use std::sync::{Arc, MutexGuard};
 
 use super::Store;
-use crate::mvcc::storage::{ReadView, guarded};
+use crate::mvcc::storage::{ReadView, Storage, guarded};
 use crate::mvcc::unstored::Unstored;
 use crate::mvcc::{AppliedMark, StoreError};
 
@@ -35,14 +35,22 @@ impl Store {
 
     /// Has the storage take one short step to win that space.
     pub fn tidy(&self) -> Result<(), StoreError> {
+        self.rearrange(Storage::tidy)
+    }
+
+    /// Has the storage move what it holds. Readers go by the new places from then on.
+    pub(super) fn rearrange<T>(
+        &self,
+        work: impl FnOnce(&(dyn Storage + 'static)) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
         let _storing = self.lock_storing();
         self.check_whole()?;
-        let stored = guarded(|| self.storage.tidy().and_then(|()| self.storage.view()));
-        let stored = self.or_fail(stored)?;
+        let done = guarded(|| Ok((work(&*self.storage)?, self.storage.view()?)));
+        let (value, stored) = self.or_fail(done)?;
         let mut memory = self.memory_mut();
         memory.records = memory.records.after(0, stored);
         self.shown.show(&mut memory);
-        Ok(())
+        Ok(value)
     }
 
     /// Gives the storage what it does not have yet; returns how far the state is durable then. Others read and apply meanwhile.

@@ -101,9 +101,13 @@ impl EventLoop {
         self.free_file();
     }
 
-    /// The state is to be written anew. Nothing is applied meanwhile, so a leader hands over first: that takes an election
-    /// timeout at most.
+    /// A state that does not shrink in place is written anew. Nothing is applied meanwhile, so a leader hands over first:
+    /// that takes an election timeout at most.
     pub(super) fn on_defragment(&mut self, reply: Defragmented) {
+        if self.shared.store().shrinks_in_place() {
+            let _ = self.applier.send(applier::Job::Shrink(reply));
+            return;
+        }
         if self.beside.is_busy {
             probe!("defragmentation refused while the file is busy");
             let _ = reply.send(Err(NodeError::TooManyRequests));

@@ -28,7 +28,7 @@ use std::ops::{Bound, RangeBounds as _};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::{Batch, ReadView, ScanRange, Storage, Ways};
+use super::{Batch, Copied, ReadView, ScanRange, Storage, Ways};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
@@ -75,24 +75,24 @@ impl Segments {
         self.state.lock().expect("whoever panics here has left the store failed")
     }
 
-    fn change(
+    fn change<T>(
         &self,
-        change: impl FnOnce(&mut State) -> Result<(), StoreError>,
-    ) -> Result<(), StoreError> {
+        change: impl FnOnce(&mut State) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
         let mut state = self.state();
-        change(&mut state)?;
+        let value = change(&mut state)?;
         if cfg!(debug_assertions) {
             state.check_invariants();
         }
         self.size.store(state.size(), Ordering::Relaxed);
         self.is_untidy.store(state.is_untidy(), Ordering::Relaxed);
-        Ok(())
+        Ok(value)
     }
 }
 
 impl Storage for Segments {
     fn ways(&self) -> Ways {
-        Ways { checks_values_at_start: false, forgets_in_parts: true }
+        Ways { checks_values_at_start: false, forgets_in_parts: true, shrinks_in_place: true }
     }
 
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
@@ -141,6 +141,14 @@ impl Storage for Segments {
 
     fn tidy(&self) -> Result<(), StoreError> {
         self.change(State::tidy)
+    }
+
+    fn copy_next(&self, from: Bound<Revision>) -> Result<Copied, StoreError> {
+        self.change(|state| state.copy_next(from))
+    }
+
+    fn give_back(&self) -> Result<u64, StoreError> {
+        self.change(State::give_back)
     }
 
     fn size(&self) -> u64 {

@@ -67,7 +67,11 @@ pub(super) fn next(
 }
 
 /// With the written neighbours that have room. None is larger than the rest together, so a record is copied few times.
-fn widened(mut chosen: Range<usize>, segments: &List, segment_bytes: u64) -> Range<usize> {
+pub(super) fn widened(
+    mut chosen: Range<usize>,
+    segments: &List,
+    segment_bytes: u64,
+) -> Range<usize> {
     let written = segments.waiting().start;
     loop {
         let bytes = segments.bytes_of(chosen.clone());

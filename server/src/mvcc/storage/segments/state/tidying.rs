@@ -5,6 +5,8 @@ use std::ops::{Bound, Range};
 
 use super::State;
 use crate::mvcc::StoreError;
+use crate::mvcc::record::Revision;
+use crate::mvcc::storage::Copied;
 use crate::mvcc::storage::segments::tidy;
 use crate::probe;
 
@@ -40,26 +42,41 @@ impl State {
         }
         let next = tidy::next(&self.tables.segments, self.segment_bytes, self.spared());
         match next {
-            Some(old) if !self.is_full => self.copy(old),
+            Some(old) if !self.is_full => self.copy(old).map(drop),
             _ => Ok(()),
         }
     }
 
-    /// Gives some spare blocks back.
-    fn give_back(&mut self) -> Result<(), StoreError> {
-        let bytes = RETURNED_SEGMENTS * self.segment_bytes;
-        self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)
+    /// Gives some spare blocks back, and says how many bytes.
+    pub(crate) fn give_back(&mut self) -> Result<u64, StoreError> {
+        self.free_unread();
+        let (before, bytes) = (self.size(), RETURNED_SEGMENTS * self.segment_bytes);
+        self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)?;
+        Ok(before - self.size())
     }
 
-    /// Writes segments anew, or notes that the disk has no room for that.
-    fn copy(&mut self, old: Range<usize>) -> Result<(), StoreError> {
+    /// Writes the next segment anew that has a removed record, with its small neighbours.
+    pub(crate) fn copy_next(&mut self, from: Bound<Revision>) -> Result<Copied, StoreError> {
+        self.free_unread();
+        let segments = &self.tables.segments;
+        let mut rest = segments.position(from)..segments.waiting().start;
+        let Some(at) = rest.find(|at| segments[*at].alive.removed_bytes > 0) else {
+            return Ok(Copied::Nothing);
+        };
+        let old = tidy::widened(at..at + 1, segments, self.segment_bytes);
+        let last = segments[old.end - 1].last;
+        Ok(if self.copy(old)? { Copied::Upto(last) } else { Copied::NoRoom })
+    }
+
+    /// Writes segments anew. False if the disk has no room for that.
+    fn copy(&mut self, old: Range<usize>) -> Result<bool, StoreError> {
         probe!("segments of the state written anew");
         match self.write_anew(old) {
             Err(StoreError::Storage(error)) if error.kind() == ErrorKind::StorageFull => {
                 self.is_full = true;
-                Ok(())
+                Ok(false)
             }
-            written => written,
+            written => written.map(|()| true),
         }
     }
 }
