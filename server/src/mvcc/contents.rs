@@ -13,7 +13,7 @@ use super::storage::{ReadView, guarded};
 use crate::planted;
 
 /// Records of a portion. Few in tests, so that there are several portions.
-const PORTION: usize = if cfg!(test) { 7 } else { 128 << 10 };
+pub(super) const PORTION: usize = if cfg!(test) { 7 } else { 128 << 10 };
 
 /// Reads the outline of every record, in order.
 pub struct Reader {

@@ -112,9 +112,20 @@ pub(crate) struct Outline<'a> {
 impl<'a> Outline<'a> {
     /// Of what [`Record::seal`] wrote for the same revision. The record is checked.
     pub(crate) fn of(revision: Revision, sealed: &'a [u8]) -> Result<Outline<'a>, StoreError> {
-        let Record { key, create_revision, version, lease, .. } = Record::look(revision, sealed)?;
+        Record::look(revision, sealed).map(|record| Outline::with(revision, sealed, &record))
+    }
+
+    /// The same without the check, for a record that has not left memory since it was sealed or checked.
+    pub(crate) fn of_new(revision: Revision, sealed: &'a [u8]) -> Result<Outline<'a>, StoreError> {
+        let record: Record<&[u8]> = postcard::from_bytes(sealed.get(4..).unwrap_or_default())
+            .map_err(|error| damaged(revision, &error.to_string()))?;
+        Ok(Outline::with(revision, sealed, &record))
+    }
+
+    fn with(revision: Revision, sealed: &[u8], record: &Record<&'a [u8]>) -> Outline<'a> {
+        let Record { key, create_revision, version, lease, .. } = *record;
         let len = u32::try_from(sealed.len()).expect("a record is far smaller than 4 GiB");
-        Ok(Outline { revision, key, create_revision, version, lease, len, crc: crc_of(sealed) })
+        Outline { revision, key, create_revision, version, lease, len, crc: crc_of(sealed) }
     }
 }
 

@@ -22,6 +22,7 @@ use crate::limits::StoreLimits;
 mod build;
 mod export;
 mod import;
+mod outlined;
 
 pub use build::Build;
 pub use export::Export;

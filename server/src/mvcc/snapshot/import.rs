@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::Deserialize;
 
+use super::outlined::Outlined;
 use super::{Chunk, Frame, SNAPSHOT_VERSION, Section, SnapshotHead};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
@@ -32,6 +33,8 @@ pub struct Import {
     joiner: Joiner,
     walk: Walk,
     records: u64,
+    /// None for a backend that is read back, since that checks the values.
+    outlined: Option<Outlined>,
     /// Bytes of the chunks since the last sync.
     unsynced: usize,
 }
@@ -53,6 +56,7 @@ impl Import {
             let mut batch = Batch::default();
             batch.put(IMPORTING, &());
             storage.write(&batch, true)?;
+            let outlined = (!storage.ways().checks_values_at_start).then(Outlined::default);
             Ok(Import {
                 storage: Some(storage),
                 identity,
@@ -61,6 +65,7 @@ impl Import {
                 joiner: Joiner::default(),
                 walk: Walk::default(),
                 records: 0,
+                outlined,
                 unsynced: 0,
             })
         });
@@ -79,7 +84,7 @@ impl Import {
         if is_durable {
             self.unsynced = 0;
         }
-        let Import { storage, identity, sections, joiner, walk, records, .. } = self;
+        let Import { storage, identity, sections, joiner, walk, records, outlined, .. } = self;
         let taken = guarded(|| {
             joiner.take(chunk)?;
             let mut taken = Vec::new();
@@ -89,6 +94,9 @@ impl Import {
                     sections.accepted = true;
                 } else if let Some(Frame { revision, sealed }) = sections.take(frame)? {
                     walk.meet(revision)?;
+                    if let Some(outlined) = outlined.as_mut() {
+                        outlined.add(revision, sealed)?;
+                    }
                     taken.push((revision, Bytes::copy_from_slice(sealed)));
                 }
             }
@@ -112,8 +120,14 @@ impl Import {
             if is_tight {
                 storage.tighten()?;
             }
-            let (opened, reader, contents) = Opened::of(storage, identity, self.limits)?;
-            let store = opened.read(reader, contents)?;
+            let (opened, reader, mut contents) = Opened::of(storage, identity, self.limits)?;
+            let store = if let Some(outlined) = self.outlined.take() {
+                drop(reader);
+                outlined.add_to(&mut contents, state.revision)?;
+                opened.finish(contents)?
+            } else {
+                opened.read(reader, contents)?
+            };
             let memory = store.memory();
             let (read, taken) = (memory.index.added(), self.records);
             assert!(read == taken || planted!("R13"), "{read} records of {taken} are in the file");
@@ -203,7 +217,7 @@ impl Sections {
         let installed = if is_own { state.installed } else { state.applied.index };
         let state = State { installed, ..state };
         let mut batch = Batch::default();
-        // What the records add up to is known when the file is read back.
+        // What the records add up to is known when the index is built.
         batch.put(HEAD, &Head { format: WITHOUT_DIGEST, identity });
         batch.put(STATE, &state);
         batch.put(CLUSTER, &Sections::need(self.cluster, "cluster")?);

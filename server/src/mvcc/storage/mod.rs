@@ -158,7 +158,7 @@ pub(crate) type ShowOutline<'a> = dyn FnMut(&Outline<'_>) -> Result<(), StoreErr
 /// Changes of the tables that happen together.
 #[derive(Debug, Default)]
 pub(crate) struct Batch<'a> {
-    /// New records, in order, newer than all that were written before.
+    /// New records, in order, newer than all that were written before. The storage does not check them.
     pub(crate) records: &'a [(Revision, Bytes)],
     /// Records that go. They may be among the new ones.
     pub(crate) removed: &'a [Revision],

@@ -175,14 +175,12 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    /// Adds a record that is newer than the others. The record is checked: damage is not copied.
-    pub(super) fn add(&mut self, revision: Revision, sealed: &[u8]) -> Result<(), StoreError> {
-        let outline = Outline::of(revision, sealed)?;
-        self.outlines = postcard::to_extend(&outline, std::mem::take(&mut self.outlines))
+    /// Adds a record that is newer than the others.
+    pub(super) fn add(&mut self, outline: &Outline<'_>, sealed: &[u8]) {
+        self.outlines = postcard::to_extend(outline, std::mem::take(&mut self.outlines))
             .expect("values of ours always serialize");
         self.records.extend_from_slice(sealed);
-        self.places.push(revision, sealed.len());
-        Ok(())
+        self.places.push(outline.revision, sealed.len());
     }
 
     /// How many records there are.

@@ -15,7 +15,7 @@ use super::segment::{Draft, Label, Segment};
 use super::space::{Extent, Space};
 use super::tables::{Alive, Held, Tables};
 use crate::mvcc::StoreError;
-use crate::mvcc::record::Revision;
+use crate::mvcc::record::{Outline, Revision};
 use crate::mvcc::storage::Batch;
 use crate::planted;
 use crate::platform::StateFile;
@@ -118,8 +118,15 @@ impl State {
         let file = Arc::clone(&tables.file);
         let mut left = tables.segments.bytes_of(old.clone());
         let (mut draft, mut new) = (Draft::default(), Vec::new());
+        // What comes from the file is checked: damage is not copied.
+        let are_new = old.start >= tables.segments.waiting().start;
         let mut add = |revision, sealed: &[u8]| {
-            draft.add(revision, sealed)?;
+            let outline = if are_new {
+                Outline::of_new(revision, sealed)
+            } else {
+                Outline::of(revision, sealed)
+            };
+            draft.add(&outline?, sealed);
             left -= sealed.len() as u64;
             // A small rest stays with the segment before it.
             if left == 0 || draft.bytes() >= self.segment_bytes && left > self.segment_bytes / 2 {

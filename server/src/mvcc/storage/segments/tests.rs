@@ -183,6 +183,17 @@ fn a_walk_drops_each_segment_from_the_cache_when_it_enters_it() {
 }
 
 #[test]
+fn a_damaged_record_is_not_copied() {
+    let disk = Disk::default();
+    let file = begin(&disk);
+    write(&file, 70..80, &[], true);
+    write(&file, [], &[71], true);
+    disk.flip_bit_of(&[77; VALUE_BYTES]);
+    let copied = file.copy_next(Bound::Unbounded);
+    assert!(matches!(copied, Err(StoreError::Corrupt(why)) if why.contains("revision 77")));
+}
+
+#[test]
 fn a_start_reads_no_value() {
     let disk = Disk::default();
     write(&begin(&disk), 1..100, &[], true);
