@@ -7,7 +7,6 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, ValueEnum};
 
 mod addresses;
-#[cfg(test)]
 mod bounds;
 mod command_line;
 mod config_file;
@@ -156,6 +155,8 @@ pub struct Flags {
     /// How to log: json for machines, console for people
     #[arg(long, env = "ETCD_LOG_FORMAT", value_enum, default_value = "json")]
     pub log_format: LogFormat,
+    #[command(flatten)]
+    bounds: bounds::Bounds,
 }
 
 /// `--initial-cluster-state`

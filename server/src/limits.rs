@@ -1,7 +1,7 @@
 //! How much a member takes, keeps and does at a time: etcd's figures where etcd has them.
 //!
-//! A real member has the usual figures. The simulator draws small ones, so that a run of a minute
-//! meets a snapshot of many chunks, a compaction of many steps, a full outbox and a full inbox.
+//! A real member has the usual figures, unless a flag says otherwise. The simulator draws small ones, so that a run
+//! of a minute meets a snapshot of many chunks, a compaction of many steps, a full outbox and a full inbox.
 
 use std::time::Duration;
 
@@ -38,15 +38,15 @@ pub struct Limits {
     pub outbox_messages: usize,
     /// Bytes of messages that wait for a peer, on each connection; a single message may be larger.
     pub outbox_bytes: usize,
-    /// Connections of clients at once on one address. `mettled` takes as many as it has descriptors, but for those that
-    /// log and state need.
+    /// Connections of clients at once, on all addresses together. `mettled` takes no more than it has descriptors, but
+    /// for those that log and state need.
     pub client_connections: usize,
     /// Streams that a client has at once on one connection, and requests of JSON at once on one address.
     pub client_streams: u32,
     /// Bytes of answers to ranges that clients have not taken yet, those of all clients together.
     pub answers_bytes: usize,
     /// Bytes set aside on the disk for the time when it is full.
-    pub ballast_bytes: u64,
+    pub ballast_bytes: usize,
     /// Entries that wait together are written as one batch of the log, up to so many bytes.
     pub wal_batch_bytes: usize,
     /// Bytes of the log that are gathered before they are written.

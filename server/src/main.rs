@@ -76,7 +76,8 @@ mod real {
     /// Runs the member until it ends. An error is a sentence for a person.
     fn begin(flags: &Flags) -> Result<ExitCode, String> {
         let mut config = flags.config().map_err(|error| error.to_string())?;
-        config.limits.client_connections = descriptors::for_clients();
+        config.limits.client_connections =
+            config.limits.client_connections.min(descriptors::for_clients());
         let data_dir = flags.data_dir();
         if snapshot_command::is_of_etcd(&data_dir) {
             return Ok(take_over(flags));

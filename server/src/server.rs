@@ -165,7 +165,7 @@ async fn begin(
     config.check_times()?;
     platform.disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
     let listeners = Listeners::bind(&config, &platform).await?;
-    let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes);
+    let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast"))?);
     platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));
     let mut known = Known::find(&config, &platform).await?;

@@ -1,318 +1,151 @@
-//! Writes `server/BOUNDS.md`: how much a member takes at a time, and what happens beyond.
+//! The flags `--bound-…`, which set how much a member takes at a time. etcd has none of them.
 
-use std::fmt::Write as _;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-use clap::Parser as _;
-
-use super::Flags;
+use super::FlagError;
 use crate::config::Config;
-use crate::limits::{Limits, PROPOSALS_BYTES_MAX, StoreLimits, WatchLimits};
+use crate::limits::{Limits, StoreLimits};
 
-const HEAD: &str = "# How much `mettled` takes at a time
+#[cfg(test)]
+mod page;
+mod table;
+#[cfg(test)]
+mod tests;
 
-Written from the code by a test (`src/flags/bounds.rs`). The simulator draws small values for most of these bounds, so
-that a run of a minute meets what lies beyond. Bounds that nothing changes are constants beside their queues, and end in
-`_MAX`.
+use table::{BOUNDS, Bound};
 
-| what | default | flag | beyond |
-|---|--:|---|---|
-";
+/// Every flag of a bound begins with this. An unknown name with it is a slip, and is refused wherever it stands.
+pub(super) const PREFIX: &str = "bound-";
 
-fn size(bytes: usize) -> String {
-    [(30, "GiB"), (20, "MiB"), (10, "KiB")]
-        .into_iter()
-        .find(|(shift, _)| bytes.is_multiple_of(1 << shift) && bytes >> shift > 0)
-        .map_or_else(|| bytes.to_string(), |(shift, unit)| format!("{} {unit}", bytes >> shift))
-}
+/// The units of bytes with their powers of two, the largest first.
+const UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
 
-/// What there is, how much of it, the flag that says so, and what happens with more.
-type Row = (&'static str, String, &'static str, &'static str);
+/// The bounds that need room for the largest request, each with the reason.
+const HOLD_A_REQUEST: [(&str, &str); 2] = [
+    ("bound-inbox-bytes", "one large request would have all others refused"),
+    ("bound-ballast-bytes", "a large write that meets a full disk could not come to its end"),
+];
 
-fn of_requests(config: &Config) -> Vec<Row> {
-    let streams = config.limits.client_streams;
-    vec![
-        (
-            "connections of clients; each address has an equal share",
-            "descriptors of the process, less 150".to_owned(),
-            "",
-            "wait",
-        ),
-        (
-            "streams of a client's connection; requests of JSON at a time",
-            if streams == u32::MAX { "any".to_owned() } else { streams.to_string() },
-            "--max-concurrent-streams",
-            "wait",
-        ),
-        (
-            "bytes of a request",
-            size(config.max_request_bytes),
-            "--max-request-bytes",
-            "`etcdserver: request is too large`",
-        ),
-        (
-            "operations of a transaction",
-            config.max_txn_ops.to_string(),
-            "--max-txn-ops",
-            "`etcdserver: too many operations in txn request`",
-        ),
-        (
-            "bytes of answers to ranges that clients have not taken; answers of up to 64 KiB do not count",
-            size(config.limits.answers_bytes),
-            "",
-            "a range waits, then `etcdserver: too many requests`; a range that is larger than all runs alone",
-        ),
-        (
-            "bytes that can be read in the state",
-            size(config.quota_backend_bytes as usize),
-            "--quota-backend-bytes",
-            "`etcdserver: mvcc: database space exceeded`, until there is space and the alarm is disarmed",
-        ),
-        (
-            "learners",
-            config.learners_max.to_string(),
-            "--max-learners",
-            "`etcdserver: too many learner members in cluster`",
-        ),
-    ]
-}
+/// The bounds that were given, with their values.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Bounds(Vec<(&'static Bound, usize)>);
 
-fn of_what_waits(limits: &Limits) -> Vec<Row> {
-    vec![
-        (
-            "proposals that wait for a leader",
-            limits.waiting_proposals.to_string(),
-            "",
-            "`etcdserver: too many requests`",
-        ),
-        (
-            "bytes of proposals that wait for their answers",
-            size(PROPOSALS_BYTES_MAX),
-            "",
-            "`etcdserver: too many requests`",
-        ),
-        (
-            "linearizable reads that wait for a read index, or until it is applied",
-            limits.waiting_reads.to_string(),
-            "",
-            "`etcdserver: too many requests`",
-        ),
-        (
-            "bytes of clients' proposals that wait for the event loop",
-            size(limits.inbox_bytes),
-            "",
-            "`etcdserver: too many requests`",
-        ),
-        (
-            "bytes of a leader's entries that wait for the event loop",
-            size(limits.inbox_bytes),
-            "",
-            "the message is dropped, and the leader sends the entries again",
-        ),
-    ]
-}
-
-fn of_the_member(limits: &Limits) -> Vec<Row> {
-    // Whoever adds a bound is told here that it has no row.
-    let Limits {
-        append_bytes,
-        inflight_appends,
-        inbox_events,
-        inbox_bytes: _,
-        turn_events,
-        waiting_proposals: _,
-        waiting_reads: _,
-        unapplied_bytes,
-        outbox_messages,
-        outbox_bytes,
-        client_connections: _,
-        client_streams: _,
-        answers_bytes: _,
-        ballast_bytes,
-        wal_batch_bytes,
-        wal_buffer_bytes,
-        wal_reads_back: _,
-        scrub_after: _,
-        absence_max: _,
-        healthy_after: _,
-        store: _,
-        watch: _,
-    } = *limits;
-    let mut rows = vec![
-        (
-            "bytes of entries that are not applied, with the proposals of peers that wait for the event loop",
-            size(unapplied_bytes),
-            "",
-            "a leader lets proposals wait before the log, a follower takes no entries",
-        ),
-        (
-            "events that wait for the event loop",
-            inbox_events.to_string(),
-            "",
-            "whoever brings one waits",
-        ),
-        (
-            "events in one turn of the event loop",
-            turn_events.to_string(),
-            "",
-            "the next turn takes them",
-        ),
-        ("bytes of entries in one message", size(append_bytes), "", "the next message takes them"),
-        (
-            "such messages that a follower has not answered",
-            inflight_appends.to_string(),
-            "",
-            "the next waits for an answer",
-        ),
-        ("bytes of entries in those", size(crate::consensus::INFLIGHT_BYTES_MAX), "", "the same"),
-        (
-            "messages that wait for a peer, on each connection",
-            outbox_messages.to_string(),
-            "",
-            "a message is dropped, and said anew when it matters",
-        ),
-        (
-            "bytes of messages that wait for a peer, on each connection",
-            size(outbox_bytes),
-            "",
-            "the same; a message that is larger than all waits alone",
-        ),
-    ];
-    rows.extend(of_the_disk(wal_batch_bytes, wal_buffer_bytes, ballast_bytes));
-    rows
-}
-
-fn of_the_disk(wal_batch_bytes: usize, wal_buffer_bytes: usize, ballast_bytes: u64) -> Vec<Row> {
-    vec![
-        (
-            "bytes of entries in one batch of the log",
-            size(wal_batch_bytes),
-            "",
-            "the next batch takes them",
-        ),
-        (
-            "bytes of the log that are written at once",
-            size(wal_buffer_bytes),
-            "",
-            "the next write takes them",
-        ),
-        (
-            "bytes set aside for a full disk",
-            size(ballast_bytes as usize),
-            "",
-            "given up, so that the member goes on reading; writes are refused",
-        ),
-    ]
-}
-
-fn of_the_state(limits: StoreLimits) -> Vec<Row> {
-    let StoreLimits {
-        compaction_step_records,
-        snapshot_chunk_bytes,
-        values_bytes,
-        unstored_bytes,
-        cache_bytes,
-        segment_bytes,
-        // No bound.
-        is_redb: _,
-    } = limits;
-    vec![
-        (
-            "compacted records that the index forgets, or the state's file removes, at a time",
-            compaction_step_records.to_string(),
-            "",
-            "the next ones go 10 ms later",
-        ),
-        (
-            "bytes of one chunk of a snapshot",
-            size(snapshot_chunk_bytes),
-            "",
-            "the next chunk takes them",
-        ),
-        ("bytes of records in memory", size(values_bytes), "", "older ones are read from the file"),
-        (
-            "bytes of records that are applied and not in the state's file yet",
-            size(unstored_bytes),
-            "",
-            "writes wait until the file has them",
-        ),
-        (
-            "bytes of records in one segment of the state; tidying copies about as many at a time",
-            size(segment_bytes),
-            "",
-            "the next segment takes them; the next copy is made 50 ms later",
-        ),
-        (
-            "bytes of the state's file in memory, with `--state-redb`",
-            size(cache_bytes),
-            "",
-            "others are read again",
-        ),
-    ]
-}
-
-fn of_watches(limits: WatchLimits) -> Vec<Row> {
-    let WatchLimits {
-        outbox_responses,
-        outbox_bytes,
-        waiting_bytes,
-        fragment_bytes,
-        response_bytes,
-        scan_changes,
-        sync_watchers,
-        recent_bytes,
-    } = limits;
-    let behind = "its watchers are behind, and read history when there is room";
-    vec![
-        ("responses that wait for a watch stream", outbox_responses.to_string(), "", behind),
-        ("bytes that wait for a watch stream", size(outbox_bytes), "", behind),
-        (
-            "bytes that wait for all watch streams together",
-            size(waiting_bytes),
-            "",
-            "a stream is given one small response at a time, when its client has taken the last",
-        ),
-        (
-            "bytes of a watch response for those who take fragments",
-            size(fragment_bytes),
-            "",
-            "it comes in fragments",
-        ),
-        ("bytes of history in one response", size(response_bytes), "", "another response goes on"),
-        (
-            "changes read at a time for a watcher that is behind",
-            scan_changes.to_string(),
-            "",
-            "the next step reads on",
-        ),
-        (
-            "watchers behind that are given a step at a time",
-            sync_watchers.to_string(),
-            "",
-            "the others are next",
-        ),
-        (
-            "bytes of the last events in memory",
-            size(recent_bytes),
-            "",
-            "older ones are read from the state",
-        ),
-    ]
-}
-
-#[test]
-fn the_page_has_every_bound() {
-    let config = Flags::parse_from(["mettled"]).config().expect("defaults are valid");
-    let mut page = HEAD.to_owned();
-    let rows = [
-        of_requests(&config),
-        of_what_waits(&config.limits),
-        of_the_member(&config.limits),
-        of_the_state(StoreLimits::USUAL),
-        of_watches(config.limits.watch),
-    ];
-    for (what, default, flag, beyond) in rows.into_iter().flatten() {
-        let flag = if flag.is_empty() { String::new() } else { format!("`{flag}`") };
-        writeln!(page, "| {what} | {default} | {flag} | {beyond} |").expect("a text takes all");
+impl Bounds {
+    /// Puts the values into a configuration, unless they contradict the rest of it.
+    pub(super) fn set(&self, config: &mut Config) -> Result<(), FlagError> {
+        for &(bound, value) in &self.0 {
+            if let Some(why) = contradiction(bound.flag, value, config) {
+                return Err(FlagError { flag: bound.flag, value: bound.show(value), why });
+            }
+            *(bound.field)(&mut config.limits) = value;
+        }
+        Ok(())
     }
-    expect_test::expect_file!["../../BOUNDS.md"].assert_eq(&page);
+}
+
+/// Why a value does not go with the other flags, and what to do.
+fn contradiction(flag: &str, value: usize, config: &Config) -> Option<String> {
+    let addresses = config.listen_client.len() + config.listen_metrics.len();
+    if flag == "bound-client-connections" && value < addresses {
+        return Some(format!(
+            "an address for clients or metrics would take no connection; give at least {addresses}"
+        ));
+    }
+    let (_, why) = HOLD_A_REQUEST.iter().find(|(name, _)| *name == flag)?;
+    (value < config.max_request_bytes).then(|| {
+        let least = size(config.max_request_bytes);
+        format!("{why}; give at least {least}, or lower --max-request-bytes")
+    })
+}
+
+impl Args for Bounds {
+    fn augment_args(command: Command) -> Command {
+        command.args(BOUNDS.iter().map(Bound::arg))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Bounds::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Bounds {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Bounds, clap::Error> {
+        let mut bounds = Bounds::default();
+        bounds.update_from_arg_matches(matches)?;
+        Ok(bounds)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for bound in BOUNDS {
+            self.0.extend(matches.get_one::<usize>(bound.flag).map(|value| (bound, *value)));
+        }
+        Ok(())
+    }
+}
+
+impl Bound {
+    /// The flag. Its variable is read with all others, in `command_line`.
+    fn arg(&'static self) -> Arg {
+        let Bound { flag, what, beyond, .. } = self;
+        let variable = flag.to_uppercase().replace('-', "_");
+        let help = format!("Most {what} [default: {}]", self.usual());
+        let more = format!("Takes {}. Beyond: {beyond}", self.range());
+        Arg::new(self.flag)
+            .long(self.flag)
+            .value_name(if self.is_bytes() { "BYTES" } else { "COUNT" })
+            .value_parser(move |text: &str| self.parse(text))
+            .long_help(format!("{help}\n\n{more}\n\n[env: ETCD_{variable}]"))
+            .help(help)
+            .help_heading("Bounds (not in etcd)")
+    }
+
+    fn is_bytes(&self) -> bool {
+        self.flag.ends_with("-bytes")
+    }
+
+    /// Reads a value; an error says what the bound takes.
+    fn parse(&self, text: &str) -> Result<usize, String> {
+        let with_unit =
+            UNITS.iter().find_map(|(unit, shift)| Some((text.strip_suffix(*unit)?, *shift)));
+        let (digits, shift) = with_unit.filter(|_| self.is_bytes()).unwrap_or((text, 0));
+        let Ok(number) = digits.trim().parse::<usize>() else {
+            let unit =
+                if self.is_bytes() { " of bytes, alone or with KiB, MiB or GiB" } else { "" };
+            return Err(format!("expected a whole number{unit}"));
+        };
+        let value = number.saturating_mul(1 << shift);
+        if self.takes.contains(&value) {
+            return Ok(value);
+        }
+        let side = if value < *self.takes.start() { "few" } else { "many" };
+        Err(format!("too {side} for a member to work with; give {}", self.range()))
+    }
+
+    /// A value as [`Bound::parse`] reads it.
+    fn show(&self, value: usize) -> String {
+        if self.is_bytes() { size(value) } else { value.to_string() }
+    }
+
+    /// The least and the most, in words.
+    fn range(&self) -> String {
+        format!("{} to {}", self.show(*self.takes.start()), self.show(*self.takes.end()))
+    }
+
+    /// The default of a real member, in words.
+    fn usual(&self) -> String {
+        let mut limits = Limits { store: StoreLimits::USUAL, ..Limits::default() };
+        match *(self.field)(&mut limits) {
+            // Only connections have no figure.
+            usize::MAX => "descriptors of the process, less 150".to_owned(),
+            value => self.show(value),
+        }
+    }
+}
+
+/// Bytes in the largest unit that leaves a whole number.
+fn size(bytes: usize) -> String {
+    UNITS
+        .into_iter()
+        .find(|(_, shift)| bytes.is_multiple_of(1 << shift) && bytes >> shift > 0)
+        .map_or_else(|| bytes.to_string(), |(unit, shift)| format!("{} {unit}", bytes >> shift))
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
 use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
-use super::{FlagError, Flags, config_file};
+use super::{FlagError, Flags, bounds, config_file};
 
 /// Names had this prefix before etcd 3.6.
 const EXPERIMENTAL: &str = "experimental-";
@@ -61,7 +61,7 @@ fn of_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
     let command = Flags::command().mut_args(|arg| arg.env(None::<&'static str>));
     let is_known = |name: &str| {
         let name = without_prefix(name);
-        left_out(name).is_some() || is_own(&command, name)
+        left_out(name).is_some() || is_own(&command, name) || name.starts_with(bounds::PREFIX)
     };
     let flags = config_file::flags(&text).map_err(refused)?;
     let (known, unknown): (Vec<_>, Vec<_>) =
@@ -119,7 +119,7 @@ fn of_words(
             // The command line wins.
         } else if let Some(flag) = left_out(&name) {
             warnings.extend(look_at(flag, &value)?);
-        } else if is_own(&command, &name) {
+        } else if is_own(&command, &name) || name.starts_with(bounds::PREFIX) {
             own.insert(name, value);
         } else if !NO_FLAGS.contains(&variable.as_str()) {
             warnings.push(format!("{variable} is no flag of etcd: it is ignored"));

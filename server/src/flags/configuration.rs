@@ -25,7 +25,7 @@ impl Flags {
         };
         let initial_cluster = members(&self.cluster())?;
         self.check_own_urls(&initial_cluster)?;
-        Ok(Config {
+        let mut config = Config {
             name: self.name.clone(),
             listen_client: self.client_addresses()?,
             listen_peer: addresses("listen-peer-urls", &self.listen_peer_urls)?,
@@ -60,7 +60,9 @@ impl Flags {
                 store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
                 ..Limits::default()
             },
-        })
+        };
+        self.bounds.set(&mut config)?;
+        Ok(config)
     }
 
     fn client_addresses(&self) -> Result<Vec<SocketAddr>, FlagError> {

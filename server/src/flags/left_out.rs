@@ -115,7 +115,7 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     ),
     switch("enable-grpc-gateway", "true", Warn("JSON is always answered")),
     switch("pre-vote", "true", Warn("members always ask before they campaign")),
-    value("compaction-batch-limit", "1000", Warn("compaction removes 1000 records at a time")),
+    value("compaction-batch-limit", "1000", Warn("set --bound-compaction-records instead")),
     value("compaction-sleep-interval", "10ms", Warn("compaction goes on between writes")),
     switch("enable-v2", "false", NO_V2),
     value("enable-v2v3", "", NO_V2),

@@ -1,0 +1,97 @@
+//! Writes `server/BOUNDS.md`: how much a member takes at a time, and what happens beyond.
+
+use std::fmt::Write as _;
+
+use clap::Parser as _;
+
+use super::size;
+use super::table::{BOUNDS, Bound};
+use crate::config::Config;
+use crate::consensus::INFLIGHT_BYTES_MAX;
+use crate::flags::Flags;
+use crate::limits::PROPOSALS_BYTES_MAX;
+
+const HEAD: &str = "# How much `mettled` takes at a time
+
+Written from the code by a test (`src/flags/bounds/page.rs`). The simulator draws small values for most of these bounds, so
+that a run of a minute meets what lies beyond. Bounds that nothing changes are constants beside their queues, and end in
+`_MAX`.
+
+Every flag is also a variable and a key of `--config-file` ([how](README.md#bounds)). `--bound-inbox-bytes` and
+`--bound-ballast-bytes` take no less than `--max-request-bytes`.
+
+| what | default | flag | beyond |
+|---|--:|---|---|
+";
+
+/// What there is, how much of it, the flag that says so, and what happens with more.
+type Row = (&'static str, String, String, &'static str);
+
+fn with_flags_of_etcd(config: &Config) -> [Row; 5] {
+    let streams = config.limits.client_streams;
+    [
+        (
+            "streams of a client's connection; requests of JSON at a time",
+            if streams == u32::MAX { "any".to_owned() } else { streams.to_string() },
+            "`--max-concurrent-streams`".to_owned(),
+            "wait",
+        ),
+        (
+            "bytes of a request",
+            size(config.max_request_bytes),
+            "`--max-request-bytes`".to_owned(),
+            "`etcdserver: request is too large`",
+        ),
+        (
+            "operations of a transaction",
+            config.max_txn_ops.to_string(),
+            "`--max-txn-ops`".to_owned(),
+            "`etcdserver: too many operations in txn request`",
+        ),
+        (
+            "bytes that can be read in the state",
+            size(config.quota_backend_bytes as usize),
+            "`--quota-backend-bytes`".to_owned(),
+            "`etcdserver: mvcc: database space exceeded`, until there is space and the alarm is disarmed",
+        ),
+        (
+            "learners",
+            config.learners_max.to_string(),
+            "`--max-learners`".to_owned(),
+            "`etcdserver: too many learner members in cluster`",
+        ),
+    ]
+}
+
+fn with_own_flag(bound: &Bound) -> Row {
+    (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
+}
+
+fn constants() -> [Row; 2] {
+    [
+        (
+            "bytes of proposals that wait for their answers",
+            size(PROPOSALS_BYTES_MAX),
+            String::new(),
+            "`etcdserver: too many requests`",
+        ),
+        (
+            "bytes of entries that a follower has not answered",
+            size(INFLIGHT_BYTES_MAX),
+            String::new(),
+            "the next message waits for an answer",
+        ),
+    ]
+}
+
+#[test]
+fn the_page_has_every_bound() {
+    let config = Flags::parse_from(["mettled"]).config().expect("defaults are valid");
+    let own = BOUNDS.iter().map(with_own_flag);
+    let rows = with_flags_of_etcd(&config).into_iter().chain(own).chain(constants());
+    let mut page = HEAD.to_owned();
+    for (what, default, flag, beyond) in rows {
+        writeln!(page, "| {what} | {default} | {flag} | {beyond} |").expect("a text takes all");
+    }
+    expect_test::expect_file!["../../../BOUNDS.md"].assert_eq(&page);
+}

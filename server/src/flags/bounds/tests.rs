@@ -1,0 +1,95 @@
+//! Bounds on the command line, in the environment and in a file.
+
+use super::PREFIX;
+use super::table::BOUNDS;
+use crate::flags::read;
+use crate::limits::{Limits, StoreLimits};
+
+/// The limits of a member that is started so, or why it does not start.
+fn limits(args: &[&str], environment: &[(&str, &str)]) -> Result<Limits, String> {
+    let owned = |text: &&str| (*text).to_owned();
+    let environment = environment.iter().map(|(name, value)| (owned(name), owned(value)));
+    let started = read(args.iter().map(owned), environment).map_err(|error| error.to_string())?;
+    started.flags.config().map(|config| config.limits).map_err(|error| error.to_string())
+}
+
+/// Whoever adds a field to the limits is told here that it has no row.
+#[test]
+fn every_bound_has_one_row() {
+    let mut limits = Limits::default();
+    for bound in BOUNDS {
+        *(bound.field)(&mut limits) = 7_777_777;
+    }
+    let shown = format!("{limits:#?}");
+    let fields = shown.lines().filter_map(|line| line.trim().strip_suffix(',')?.split_once(": "));
+    let (set, left): (Vec<_>, Vec<_>) = fields.partition(|(_, value)| *value == "7777777");
+    assert_eq!(set.len(), BOUNDS.len());
+    let left: Vec<&str> = left.into_iter().map(|(name, _)| name).collect();
+    let others = "client_streams wal_reads_back scrub_after absence_max healthy_after is_redb";
+    assert_eq!(left.join(" "), others);
+}
+
+#[test]
+fn every_flag_takes_its_range_and_no_more() {
+    for bound in BOUNDS {
+        let flag = bound.flag;
+        assert!(flag.starts_with(PREFIX), "{flag}");
+        let given = |value: usize| -> Result<usize, String> {
+            let arg = format!("--{flag}={}", bound.show(value));
+            let mut limits = limits(&["--max-request-bytes=1", &arg], &[])?;
+            Ok(*(bound.field)(&mut limits))
+        };
+        let (least, most) = (*bound.takes.start(), *bound.takes.end());
+        assert_eq!((given(least), given(most)), (Ok(least), Ok(most)), "{flag}");
+        assert!(given(most + 1).unwrap_err().contains("too many"), "{flag}");
+        if least > 0 {
+            assert!(given(least - 1).unwrap_err().contains("too few"), "{flag}");
+        }
+        let usual = *(bound.field)(&mut Limits { store: StoreLimits::USUAL, ..Limits::default() });
+        assert!(usual == usize::MAX || bound.takes.contains(&usual), "{flag}");
+    }
+}
+
+#[test]
+fn the_command_line_wins_bound_by_bound() {
+    let environment = [("ETCD_BOUND_INBOX_BYTES", "8MiB"), ("ETCD_BOUND_TURN_EVENTS", "9")];
+    let given = limits(&["--bound-inbox-bytes", "32MiB"], &environment).unwrap();
+    assert_eq!((given.inbox_bytes, given.turn_events, given.inbox_events), (32 << 20, 9, 4096));
+}
+
+#[test]
+fn a_file_sets_bounds_and_may_not_misspell_them() {
+    let path = std::env::temp_dir().join(format!("mettled-bounds-{}.yml", std::process::id()));
+    let file = format!("--config-file={}", path.display());
+    let texts = ["bound-values-bytes: 1 GiB\nbound-turn-events: 9\n", "bound-turn-event: 9\n"];
+    let [good, misspelt] = texts.map(|text| {
+        std::fs::write(&path, text).unwrap();
+        limits(&[&file], &[])
+    });
+    std::fs::remove_file(&path).unwrap();
+    let (good, misspelt) = (good.unwrap(), misspelt.unwrap_err());
+    assert_eq!((good.store.values_bytes, good.turn_events), (1 << 30, 9));
+    assert!(misspelt.contains("'--bound-turn-events'"), "{misspelt}");
+}
+
+#[test]
+fn a_misspelt_variable_is_refused_with_the_nearest_name() {
+    let error = limits(&[], &[("ETCD_BOUND_INBOX_BYTE", "8MiB")]).unwrap_err();
+    assert!(error.contains("'--bound-inbox-bytes'"), "{error}");
+}
+
+#[test]
+fn errors_name_cause_and_remedy() {
+    let metrics = "--listen-metrics-urls=http://127.0.0.1:1";
+    for (arg, expected) in [
+        ("--bound-segment-bytes=5", "too few for a member to work with; give 1 KiB to 256 MiB"),
+        ("--bound-inbox-bytes=32MB", "a whole number of bytes, alone or with KiB, MiB or GiB"),
+        ("--bound-inbox-events=1KiB", "expected a whole number\n"),
+        ("--bound-inbox-bytes=1MiB", "give at least 1536 KiB, or lower --max-request-bytes"),
+        ("--bound-ballast-bytes=1MiB", "give at least 1536 KiB, or lower --max-request-bytes"),
+        ("--bound-client-connections=1", "would take no connection; give at least 2"),
+    ] {
+        let error = limits(&[arg, metrics], &[]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
