@@ -10,6 +10,8 @@ use crate::planted;
 mod about_member;
 mod answer;
 mod draft;
+#[cfg(test)]
+mod golden;
 mod image;
 mod lease;
 mod member;

@@ -28,6 +28,8 @@
 
 mod allowance;
 mod coming;
+#[cfg(test)]
+mod golden;
 mod head;
 mod inbound;
 mod lease;
