@@ -11,6 +11,7 @@ mod shrinking;
 mod snapshot;
 mod stale;
 mod steps;
+mod versions;
 pub(crate) mod words;
 
 use bytes::Bytes;

@@ -13,3 +13,4 @@ mod rpcs;
 mod strangers;
 mod tasks;
 mod trio;
+mod versions;

@@ -1,0 +1,116 @@
+//! Data directories that earlier programs wrote: a member goes on with each, or refuses it by name.
+//!
+//! `versions/README.md` says what the directories hold, and how to add one.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::lease_client::LeaseClient;
+use mettle_api::mvccpb::KeyValue;
+use mettle_server::platform::real;
+use mettle_server::server;
+use mettle_server::transport::{Channel, Settings};
+use tonic::Status;
+
+use super::boot::{config, folder, free_addr};
+
+/// A value that was put just before the member was killed.
+const TAIL: &[u8] = b"only-in-the-log";
+
+/// A copy of a directory.
+fn unpacked(name: &str) -> PathBuf {
+    let dir = folder(&format!("version-{name}"));
+    std::fs::create_dir_all(&dir).unwrap();
+    let file = format!("{}/tests/it/versions/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let tar = Command::new("tar").args(["-xzf", file.as_str(), "-C"]).arg(&dir).status();
+    assert!(tar.unwrap().success(), "{file}");
+    dir
+}
+
+fn state(dir: &Path) -> Vec<u8> {
+    std::fs::read(dir.join("state.redb")).unwrap()
+}
+
+/// All keys at a revision; 0 for the last.
+async fn all(channel: &Channel, revision: i64) -> Result<Vec<KeyValue>, Status> {
+    let (key, range_end) = ("\0".into(), "\0".into());
+    let request = pb::RangeRequest { key, range_end, revision, ..Default::default() };
+    Ok(KvClient::new(channel.clone()).range(request).await?.into_inner().kvs)
+}
+
+/// The same in words: key and value, the revisions of creation and of the last change, and the version.
+async fn told(channel: &Channel, revision: i64) -> Vec<String> {
+    let tell = |kv: &KeyValue| {
+        let (key, value) = (kv.key.escape_ascii(), kv.value.escape_ascii());
+        format!("{key}={value} {}..{} v{}", kv.create_revision, kv.mod_revision, kv.version)
+    };
+    all(channel, revision).await.unwrap().iter().map(tell).collect()
+}
+
+async fn has_the_history_and_takes_writes(channel: &Channel) {
+    let last = ["a=only-in-the-log 2..8 v4", "b=1 9..9 v1", "leased=1 7..7 v1"];
+    assert_eq!(told(channel, 0).await, last);
+    assert_eq!(told(channel, 6).await, ["a=3 2..5 v3"]);
+    assert_eq!(told(channel, 4).await, ["a=2 2..3 v2", "gone=1 4..4 v1"]);
+    assert_eq!(told(channel, 3).await, ["a=2 2..3 v2"]);
+    let compacted = all(channel, 2).await.unwrap_err();
+    assert!(compacted.message().contains("has been compacted"), "{compacted}");
+
+    let id = all(channel, 0).await.unwrap()[2].lease;
+    let mut leases = LeaseClient::new(channel.clone());
+    let lease = leases.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await;
+    let lease = lease.unwrap().into_inner();
+    assert_eq!(lease.granted_ttl, 100_000_000);
+    assert_eq!(lease.keys, ["leased"]);
+
+    leases.lease_revoke(pb::LeaseRevokeRequest { id }).await.unwrap();
+    let put = pb::PutRequest { key: "a".into(), value: "new".into(), ..Default::default() };
+    KvClient::new(channel.clone()).put(put).await.unwrap();
+    assert_eq!(told(channel, 0).await, ["a=new 2..11 v5", "b=1 9..9 v1"]);
+}
+
+async fn goes_on_with(name: &str) {
+    let dir = unpacked(name);
+    let has_tail = state(&dir).windows(TAIL.len()).any(|bytes| bytes == TAIL);
+    assert!(!has_tail, "the state has the last writes, so the log would not be needed");
+    let config = config(free_addr(), free_addr());
+    let platform = real::platform(&dir).unwrap();
+    let (net, clock) = (platform.net.clone(), platform.clock.clone());
+    let channel = Channel::new(net, clock.clone(), config.listen_client[0], Settings::client_api());
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let member = tokio::spawn(server::run(config, platform, async move {
+        let _ = stopped.await;
+    }));
+    while all(&channel, 0).await.is_err() {
+        assert!(!member.is_finished(), "{:?}", member.await);
+        clock.sleep(Duration::from_millis(20)).await;
+    }
+    has_the_history_and_takes_writes(&channel).await;
+    stop.send(()).unwrap();
+    member.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_member_goes_on_with_an_earlier_state_in_redb() {
+    goes_on_with("65f18c7-redb").await;
+}
+
+#[tokio::test]
+async fn a_member_goes_on_with_an_earlier_state_in_segments() {
+    goes_on_with("a363a93-segments").await;
+}
+
+#[tokio::test]
+async fn a_state_in_a_journal_is_refused_by_name_and_left_as_it_is() {
+    let dir = unpacked("65f18c7-journal");
+    let before = state(&dir);
+    let platform = real::platform(&dir).unwrap();
+    let patience = platform.clock.sleep(Duration::from_mins(1));
+    let ended = server::run(config(free_addr(), free_addr()), platform, patience).await;
+    let text = ended.unwrap_err().to_string();
+    assert!(text.contains("was written with --state-journal"), "{text}");
+    assert!(state(&dir) == before, "the earlier program must find its state again");
+}
