@@ -4,7 +4,11 @@
 
 #![allow(clippy::unwrap_used, reason = "what is not expected ends the comparison")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
+#![allow(clippy::disallowed_methods, reason = "real processes take real time")]
 
+#[cfg(not(madsim))]
+#[path = "../members/mod.rs"]
+mod members;
 #[cfg(not(madsim))]
 mod real;
 

@@ -7,6 +7,9 @@
 #![allow(clippy::disallowed_methods, reason = "real processes take real time")]
 
 #[cfg(not(madsim))]
+#[path = "../members/mod.rs"]
+mod members;
+#[cfg(not(madsim))]
 mod real;
 
 fn main() {

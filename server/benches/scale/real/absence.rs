@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, Setup};
 use super::load::{Load, Pace};
 use super::rows::{Rows, seconds};
+use crate::members::cluster::{Cluster, Setup};
 
 pub(crate) const BEYOND: &str = "the log keeps what a follower lacks, up to 128 MiB in all. A follower that lacks more \
 is sent a snapshot.";

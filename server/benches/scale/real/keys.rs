@@ -8,11 +8,11 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::transport::Channel;
 use rustix::process::Signal;
 
-use super::calls::{self, answer};
-use super::cluster::{Cluster, Setup};
-use super::data;
 use super::load::{Load, Pace};
 use super::rows::{MIB, Rows, mib, ms, seconds};
+use crate::members::calls::{self, answer};
+use crate::members::cluster::{Cluster, Setup};
+use crate::members::data;
 
 pub(crate) const BEYOND: &str = "above `--quota-backend-bytes` (2 GiB by default, raised here) writes are refused with \
 `etcdserver: mvcc: database space exceeded`. When clients have not taken 256 MiB of answers, a range waits and then gets \

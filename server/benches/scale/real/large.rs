@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::calls::{self, PATIENCE};
-use super::cluster::{Cluster, Setup};
-use super::data;
 use super::load::{Figures, Load, Pace};
-use super::process::Space;
 use super::rows::{Rows, mb, mib, seconds};
+use crate::members::calls::{self, PATIENCE};
+use crate::members::cluster::{Cluster, Setup};
+use crate::members::data;
+use crate::members::process::Space;
 
 pub(crate) const BEYOND: &str = "above `--quota-backend-bytes` (2 GiB by default, raised here) writes are refused with \
 `etcdserver: mvcc: database space exceeded`, until there is space and the alarm is disarmed. On a full disk the member \

@@ -7,17 +7,15 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_server::transport::Channel;
 
-use super::calls::answer;
-use super::cluster::{Cluster, Setup};
 use super::rows::{Rows, mib};
+use crate::members::calls::{self, answer};
+use crate::members::cluster::{Cluster, Setup};
 
 pub(crate) const BEYOND: &str = "no bound is set on the number of leases. More were not tried, and neither was keeping \
 all of them alive.";
 
 const LEASES: usize = 100_000;
 const CLIENTS: usize = 50;
-/// No lease runs out while it is measured (s).
-const TTL: i64 = 3600;
 
 pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
     let cluster = Cluster::start(setup, "leases", 1).await;
@@ -35,7 +33,6 @@ pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
 
 async fn grant(mut client: LeaseClient<Channel>, count: usize) {
     for _ in 0..count {
-        let lease = answer(client.lease_grant(pb::LeaseGrantRequest { ttl: TTL, id: 0 })).await;
-        assert_eq!((lease.ttl, lease.error.as_str()), (TTL, ""), "a lease as it was asked for");
+        calls::grant(&mut client).await;
     }
 }

@@ -1,22 +1,28 @@
 //! Puts of random keys that go on beside other work, and how long they took.
 
 use std::fmt::{self, Display, Formatter};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::transport::Channel;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, sleep};
 
-use super::calls::{PATIENCE, within};
-use super::cluster::Cluster;
-use super::data;
 use super::rows::ms;
+use crate::members::calls::{PATIENCE, within};
+use crate::members::cluster::Cluster;
+use crate::members::data;
+use crate::members::latencies::Latencies;
 
 /// Connections that the clients of a closed loop share.
 const CONNECTIONS: usize = 4;
+
+/// The thread that sends the puts that are timed.
+static TIMED: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
 
 /// When a put is sent.
 #[derive(Clone, Copy)]
@@ -39,16 +45,16 @@ impl Load {
     /// Begins to ask a member.
     pub(crate) fn start(self, cluster: &Cluster, member: usize) -> Running {
         let connect = || KvClient::new(cluster.channel(member));
-        let (timed, began) = (cluster.timed(), Instant::now());
+        let began = Instant::now();
         let stop = Arc::new(AtomicBool::new(false));
         let tasks: Vec<JoinHandle<Vec<Put>>> = match self.pace {
             Pace::Clients(count) => {
                 let shared: [KvClient<Channel>; CONNECTIONS] = std::array::from_fn(|_| connect());
                 let clients = (0..count).map(|number| shared[number % CONNECTIONS].clone());
-                clients.map(|kv| timed.spawn(self.closed_loop(kv, Arc::clone(&stop)))).collect()
+                clients.map(|kv| TIMED.spawn(self.closed_loop(kv, Arc::clone(&stop)))).collect()
             }
             Pace::PerSecond(rate) => {
-                vec![timed.spawn(self.open_loop(connect(), rate, Arc::clone(&stop)))]
+                vec![TIMED.spawn(self.open_loop(connect(), rate, Arc::clone(&stop)))]
             }
         };
         Running { began, stop, tasks }
@@ -150,14 +156,9 @@ impl Puts {
     pub(crate) fn between(&self, from: Instant, to: Instant) -> Figures {
         let puts: Vec<&Put> =
             self.all.iter().filter(|put| put.answered >= from && put.sent <= to).collect();
-        let mut times: Vec<Duration> = puts.iter().map(|put| put.answered - put.sent).collect();
-        assert!(!times.is_empty(), "no put was sent");
-        times.sort_unstable();
         let done = puts.iter().filter(|put| put.revision.is_ok() && put.answered <= to).count();
         Figures {
-            median: times[times.len() / 2],
-            p99: times[times.len() * 99 / 100],
-            longest: times[times.len() - 1],
+            times: Latencies::of(puts.iter().map(|put| put.answered - put.sent).collect()),
             per_second: done as f64 / (to - from).as_secs_f64(),
             failures: puts.iter().filter_map(|put| put.revision.clone().err()).collect(),
         }
@@ -166,9 +167,7 @@ impl Puts {
 
 /// How puts did. Those that failed count with the time they took.
 pub(crate) struct Figures {
-    median: Duration,
-    p99: Duration,
-    longest: Duration,
+    times: Latencies,
     pub(crate) per_second: f64,
     failures: Vec<String>,
 }
@@ -177,14 +176,15 @@ impl Figures {
     /// These figures as a text, with their p99 as a multiple of an earlier one; and whether no put failed and the
     /// multiple is at most `bar`.
     pub(crate) fn against(&self, before: &Figures, bar: f64) -> (String, bool) {
-        let ratio = self.p99.div_duration_f64(before.p99);
+        let ratio = self.times.p99.div_duration_f64(before.times.p99);
         (format!("**{ratio:.2}x**: {self}"), ratio <= bar && self.failures.is_empty())
     }
 }
 
 impl Display for Figures {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let [median, p99, longest] = [self.median, self.p99, self.longest].map(ms);
+        let [median, p99, longest] =
+            [self.times.median, self.times.p99, self.times.longest].map(ms);
         write!(f, "p99 {p99}, median {median}, longest {longest}")?;
         write!(f, ", {:.0} puts a second", self.per_second)?;
         if let Some(why) = self.failures.first() {

@@ -3,15 +3,11 @@
 //! Two threads ask. One sends only the puts that are timed, so that no put waits for the client to read a list.
 
 mod absence;
-mod calls;
-mod cluster;
-mod data;
 mod keys;
 mod large;
 mod leases;
 mod load;
 mod page;
-mod process;
 mod rows;
 mod streams;
 mod values;
@@ -23,9 +19,13 @@ use clap::{Parser, ValueEnum, value_parser};
 use real_tokio::signal::unix::{SignalKind, signal};
 use tokio::runtime::Builder;
 
-use cluster::Setup;
+use crate::members::cluster::Setup;
+use crate::members::data;
 use page::Page;
 use rows::Rows;
+
+/// No part comes near this quota.
+const QUOTA_BYTES: u64 = 1 << 40;
 
 /// What can be measured by itself.
 #[derive(Clone, Copy, ValueEnum)]
@@ -112,13 +112,13 @@ struct Arguments {
 /// Ends with 1 if a step has failed or a signal has come. A bar that is missed is a figure, and no failure.
 pub(crate) fn measure_all() {
     let arguments = Arguments::parse();
-    let timed = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let mut flags = vec![format!("--quota-backend-bytes={QUOTA_BYTES}")];
+    flags.extend_from_slice(&arguments.flag);
     let own_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("scale");
     let setup = Setup {
         server: arguments.server.clone(),
-        flags: arguments.flag.clone(),
+        flags,
         dir: arguments.dir.clone().unwrap_or(own_dir),
-        timed: timed.handle().clone(),
     };
     eprintln!("the logs of the members are in {}", setup.dir.display());
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
@@ -147,7 +147,7 @@ async fn measure_parts(arguments: &Arguments, setup: &Setup) -> bool {
         let rows = Rows::default();
         part.measure(arguments, setup, &rows).await;
         is_whole &= !rows.has_failure();
-        let section = page::section(part.name(), &setup.flags, &rows.table(), part.beyond());
+        let section = page::section(part.name(), &arguments.flag, &rows.table(), part.beyond());
         if let Some(file) = &arguments.write {
             let mut page = Page::read(file);
             page.replace(&section);

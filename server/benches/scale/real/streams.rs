@@ -1,4 +1,4 @@
-//! Watch streams, and the events that come on them while puts go on.
+//! The events that come on watch streams while puts go on.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -6,45 +6,13 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt as _;
 use futures_util::stream::select_all;
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::watch_client::WatchClient;
-use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_server::transport::Channel;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
-use super::calls::{PATIENCE, answer};
-use super::cluster::Cluster;
 use super::load::{Load, Puts};
-
-/// A stream to the first member, on a connection of its own.
-pub(crate) struct Watching {
-    answers: Streaming<pb::WatchResponse>,
-    /// The stream and its connection stay open as long as these two are held.
-    _requests: mpsc::UnboundedSender<pb::WatchRequest>,
-    _client: WatchClient<Channel>,
-}
-
-impl Watching {
-    /// Waits until all watchers are created.
-    pub(crate) async fn open(cluster: &Cluster, watchers: Vec<pb::WatchCreateRequest>) -> Watching {
-        let count = watchers.len();
-        let (requests, sent) = mpsc::unbounded_channel();
-        for watcher in watchers {
-            let request_union = Some(RequestUnion::CreateRequest(watcher));
-            requests.send(pb::WatchRequest { request_union }).unwrap();
-        }
-        let mut client = WatchClient::new(cluster.channel(0));
-        let mut answers = answer(client.watch(UnboundedReceiverStream::new(sent))).await;
-        for _ in 0..count {
-            let said = timeout(PATIENCE, answers.message()).await.expect("a watcher is created");
-            let said = said.unwrap().expect("the stream goes on");
-            assert!(said.created && !said.canceled, "no watcher: {}", said.cancel_reason);
-        }
-        Watching { answers, _requests: requests, _client: client }
-    }
-}
+use crate::members::calls::PATIENCE;
+use crate::members::cluster::Cluster;
+use crate::members::watching::Watching;
 
 /// What came on all streams.
 #[derive(Default)]

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::calls::{self, PATIENCE};
-use super::cluster::{Cluster, Setup};
 use super::load::{Load, Pace};
 use super::rows::{Rows, mb, seconds};
+use crate::members::calls::{self, PATIENCE};
+use crate::members::cluster::{Cluster, Setup};
 
 pub(crate) const BEYOND: &str = "a request above `--max-request-bytes` (1536 KiB) gets `etcdserver: request is too \
 large`. With 64 MiB of entries that are not applied, a leader lets proposals wait and a follower takes no entries. When \

@@ -4,11 +4,13 @@ use std::time::{Duration, Instant};
 
 use mettle_api::etcdserverpb as pb;
 
-use super::cluster::{Cluster, Setup};
-use super::data;
 use super::load::{Load, Pace};
 use super::rows::{Rows, mib, ms, seconds};
-use super::streams::{Events, Watching, follow};
+use super::streams::{Events, follow};
+use crate::members::cluster::{Cluster, Setup};
+use crate::members::data;
+use crate::members::latencies::Latencies;
+use crate::members::watching::Watching;
 
 pub(crate) const BEYOND: &str = "when 128 responses or 1 MiB wait for a stream, its watchers are behind, and read \
 history when there is room. When 64 MiB wait for all streams together, a stream is given one small response at a time. \
@@ -56,7 +58,7 @@ async fn many(setup: &Setup, rows: &Rows) {
     let share = WATCHERS / CONNECTIONS;
     for first in (0..WATCHERS).step_by(share) {
         let watchers = (first..first + share).map(|number| of_prefix(number % PREFIXES)).collect();
-        streams.push(Watching::open(&cluster, watchers).await);
+        streams.push(Watching::open(cluster.channel(0), watchers).await);
     }
     let took = seconds(began.elapsed());
     let memory = mib(cluster.memory_at_rest().await);
@@ -72,7 +74,7 @@ async fn one_key(setup: &Setup, rows: &Rows) {
     let watcher = pb::WatchCreateRequest { key: data::key(0), ..Default::default() };
     let mut streams = Vec::new();
     for _ in 0..10 {
-        streams.push(Watching::open(&cluster, vec![watcher.clone(); 100]).await);
+        streams.push(Watching::open(cluster.channel(0), vec![watcher.clone(); 100]).await);
     }
     let load = Load { pace: Pace::Clients(1), keys: 1, value_bytes: 256 };
     let process = cluster.process(0);
@@ -96,7 +98,7 @@ async fn slow_readers(setup: &Setup, rows: &Rows) {
     rows.tell("puts, no readers", "4 KiB, 1,000 a second for 20 s", &measured);
     let mut streams = Vec::new();
     for _ in 0..=SLOW_READERS {
-        streams.push(Watching::open(&cluster, vec![of_everything()]).await);
+        streams.push(Watching::open(cluster.channel(0), vec![of_everything()]).await);
     }
     process.forget_peak();
     // Only the last stream is read.
@@ -104,7 +106,7 @@ async fn slow_readers(setup: &Setup, rows: &Rows) {
     let tried = "the same, while 300 connections watch everything and never read";
     let measured = format!("{}; peak of memory {}", puts.figures(), mib(process.peak()));
     rows.tell("slow readers", tried, &measured);
-    let mut delays: Vec<Duration> = puts
+    let delays: Vec<Duration> = puts
         .acknowledged()
         .into_iter()
         .filter_map(|(revision, answered)| {
@@ -112,9 +114,9 @@ async fn slow_readers(setup: &Setup, rows: &Rows) {
         })
         .collect();
     assert!(!delays.is_empty(), "the watcher that reads got no event");
-    delays.sort_unstable();
     let came = delays.len();
-    let (p99, longest) = (ms(delays[came * 99 / 100]), ms(delays[came - 1]));
+    let delays = Latencies::of(delays);
+    let (p99, longest) = (ms(delays.p99), ms(delays.longest));
     let measured = format!("{came} of {} events; p99 {p99}, longest {longest}", events.due);
     let tried = "one more watcher of everything, which reads; from a put's answer to its event";
     let met = came == events.due && events.count == came;

@@ -12,7 +12,6 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::platform::{Platform, real};
 use mettle_server::transport::{Channel, Settings};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::runtime::Handle;
 use tokio::time::sleep;
 
 use super::calls::{self, answer, within};
@@ -23,22 +22,19 @@ use super::process::Process;
 const PATIENCE: Duration = Duration::from_mins(10);
 /// What was written is in the state's file after so long.
 const AT_REST_AFTER: Duration = Duration::from_secs(5);
-/// No part comes near this quota.
-const QUOTA_BYTES: u64 = 1 << 40;
 
-/// What all clusters share.
+/// How members are started.
 #[derive(Clone)]
 pub(crate) struct Setup {
+    /// The program `mettled`, or `etcd`.
     pub(crate) server: PathBuf,
     pub(crate) flags: Vec<String>,
     pub(crate) dir: PathBuf,
-    /// The thread that sends the puts that are timed.
-    pub(crate) timed: Handle,
 }
 
 pub(crate) struct Cluster {
     setup: Setup,
-    name: &'static str,
+    name: String,
     /// Holds the data directories.
     dir: PathBuf,
     platform: Platform,
@@ -56,11 +52,11 @@ struct Member {
 
 impl Cluster {
     /// Starts `size` members and waits until all of them serve.
-    pub(crate) async fn start(setup: &Setup, name: &'static str, size: usize) -> Cluster {
+    pub(crate) async fn start(setup: &Setup, name: &str, size: usize) -> Cluster {
         let dir = setup.dir.join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let platform = real::platform(&dir.join("client")).unwrap();
-        let setup = setup.clone();
+        let (setup, name) = (setup.clone(), name.to_owned());
         let mut cluster = Cluster { setup, name, dir, platform, members: vec![], founders: size };
         cluster.declare(size);
         for n in 0..size {
@@ -113,7 +109,6 @@ impl Cluster {
             .arg(format!("--initial-advertise-peer-urls=http://{peer}"))
             .arg(format!("--initial-cluster={}", initial.join(",")))
             .arg(format!("--initial-cluster-state={state}"))
-            .arg(format!("--quota-backend-bytes={QUOTA_BYTES}"))
             .args(&self.setup.flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
@@ -211,8 +206,13 @@ impl Cluster {
         Channel::new(net, clock, self.members[n].client, Settings::client_api())
     }
 
-    pub(crate) fn timed(&self) -> &Handle {
-        &self.setup.timed
+    pub(crate) fn client_addr(&self, n: usize) -> SocketAddr {
+        self.members[n].client
+    }
+
+    /// Processor time of all members together.
+    pub(crate) fn cpu(&self) -> Duration {
+        (0..self.members.len()).map(|n| self.process(n).cpu()).sum()
     }
 
     pub(crate) fn process(&self, n: usize) -> Process {

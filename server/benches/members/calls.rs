@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_server::transport::Channel;
 use tokio::time::timeout;
@@ -11,6 +12,8 @@ use tonic::{Response, Status};
 
 /// How long a call may take.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
+/// No lease runs out while it is measured (s).
+pub(crate) const TTL: i64 = 3600;
 
 /// The answer to a call, or why none came in time.
 pub(crate) async fn within<T>(
@@ -32,6 +35,13 @@ pub(crate) async fn answer<T>(call: impl Future<Output = Result<Response<T>, Sta
 pub(crate) async fn status(channel: Channel) -> Result<pb::StatusResponse, String> {
     let mut maintenance = MaintenanceClient::new(channel);
     within(PATIENCE, maintenance.status(pb::StatusRequest {})).await
+}
+
+/// Asks for a lease, which nobody gives back; answers its id.
+pub(crate) async fn grant(client: &mut LeaseClient<Channel>) -> i64 {
+    let lease = answer(client.lease_grant(pb::LeaseGrantRequest { ttl: TTL, id: 0 })).await;
+    assert_eq!((lease.ttl, lease.error.as_str()), (TTL, ""), "a lease as it was asked for");
+    lease.id
 }
 
 /// The revision that a member has applied.
