@@ -81,24 +81,6 @@ pub(crate) fn soak(root: &Path, item: Option<&str>, seeds: Option<&str>) -> bool
     said("soak", &args, command.status())
 }
 
-/// `mettled` beside a real etcd; writes the page with the figures.
-pub(crate) fn compare(root: &Path, peer: &Path, seconds: u64) -> bool {
-    let Some(folder) = peer.canonicalize().ok().filter(|peer| peer.ends_with("etcd")) else {
-        anstream::eprintln!("ci: {} is no program called etcd", peer.display());
-        return false;
-    };
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let first = folder.parent().map(Path::to_owned);
-    let folders = first.into_iter().chain(std::env::split_paths(&path));
-    let (seconds, page) = (seconds.to_string(), root.join("server/BENCHMARKS.md"));
-    let page = page.to_string_lossy();
-    let bench = ["bench", "--package", "mettle-server", "--bench", "compare", "--"];
-    let args = [&bench[..], &["--seconds", &seconds, "--write", &page]].concat();
-    let mut command = cargo(root);
-    command.args(&args).env("PATH", std::env::join_paths(folders).unwrap_or(path));
-    said("compare", &args, command.status())
-}
-
 /// How far `mettled` can be taken, in all parts or in some; writes their sections of the page.
 pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     let page = root.join("server/SCALE.md");
@@ -134,7 +116,7 @@ pub(crate) fn same(root: &Path) -> bool {
 }
 
 #[allow(clippy::print_stderr, reason = "a command for people")]
-fn run(root: &Path, what: &str, args: &[&str]) -> bool {
+pub(crate) fn run(root: &Path, what: &str, args: &[&str]) -> bool {
     anstream::eprintln!("ci: {what}");
     said(what, args, cargo(root).args(args).status())
 }

@@ -2,6 +2,7 @@
 
 mod cargo;
 mod clients;
+mod compare;
 mod fresh;
 mod fuzz;
 mod nightly;
@@ -45,15 +46,10 @@ enum Verb {
     },
     /// Fresh seeds, planted bugs, kept plans and real processes, for so many hours; see ci/nightly/README.md
     Nightly(nightly::NightlyArgs),
-    /// Asks `mettled` and a real etcd for the same work in turn, and writes server/BENCHMARKS.md
-    Compare {
-        /// The program `etcd`, with `etcdctl` beside it or on the PATH
-        #[arg(long, value_name = "PATH")]
-        peer: PathBuf,
-        /// Seconds for which each server is asked each time
-        #[arg(long, default_value_t = 4)]
-        seconds: u64,
-    },
+    /// Asks `mettled` and real etcds for the same work in turn, and writes server/BENCHMARKS.md
+    ///
+    /// With `--server`, `--work`, `--members` or `--clients` the figures are printed, and the page stays.
+    Compare(compare::CompareArgs),
     /// Takes `mettled` to many keys, a large store, many watchers and long values, and writes server/SCALE.md
     Scale {
         /// Parts among keys, large, watchers, values, absence and leases; the rest of the page stays
@@ -92,7 +88,7 @@ fn main() -> ExitCode {
                 && (item.is_some() || fresh::sweep(&root, fresh::MANY))
         }
         Verb::Nightly(args) => nightly::run(&root, &args),
-        Verb::Compare { peer, seconds } => cargo::compare(&root, &peer, seconds),
+        Verb::Compare(args) => compare::run(&root, &args),
         Verb::Scale { parts } => cargo::scale(&root, parts.as_deref()),
         Verb::Clients { server } => clients::run(&root, &server),
         Verb::Fuzz(args) => fuzz::run(&root, &args),

@@ -49,11 +49,15 @@ pub(crate) fn key(number: u64) -> Bytes {
     format!("{PREFIX}{number:08x}").into()
 }
 
+/// So many random bytes.
+pub(crate) fn value(bytes: usize) -> Bytes {
+    let from = random_below((NOISE.len() - bytes) as u64) as usize;
+    NOISE.slice(from..from + bytes)
+}
+
 /// A put of random bytes.
 pub(crate) fn put(number: u64, value_bytes: usize) -> pb::PutRequest {
-    let from = random_below((NOISE.len() - value_bytes) as u64) as usize;
-    let value = NOISE.slice(from..from + value_bytes);
-    pb::PutRequest { key: key(number), value, ..Default::default() }
+    pb::PutRequest { key: key(number), value: value(value_bytes), ..Default::default() }
 }
 
 /// A read of all keys from one on.

@@ -1,4 +1,4 @@
-//! What clients ask of leases: to be granted one, and to keep one alive.
+//! A client that keeps a lease alive.
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
@@ -7,16 +7,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
-/// No lease runs out while servers are compared (s).
-const TTL: i64 = 3600;
-
-/// Asks for leases, which nobody gives back.
-pub(crate) async fn grant(client: &mut LeaseClient<Channel>) -> i64 {
-    let asked = pb::LeaseGrantRequest { ttl: TTL, id: 0 };
-    let lease = client.lease_grant(asked).await.unwrap().into_inner();
-    assert_eq!((lease.ttl, lease.error.as_str()), (TTL, ""));
-    lease.id
-}
+use crate::members::calls::{TTL, grant};
 
 /// A lease, and the stream on which its owner keeps it alive.
 pub(crate) struct Owned {

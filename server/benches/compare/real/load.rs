@@ -1,7 +1,6 @@
 //! Clients that ask, wait for the answer, look at it and ask again.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -11,12 +10,17 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::etcdserverpb::request_op::Request;
-use mettle_server::platform::Clock;
 use mettle_server::transport::Channel;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use super::{VALUE_BYTES, lease, snapshot};
+use super::{lease, snapshot};
+use crate::members::calls::{self, PATIENCE};
+use crate::members::cluster::Cluster;
+use crate::members::data;
 
+/// Values are as long as a small object of Kubernetes.
+const VALUE_BYTES: usize = 256;
 /// Connections that the clients share.
 const CONNECTIONS: usize = 4;
 
@@ -48,57 +52,66 @@ impl Work {
             Work::Snapshot => "snapshot of 100 MB",
         }
     }
+
+    pub(crate) fn has_one_client(self) -> bool {
+        self == Work::Snapshot
+    }
 }
 
-/// So many clients, for so long.
+/// What a row asks of each server.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
+    pub(crate) members: usize,
     pub(crate) work: Work,
     pub(crate) clients: usize,
-    pub(crate) duration: Duration,
 }
 
 impl Load {
     /// The clients, each with its key in the store and one answer.
-    pub(crate) async fn clients(&self, connect: impl Fn(usize) -> Channel) -> Vec<Client> {
-        let connections: Vec<Channel> = (0..CONNECTIONS).map(connect).collect();
+    pub(crate) async fn connect(self, cluster: &Cluster, leader: usize) -> Vec<Client> {
+        // Who leads is chance, so the count begins at the leader.
+        let connections: Vec<Channel> =
+            (0..CONNECTIONS).map(|n| cluster.channel((leader + n) % self.members)).collect();
         let mut clients = Vec::new();
         for number in 0..self.clients {
-            let key = format!("/registry/pods/default/{number:06}").into();
             let connection = &connections[number % CONNECTIONS];
             let mut client = Client {
                 kv: KvClient::new(connection.clone()),
                 leases: LeaseClient::new(connection.clone()),
                 maintenance: MaintenanceClient::new(connection.clone()),
-                key,
+                key: data::key(number as u64),
                 revision: 0,
                 lease: None,
             };
             client.put().await;
-            client.ask(self.work).await;
+            let mut uncounted = Vec::new();
+            let first = Box::pin(client.ask(self.work, &mut uncounted));
+            timeout(PATIENCE, first).await.expect("the first call is answered");
             clients.push(client);
         }
         clients
     }
 
-    /// How long each call of these clients took.
-    pub(crate) async fn run(&self, clients: Vec<Client>, clock: &Arc<dyn Clock>) -> Vec<Duration> {
+    /// Lets the clients ask for so long; answers how long each call took.
+    pub(crate) async fn run(self, clients: &mut Vec<Client>, duration: Duration) -> Vec<Duration> {
+        let (work, end) = (self.work, Instant::now() + duration);
         let mut asking = JoinSet::new();
-        for mut client in clients {
-            let (work, clock, end) = (self.work, clock.clone(), clock.now() + self.duration);
+        for mut client in clients.drain(..) {
             asking.spawn(async move {
                 let mut latencies = Vec::new();
-                let mut began = clock.now();
-                while began < end {
-                    client.ask(work).await;
-                    let now = clock.now();
-                    latencies.push(now - began);
-                    began = now;
+                while Instant::now() < end {
+                    client.ask(work, &mut latencies).await;
                 }
-                latencies
+                (client, latencies)
             });
         }
-        asking.join_all().await.concat()
+        let ended = timeout(duration + PATIENCE, asking.join_all()).await;
+        let mut all = Vec::new();
+        for (client, latencies) in ended.expect("every call is answered") {
+            clients.push(client);
+            all.extend(latencies);
+        }
+        all
     }
 }
 
@@ -115,22 +128,25 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    async fn ask(&mut self, work: Work) {
+    /// Asks once, and notes how long the answer took.
+    async fn ask(&mut self, work: Work, latencies: &mut Vec<Duration>) {
+        let began = Instant::now();
         match work {
             Work::Put => self.put().await,
             Work::Swap => self.swap().await,
             Work::Range => self.range().await,
-            Work::Grant => drop(lease::grant(&mut self.leases).await),
+            Work::Grant => drop(calls::grant(&mut self.leases).await),
             Work::KeepAlive => match &mut self.lease {
                 Some(lease) => lease.renew().await,
                 None => self.lease = Some(lease::Owned::begin(&mut self.leases).await),
             },
             Work::Snapshot => snapshot::take(&mut self.maintenance).await,
         }
+        latencies.push(began.elapsed());
     }
 
     fn request(&self) -> pb::PutRequest {
-        let value = vec![b'v'; VALUE_BYTES].into();
+        let value = data::value(VALUE_BYTES);
         pb::PutRequest { key: self.key.clone(), value, ..Default::default() }
     }
 

@@ -1,0 +1,41 @@
+//! The bars that `mettled` is to meet beside etcd, and the rows that miss them.
+
+use super::load::{Load, Work};
+use super::table::Row;
+
+/// One line in Markdown for each bar.
+pub(crate) fn lines(rows: &[Row]) -> String {
+    let is_busy = |load: Load| {
+        matches!(load.work, Work::Put | Work::Swap | Work::Range)
+            && matches!(load.clients, 16 | 64 | 256)
+    };
+    let is_single_put = |load: Load| load.work == Work::Put && load.clients == 1;
+    let busy: Vec<&Row> = rows.iter().filter(|row| is_busy(row.load)).collect();
+    let single: Vec<&Row> = rows.iter().filter(|row| is_single_put(row.load)).collect();
+    [
+        line("CPU at most 0.6 of etcd's", &busy, Row::cpu_ratio, |ratio| ratio <= 0.6),
+        line("Calls at least 1.3 times etcd's", &busy, Row::calls_ratio, |ratio| ratio >= 1.3),
+        line("p99 at most etcd's", &busy, Row::p99_ratio, |ratio| ratio <= 1.0),
+        line("Median of one client's put at most etcd's", &single, Row::median_ratio, |ratio| {
+            ratio <= 1.0
+        }),
+    ]
+    .concat()
+}
+
+fn line(bar: &str, rows: &[&Row], ratio: fn(&Row) -> f64, is_met: fn(f64) -> bool) -> String {
+    if rows.is_empty() {
+        return format!("- **{bar}**: not measured.\n");
+    }
+    let mut missed = Vec::new();
+    for &row in rows {
+        let (Load { members, work, clients }, ratio) = (row.load, ratio(row));
+        if !is_met(ratio) {
+            missed.push(format!("{} {members}/{clients} ({ratio:.3})", work.name()));
+        }
+    }
+    let (met, all) = (rows.len() - missed.len(), rows.len());
+    let misses =
+        if missed.is_empty() { String::new() } else { format!(" Missed: {}.", missed.join(", ")) };
+    format!("- **{bar}**: met in {met} of {all} rows.{misses}\n")
+}
