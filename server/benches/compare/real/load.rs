@@ -14,6 +14,7 @@ use mettle_server::transport::Channel;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::watch::Watchers;
 use super::{lease, snapshot};
 use crate::members::calls::{self, PATIENCE};
 use crate::members::cluster::Cluster;
@@ -37,6 +38,8 @@ pub(crate) enum Work {
     Grant,
     /// A lease is renewed, on a stream of its owner.
     KeepAlive,
+    /// A value is written, and 1,000 watchers of its key are told.
+    Watch,
     /// The whole store is sent, as for `etcdctl snapshot save`.
     Snapshot,
 }
@@ -49,12 +52,13 @@ impl Work {
             Work::Range => "linearizable range",
             Work::Grant => "lease grant",
             Work::KeepAlive => "lease keep-alive",
+            Work::Watch => "event for 1,000 watchers",
             Work::Snapshot => "snapshot of 100 MB",
         }
     }
 
     pub(crate) fn has_one_client(self) -> bool {
-        self == Work::Snapshot
+        matches!(self, Work::Watch | Work::Snapshot)
     }
 }
 
@@ -82,8 +86,12 @@ impl Load {
                 key: data::key(number as u64),
                 revision: 0,
                 lease: None,
+                watchers: None,
             };
             client.put().await;
+            if self.work == Work::Watch {
+                client.watchers = Some(Watchers::open(cluster, leader, client.key.clone()).await);
+            }
             let mut uncounted = Vec::new();
             let first = Box::pin(client.ask(self.work, &mut uncounted));
             timeout(PATIENCE, first).await.expect("the first call is answered");
@@ -125,10 +133,12 @@ pub(crate) struct Client {
     revision: i64,
     /// The lease that is kept alive.
     lease: Option<lease::Owned>,
+    /// Those who watch the key.
+    watchers: Option<Watchers>,
 }
 
 impl Client {
-    /// Asks once, and notes how long the answer took.
+    /// Asks once, and notes how long the answer took. With watchers, each event counts as an answer.
     async fn ask(&mut self, work: Work, latencies: &mut Vec<Duration>) {
         let began = Instant::now();
         match work {
@@ -140,6 +150,12 @@ impl Client {
                 Some(lease) => lease.renew().await,
                 None => self.lease = Some(lease::Owned::begin(&mut self.leases).await),
             },
+            Work::Watch => {
+                let put = self.request();
+                let watchers = self.watchers.as_mut().expect("they came with the client");
+                latencies.extend(watchers.follow(&mut self.kv, put).await);
+                return;
+            }
             Work::Snapshot => snapshot::take(&mut self.maintenance).await,
         }
         latencies.push(began.elapsed());

@@ -6,6 +6,7 @@ mod load;
 mod snapshot;
 mod table;
 mod turns;
+mod watch;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

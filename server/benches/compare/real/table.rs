@@ -66,6 +66,7 @@ All servers run on one machine, with the clients. For a row each server is asked
 `mettled` is measured once for all tables. Ratios count, since machines differ.
 
 - **Work**: a `put` of a value of 256 bytes; Kubernetes' `compare and swap`, a transaction that writes unless somebody changed the key; a `linearizable range` of one key; a `lease grant`; a `lease keep-alive` on a stream of the client; a `snapshot of 100 MB`, in 50,000 values, as `etcdctl snapshot save` asks for it. Every answer is checked.
+- **Watchers**: 1,000 watch one key, on 10 connections to the leader. One client puts 256 bytes, and puts again when all have their event. In this row each event counts as a call, and its latency runs from the sending of the put. Every event is checked.
 - **Clients**: they share four connections, which go to the members in turn. The first goes to the leader, so one client asks the leader.
 - **CPU**: processor time of all members together for a call. Below 1 the ratio is in our favour. What a server spends between its turns counts too.
 - **Calls**: above 1 the ratio is in our favour.
