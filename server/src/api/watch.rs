@@ -189,7 +189,7 @@ fn to_wire(header: pb::ResponseHeader, response: WatchResponse) -> pb::WatchResp
         }
         WatchBody::Progress => wire,
         WatchBody::Events { events, fragment } => {
-            let events = events.into_iter().map(Into::into).collect();
+            let events = events.iter().map(|event| event.to_event().into()).collect();
             pb::WatchResponse { events, fragment, ..wire }
         }
     }

@@ -31,13 +31,6 @@ pub trait Readers {
     fn are_full(&self) -> bool;
 }
 
-impl History {
-    /// The changes from a revision on.
-    pub fn from(&self, revision: i64) -> impl Iterator<Item = &Changes> {
-        self.changes[self.changes.partition_point(|(main, _)| *main < revision)..].iter()
-    }
-}
-
 impl Store {
     /// Changes that readers take from one revision to another, both included.
     ///

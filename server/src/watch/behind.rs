@@ -5,12 +5,12 @@
 
 use super::hub::Hub;
 use super::message::WatchBody;
-use super::stream::{event_bytes, held_bytes};
+use super::shared::{SharedChanges, SharedEvent, held_bytes};
 use super::synced::Name;
 use super::watcher::Watcher;
 use crate::command::KeyRange;
 use crate::limits::WatchLimits;
-use crate::mvcc::{Changes, Event, History, Readers, Store, StoreError};
+use crate::mvcc::{History, Readers, Store, StoreError};
 use crate::{planted, probe};
 
 /// What is read before it is handed out is such a part of what may wait for all streams.
@@ -187,11 +187,21 @@ impl Hub {
 
     /// Hands out what the store had.
     pub fn found(&mut self, found: Found) {
-        let each = found
-            .0
-            .iter()
-            .flat_map(|(history, watchers)| watchers.iter().map(move |behind| (history, behind)));
-        for (history, &Behind { name, number, next, .. }) in each {
+        for (history, watchers) in found.0 {
+            let mut changes = Vec::with_capacity(history.changes.len());
+            for (revision, events) in history.changes {
+                let mut shared = Vec::with_capacity(events.len());
+                shared.extend(events.into_iter().map(|e| self.sharing.share(e, watchers.len())));
+                changes.push((revision, shared));
+            }
+            self.hand_out(&changes, history.next, &watchers);
+        }
+        self.check_after_call();
+    }
+
+    /// Feeds watchers from a stretch of history that ends before the revision `end`.
+    fn hand_out(&mut self, changes: &[SharedChanges], end: i64, watchers: &[Behind]) {
+        for &Behind { name, number, next, .. } in watchers {
             let stream = self.streams.get(&name.0);
             let watcher = stream.and_then(|stream| stream.watchers.get(&name.1));
             // The client may have left meanwhile, or cancelled the watcher.
@@ -200,9 +210,9 @@ impl Hub {
                 continue;
             };
             assert_eq!(watcher.next, next, "nobody else serves {name:?} meanwhile");
-            self.feed(name, history.from(next), history.next);
+            let told = changes.partition_point(|(revision, _)| *revision < next);
+            self.feed(name, changes[told..].iter(), end);
         }
-        self.check_after_call();
     }
 
     /// Who is behind and has room, each in its turn.
@@ -220,7 +230,7 @@ impl Hub {
     }
 
     /// Queues changes up to the revision `end`, several revisions to a response, as far as there is room.
-    fn feed<'e>(&mut self, name: Name, changes: impl Iterator<Item = &'e Changes>, end: i64) {
+    fn feed<'e>(&mut self, name: Name, changes: impl Iterator<Item = &'e SharedChanges>, end: i64) {
         let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
         if !stream.may_be_fed(&self.limits) {
             probe!("watcher not fed for want of room");
@@ -265,21 +275,21 @@ fn history_bytes(history: &History) -> usize {
 
 /// What the watcher wants of the next revisions, until that is enough for one response.
 fn take_response<'e>(
-    pending: &mut std::iter::Peekable<impl Iterator<Item = &'e Changes>>,
+    pending: &mut std::iter::Peekable<impl Iterator<Item = &'e SharedChanges>>,
     watcher: &Watcher,
     response_bytes: usize,
-) -> Vec<Event> {
+) -> Vec<SharedEvent> {
     let mut events = Vec::new();
     let mut bytes = 0;
     while bytes < response_bytes {
         let Some((_, changes)) = pending.next() else { break };
         let all = planted!("M21");
-        let inside = changes.iter().filter(|event| watcher.request.range.contains(&event.kv.key));
+        let inside = changes.iter().filter(|event| watcher.request.range.contains(&event.kv().key));
         let wanted =
             inside.filter_map(|event| watcher.filter(event).or_else(|| all.then(|| event.clone())));
         let before = events.len();
         events.extend(wanted);
-        bytes += events[before..].iter().map(event_bytes).sum::<usize>();
+        bytes += events[before..].iter().map(SharedEvent::wire_bytes).sum::<usize>();
     }
     events
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use super::recent::Recent;
+use super::shared::{SharedEvent, Sharing};
 use super::stream::{Stream, StreamId};
 use super::synced::{Name, Synced};
 use super::watcher::Watcher;
@@ -33,6 +34,7 @@ pub struct Hub {
     pub(super) unsynced: BTreeSet<Name>,
     /// What the last revisions changed.
     pub(super) recent: Recent,
+    pub(super) sharing: Sharing,
     /// The last revision with an event that [lacks the key before](Event::lacks_previous).
     pub(super) lacking: i64,
     /// Watchers that ask for the key before.
@@ -64,6 +66,7 @@ impl Hub {
             synced: Synced::default(),
             unsynced: BTreeSet::new(),
             recent: Recent::default(),
+            sharing: Sharing::default(),
             lacking: 0,
             want_previous: 0,
             watchers_made: 0,
@@ -227,14 +230,19 @@ impl Hub {
         if events.iter().any(Event::lacks_previous) {
             self.lacking = revision;
         }
-        let mut told: BTreeMap<Name, Vec<Event>> = BTreeMap::new();
-        for event in &events {
-            for name in self.synced.watching(&event.kv.key) {
+        let mut told: BTreeMap<Name, Vec<SharedEvent>> = BTreeMap::new();
+        let (mut shared, mut names) = (Vec::with_capacity(events.len()), Vec::<Name>::new());
+        for event in events {
+            names.extend(self.synced.watching(&event.kv.key));
+            // Those that are behind may come for it.
+            let event = self.sharing.share(event, names.len() + self.unsynced.len());
+            for name in names.drain(..) {
                 let watcher = &self.streams[&name.0].watchers[&name.1];
                 if watcher.next <= revision {
-                    told.entry(name).or_default().extend(watcher.filter(event));
+                    told.entry(name).or_default().extend(watcher.filter(&event));
                 }
             }
+            shared.push(event);
         }
         for (name, events) in told {
             self.tell(name, revision, events);
@@ -242,11 +250,11 @@ impl Hub {
         for stream in self.progress_wanted.clone() {
             self.answer_progress(stream);
         }
-        self.recent.push((revision, events), self.limits.recent_bytes);
+        self.recent.push((revision, shared), self.limits.recent_bytes);
         self.check_after_call();
     }
 
-    fn tell(&mut self, name: Name, revision: i64, events: Vec<Event>) {
+    fn tell(&mut self, name: Name, revision: i64, events: Vec<SharedEvent>) {
         let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
         if events.is_empty() {
             return;

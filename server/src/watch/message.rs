@@ -1,7 +1,7 @@
 //! The requests of clients to the hub, and the hub's responses.
 
+use super::shared::SharedEvent;
 use crate::command::KeyRange;
-use crate::mvcc::Event;
 
 /// The watch id of answers that belong to no watcher: refusals and asked-for progress.
 pub const NO_WATCHER: i64 = -1;
@@ -55,7 +55,7 @@ pub enum WatchBody {
     /// Changes, by revision.
     Events {
         /// In order.
-        events: Vec<Event>,
+        events: Vec<SharedEvent>,
         /// Whether more of the same response follows.
         fragment: bool,
     },

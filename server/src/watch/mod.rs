@@ -24,13 +24,15 @@
 //! id -1) once all watchers of the stream are synced and none of them starts in the future.
 //!
 //! All changes of one revision travel in one response, unless the watcher asked for fragments.
-//! One response may carry several revisions.
+//! One response may carry several revisions. Watchers that are told of the same event hold it together
+//! ([`SharedEvent`]); it counts in the outbox of each.
 
 mod behind;
 mod hub;
 mod invariants;
 mod message;
 mod recent;
+mod shared;
 mod stream;
 mod synced;
 #[cfg(test)]
@@ -40,4 +42,5 @@ mod watcher;
 pub use behind::{Found, Missing};
 pub use hub::Hub;
 pub use message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
+pub use shared::{SharedEvent, Sharing};
 pub use stream::StreamId;

@@ -2,19 +2,18 @@
 
 use std::collections::VecDeque;
 
-use super::stream::held_bytes;
-use crate::mvcc::Changes;
+use super::shared::{SharedChanges, SharedEvent};
 
 /// Whole revisions, one after the other, as many as fit.
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
-    changes: VecDeque<Changes>,
+    changes: VecDeque<SharedChanges>,
     bytes: usize,
 }
 
 impl Recent {
     /// Adds the next revision; the oldest go when there are more than `bytes_max` bytes.
-    pub(crate) fn push(&mut self, changes: Changes, bytes_max: usize) {
+    pub(crate) fn push(&mut self, changes: SharedChanges, bytes_max: usize) {
         self.bytes += bytes(&changes);
         self.changes.push_back(changes);
         while self.bytes > bytes_max {
@@ -24,15 +23,15 @@ impl Recent {
     }
 
     /// Everything from a revision on, if all of that is here.
-    pub(crate) fn from(&self, revision: i64) -> Option<impl Iterator<Item = &Changes>> {
+    pub(crate) fn from(&self, revision: i64) -> Option<impl Iterator<Item = &SharedChanges>> {
         let (first, _) = self.changes.front()?;
         let missed = usize::try_from(revision - first).ok()?;
         Some(self.changes.range(missed.min(self.changes.len())..))
     }
 }
 
-fn bytes((_, events): &Changes) -> usize {
-    events.iter().map(held_bytes).sum()
+fn bytes((_, events): &SharedChanges) -> usize {
+    events.iter().map(SharedEvent::held_bytes).sum()
 }
 
 #[cfg(test)]
@@ -42,11 +41,13 @@ mod tests {
     use super::*;
     use crate::command::KeyValue;
     use crate::mvcc::{Event, EventKind};
+    use crate::watch::Sharing;
 
-    fn changes(revision: i64, value_bytes: usize) -> Changes {
+    fn changes(revision: i64, value_bytes: usize) -> SharedChanges {
         let value = Bytes::from(vec![0; value_bytes]);
         let kv = KeyValue { value, mod_revision: revision, ..KeyValue::default() };
-        (revision, vec![Event { kind: EventKind::Put, kv, prev_kv: None }])
+        let event = Event { kind: EventKind::Put, kv, prev_kv: None };
+        (revision, vec![Sharing::default().share(event, 1)])
     }
 
     #[test]

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::message::{WatchBody, WatchResponse};
+use super::shared::SharedEvent;
 use super::watcher::Watcher;
-use crate::command::KeyValue;
 use crate::limits::WatchLimits;
-use crate::mvcc::Event;
 use crate::planted;
 
 /// A small response is such a part of a large one.
@@ -115,18 +114,20 @@ impl Stream {
         &mut self,
         watch_id: i64,
         revision: i64,
-        events: Vec<Event>,
+        events: Vec<SharedEvent>,
         limits: &WatchLimits,
     ) {
         let watcher = self.watchers.get_mut(&watch_id).expect("events are for watchers");
         watcher.quiet = false;
-        let is_cut_up = watcher.request.fragment || planted!("M43");
-        let piece_bytes = if is_cut_up { limits.fragment_bytes } else { usize::MAX };
+        if !(watcher.request.fragment || planted!("M43")) {
+            self.push(watch_id, revision, WatchBody::Events { events, fragment: false });
+            return;
+        }
         let (mut piece, mut is_cut) = (Vec::new(), false);
         let mut bytes = 0;
         for event in events {
-            let more = event_bytes(&event);
-            if !piece.is_empty() && bytes + more > piece_bytes {
+            let more = event.wire_bytes();
+            if !piece.is_empty() && bytes + more > limits.fragment_bytes {
                 is_cut = true;
                 let events = std::mem::take(&mut piece);
                 self.push(watch_id, revision, WatchBody::Events { events, fragment: true });
@@ -182,21 +183,9 @@ impl fmt::Debug for Stream {
 
 fn body_bytes(body: &WatchBody) -> usize {
     match body {
-        WatchBody::Events { events, .. } => events.iter().map(held_bytes).sum(),
+        WatchBody::Events { events, .. } => events.iter().map(SharedEvent::held_bytes).sum(),
         _ => 0,
     }
-}
-
-/// What an event takes on the wire, roughly.
-pub(crate) fn event_bytes(event: &Event) -> usize {
-    const FIXED_BYTES: usize = 32;
-    let kv = |kv: &KeyValue| kv.key.len() + kv.value.len() + FIXED_BYTES;
-    kv(&event.kv) + event.prev_kv.as_ref().map_or(0, kv)
-}
-
-/// What an event takes in memory, if nobody shares its values.
-pub(crate) fn held_bytes(event: &Event) -> usize {
-    size_of::<Event>() + event_bytes(event)
 }
 
 #[cfg(test)]

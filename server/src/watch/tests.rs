@@ -5,3 +5,4 @@ mod invariants;
 mod previous;
 mod property;
 mod script;
+mod shared;

@@ -1,7 +1,8 @@
 //! A watcher: the request that made it, and the next revision to be told.
 
 use super::message::WatchRequest;
-use crate::mvcc::{Event, EventKind};
+use super::shared::SharedEvent;
+use crate::mvcc::EventKind;
 use crate::planted;
 
 #[derive(Debug)]
@@ -19,17 +20,14 @@ pub(crate) struct Watcher {
 
 impl Watcher {
     /// What of an event the watcher is told.
-    pub(crate) fn filter(&self, event: &Event) -> Option<Event> {
-        let unwanted = match event.kind {
+    pub(crate) fn filter(&self, event: &SharedEvent) -> Option<SharedEvent> {
+        let unwanted = match event.kind() {
             EventKind::Put => self.request.no_put,
             EventKind::Delete => self.request.no_delete,
         };
-        let is_left_out = planted!("M37") && event.kind == EventKind::Delete;
-        (!unwanted).then(|| Event {
-            kind: event.kind,
-            kv: event.kv.clone(),
-            prev_kv: event.prev_kv.clone().filter(|_| self.request.prev_kv && !is_left_out),
-        })
+        let is_left_out = planted!("M37") && event.kind() == EventKind::Delete;
+        let with_previous = self.request.prev_kv && !is_left_out;
+        (!unwanted).then(|| if with_previous { event.clone() } else { event.without_previous() })
     }
 
     /// Whether progress at the hub's `revision` would be true, and not ahead of the watcher's

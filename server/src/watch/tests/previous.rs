@@ -35,7 +35,7 @@ fn a_watcher_that_comes_during_a_put_or_after_it_is_told_the_value_before() {
     hub.found(missing.read(&store).unwrap());
 
     let told = std::iter::from_fn(|| hub.next(stream)).filter_map(|response| match response.body {
-        WatchBody::Events { events, .. } => Some(events[0].prev_kv.clone().unwrap().value),
+        WatchBody::Events { events, .. } => Some(events[0].to_event().prev_kv.unwrap().value),
         _ => None,
     });
     assert_eq!(told.collect::<Vec<_>>(), ["old", "old"]);

@@ -216,6 +216,7 @@ impl World {
                     let client = self.clients.get_mut(&name).unwrap();
                     assert!(!client.ended);
                     for event in events {
+                        let event = event.to_event();
                         let revision = event.kv.mod_revision;
                         assert!(revision >= client.first, "told of something before its start");
                         assert!(revision > client.progress, "progress came before {revision}");

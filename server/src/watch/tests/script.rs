@@ -189,7 +189,7 @@ fn tell(response: &WatchResponse) -> String {
             told += if *fragment { "events, more of them follow" } else { "events" };
             for event in events {
                 told += "\n  ";
-                told += &words::tell_event(event);
+                told += &words::tell_event(&event.to_event());
             }
         }
     }
