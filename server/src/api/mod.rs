@@ -43,7 +43,6 @@ use mettle_api::etcdserverpb::cluster_server::ClusterServer;
 use mettle_api::etcdserverpb::kv_server::KvServer;
 use mettle_api::etcdserverpb::lease_server::LeaseServer;
 use mettle_api::etcdserverpb::maintenance_server::MaintenanceServer;
-use mettle_api::etcdserverpb::watch_server::WatchServer;
 use mettle_api::health::health_server::HealthServer;
 use tonic::Status;
 use tonic::body::Body;
@@ -76,7 +75,7 @@ pub fn routes(
     let kv = |may_be_long| {
         KvServer::new(kv::Kv::new(node.clone(), may_be_long)).max_decoding_message_size(limit)
     };
-    let watch = WatchServer::new(watch::Watch::new(node.clone())).max_decoding_message_size(limit);
+    let watch = watch::Served::new(node.clone(), limit);
     let cluster = ClusterServer::new(cluster::Cluster::new(node.clone()));
     let maintenance = MaintenanceServer::new(maintenance::Maintenance::new(node.clone()));
     let lease = LeaseServer::new(lease::Lease::new(node.clone()));

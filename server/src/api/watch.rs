@@ -4,18 +4,29 @@
 //! does not read is not read from either, which bounds what its own wishes can queue; and a flood
 //! of events does not keep a wish waiting.
 
+mod pieces;
+mod ring;
+#[cfg(test)]
+#[cfg(not(madsim))]
+mod tests;
+
+use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use futures_util::stream::{Empty, empty};
 use futures_util::task::AtomicWaker;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_create_request::FilterType;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_api::etcdserverpb::watch_server;
+use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
 use tokio_stream::Stream;
+use tonic::body::Body;
+use tonic::server::NamedService;
 use tonic::{Request, Response, Status, Streaming};
+use tower_service::Service;
 
 use super::Refusal;
 use super::answer::header;
@@ -25,37 +36,76 @@ use crate::node::Handle;
 use crate::platform::BoxFuture;
 use crate::watch::{StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use crate::{planted, probe};
+use pieces::{Answer, Common, Pieces};
 
-/// The Watch service of a member.
-pub(super) struct Watch {
-    node: Handle,
+/// The Watch service of a member. tonic reads the wishes, and [`Pieces`] writes the answers.
+#[derive(Clone)]
+pub(super) struct Served(WatchServer<Watch>);
+
+/// The body of a response, among its extensions until it takes the place of tonic's.
+#[derive(Clone)]
+struct Written(Arc<Mutex<Body>>);
+
+impl Served {
+    /// A wish may have so many bytes.
+    pub(super) fn new(node: Handle, wish_bytes: usize) -> Served {
+        let watch = Watch { node, common: Common::new() };
+        Served(WatchServer::new(watch).max_decoding_message_size(wish_bytes))
+    }
 }
 
-impl Watch {
-    pub(super) fn new(node: Handle) -> Self {
-        Watch { node }
+impl NamedService for Served {
+    const NAME: &'static str = watch_server::SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for Served {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Service::<http::Request<Body>>::poll_ready(&mut self.0, cx)
     }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let called = self.0.call(request);
+        Box::pin(async move {
+            let Ok(mut response) = called.await;
+            if let Some(Written(body)) = response.extensions_mut().remove::<Written>() {
+                std::mem::swap(response.body_mut(), &mut *body.lock().expect("no holder panics"));
+            }
+            Ok(response)
+        })
+    }
+}
+
+struct Watch {
+    node: Handle,
+    common: Arc<Common>,
 }
 
 #[tonic::async_trait]
 impl watch_server::Watch for Watch {
-    type WatchStream = Answers;
+    type WatchStream = Empty<Result<pb::WatchResponse, Status>>;
 
     async fn watch(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
-    ) -> Result<Response<Answers>, Status> {
+    ) -> Result<Response<Self::WatchStream>, Status> {
         let asks_for_leader = require_leader::asks(request.metadata().as_ref()) || planted!("M25");
         let mut answers = Answers::open(self.node.clone(), request.into_inner());
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));
         }
-        Ok(Response::new(answers))
+        let body = Body::new(Pieces::new(answers, Arc::clone(&self.common)));
+        let mut response = Response::new(empty());
+        response.extensions_mut().insert(Written(Arc::new(Mutex::new(body))));
+        Ok(response)
     }
 }
 
 /// The answers to one client, until the client hangs up.
-pub(super) struct Answers {
+struct Answers {
     node: Handle,
     /// `None` when the client has said all it wants to say; it is told on nevertheless.
     wishes: Option<Streaming<pb::WatchRequest>>,
@@ -100,24 +150,25 @@ impl Answers {
         }
     }
 
-    fn next(&self) -> Option<pb::WatchResponse> {
+    fn next(&self) -> Option<Answer> {
         let mut hub = self.node.hub().lock().expect("no holder panics");
         let response = hub.next(self.stream);
         // An unsynced watcher may wait for the room that it leaves, or for a client that has taken everything.
         if hub.is_behind(self.stream) {
             self.node.wake_hub();
         }
+        let waiting_bytes = hub.waiting_bytes();
         drop(hub);
         let response = response?;
         // As in etcd, which tells of compaction without a revision.
         let untold = matches!(response.body, WatchBody::Compacted(_));
         let revision = if untold { 0 } else { response.revision };
-        Some(to_wire(header(&self.node, revision), response))
+        Some(to_wire(header(&self.node, revision), response, waiting_bytes))
     }
 }
 
 impl Stream for Answers {
-    type Item = Result<pb::WatchResponse, Status>;
+    type Item = Result<Answer, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         // The waker is registered before the look, so that no response queued from now on is missed.
@@ -169,13 +220,13 @@ impl From<pb::WatchCreateRequest> for WatchRequest {
     }
 }
 
-fn to_wire(header: pb::ResponseHeader, response: WatchResponse) -> pb::WatchResponse {
+fn to_wire(header: pb::ResponseHeader, response: WatchResponse, waiting_bytes: usize) -> Answer {
     let wire = pb::WatchResponse {
         header: Some(header),
         watch_id: response.watch_id,
         ..Default::default()
     };
-    match response.body {
+    let head = match response.body {
         WatchBody::Created => pb::WatchResponse { created: true, ..wire },
         WatchBody::Rejected(rejected) => pb::WatchResponse {
             created: true,
@@ -189,10 +240,10 @@ fn to_wire(header: pb::ResponseHeader, response: WatchResponse) -> pb::WatchResp
         }
         WatchBody::Progress => wire,
         WatchBody::Events { events, fragment } => {
-            let events = events.iter().map(|event| event.to_event().into()).collect();
-            pb::WatchResponse { events, fragment, ..wire }
+            return Answer { head: pb::WatchResponse { fragment, ..wire }, events, waiting_bytes };
         }
-    }
+    };
+    Answer { head, events: Vec::new(), waiting_bytes }
 }
 
 /// # Source

@@ -78,7 +78,7 @@ impl SharedEvent {
         wire_bytes(self.kv(), self.prev_kv.as_deref())
     }
 
-    /// What it takes in memory, if nobody else holds it.
+    /// Bytes of memory that the event takes, if it is not shared.
     pub(crate) fn held_bytes(&self) -> usize {
         size_of::<Event>() + self.wire_bytes()
     }

@@ -1,0 +1,112 @@
+//! What a watch stream writes, and when.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{FutureExt as _, stream};
+use http_body_util::BodyExt as _;
+use mettle_api::etcdserverpb as pb;
+use prost::Message as _;
+use tonic::Status;
+use tonic::body::Body;
+
+use super::pieces::{Answer, Common, Pieces, TURNS};
+use super::ring::{Part, Ring};
+use crate::command::KeyValue;
+use crate::mvcc::{Event, EventKind};
+use crate::watch::{SharedEvent, Sharing};
+
+fn event(kind: EventKind, revision: i64, value_bytes: usize) -> Event {
+    let kv = |mod_revision: i64| KeyValue {
+        key: Bytes::from_static(b"key"),
+        value: Bytes::from(vec![mod_revision as u8; value_bytes]),
+        create_revision: 1,
+        mod_revision,
+        version: 300,
+        lease: -7,
+    };
+    Event { kind, kv: kv(revision), prev_kv: Some(kv(revision - 1)) }
+}
+
+fn answer(events: &[SharedEvent], waiting_bytes: usize) -> Answer {
+    let header = Some(pb::ResponseHeader { revision: 9, ..Default::default() });
+    let head = pb::WatchResponse { header, watch_id: 3, fragment: true, ..Default::default() };
+    Answer { head, events: events.to_vec(), waiting_bytes }
+}
+
+fn body(answers: Vec<Answer>, common: &Arc<Common>) -> Body {
+    let answers = answers.into_iter().map(Ok).chain([Err(Status::unavailable("no leader"))]);
+    Body::new(Pieces::new(stream::iter(answers), Arc::clone(common)))
+}
+
+#[tokio::test]
+async fn the_pieces_are_small_and_together_what_prost_writes() {
+    let (mut sharing, mut events) = (Sharing::default(), Vec::new());
+    for (revision, value_bytes) in (2..).zip([0, 1, 127, 4000, 9000].repeat(20)) {
+        for (kind, watchers) in [(EventKind::Put, 1), (EventKind::Put, 2), (EventKind::Delete, 2)] {
+            let shared = sharing.share(event(kind, revision, value_bytes), watchers);
+            events.extend([shared.without_previous(), shared]);
+        }
+    }
+    let answers = || [&events[..0], &events[..1], &events[..], &events[..]].map(|e| answer(e, 0));
+    let mut expected = Vec::new();
+    for Answer { head, events, .. } in answers() {
+        let events = events.iter().map(|event| event.to_event().into()).collect();
+        let message = pb::WatchResponse { events, ..head }.encode_to_vec();
+        expected.push(0);
+        expected.extend((message.len() as u32).to_be_bytes());
+        expected.extend(message);
+    }
+    let (mut body, mut written) = (body(answers().into(), &Common::new()), Vec::new());
+    let last = loop {
+        match body.frame().await.unwrap().unwrap().into_data() {
+            Ok(piece) => {
+                assert!(piece.len() < 64 << 10, "a piece of {} bytes", piece.len());
+                written.extend_from_slice(&piece);
+            }
+            Err(last) => break last,
+        }
+    };
+    assert_eq!(written, expected);
+    let status = Status::from_header_map(last.trailers_ref().unwrap()).unwrap();
+    assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "no leader"));
+    assert!(body.frame().await.is_none());
+}
+
+#[test]
+fn a_recent_small_event_for_several_watchers_is_encoded_once() {
+    let (ring, mut sharing) = (Ring::new(), Sharing::default());
+    let shared = |event: &SharedEvent| match ring.part(event) {
+        Part::Shared(bytes) => Some(bytes),
+        Part::Own(_) => None,
+    };
+    let mut put = |bytes, watchers| sharing.share(event(EventKind::Put, 2, bytes), watchers);
+    let first = put(10, 2);
+    for event in [&first, &first.without_previous()] {
+        let (one, other) = (shared(event).unwrap(), shared(event).unwrap());
+        assert_eq!(one.as_ptr(), other.as_ptr());
+    }
+    assert!(shared(&put(10, 1)).is_none(), "for one watcher");
+    assert!(shared(&put(10_000, 2)).is_none(), "large");
+    for _ in 0..1000 {
+        assert!(shared(&put(10, 2)).is_some());
+    }
+    assert!(shared(&first).is_none(), "a later one has its place");
+}
+
+#[tokio::test]
+async fn a_stream_waits_for_its_turn_only_when_much_waits() {
+    let common = Common::new();
+    let taken = common.turns.acquire_many(TURNS as u32).await.unwrap();
+    let mut quiet = body(vec![answer(&[], 0)], &common);
+    assert!(quiet.frame().now_or_never().is_some());
+    let mut crowded: Vec<Body> =
+        (0..=TURNS).map(|_| body(vec![answer(&[], 1 << 20)], &common)).collect();
+    for _ in 0..10 {
+        assert!(crowded.iter_mut().all(|body| body.frame().now_or_never().is_none()));
+        tokio::task::yield_now().await;
+    }
+    drop(taken);
+    // The others came earlier, and nobody polls them.
+    assert!(crowded[TURNS].frame().await.unwrap().unwrap().is_data());
+}
