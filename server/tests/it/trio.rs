@@ -139,7 +139,7 @@ async fn a_leader_hands_over_before_its_state_is_written_anew() {
 async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
     let members = start(declare("trio-shrinks"));
     let member = &members[leader(&members, None).await];
-    while !member.put().await {}
+    member.serves().await;
     let (mut kv, mut revision) = (KvClient::new(member.channel()), 0);
     for _ in 0..20 {
         let put =
@@ -149,13 +149,17 @@ async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
     let before = member.status().await.unwrap();
     kv.compact(CompactionRequest { revision, physical: false }).await.unwrap();
     let mut maintenance = MaintenanceClient::new(member.channel());
-    let puts = async { while member.put().await {} };
+    let puts = async {
+        loop {
+            member.put().await?;
+        }
+    };
     tokio::select! {
         biased;
-        () = puts => panic!("a put has failed"),
+        Err::<(), Status>(status) = puts => panic!("a put has failed: {status}"),
         done = maintenance.defragment(DefragmentRequest {}) => assert!(done.is_ok(), "{done:?}"),
     }
-    assert!(member.put().await);
+    member.put().await.unwrap();
     let after = member.status().await.unwrap();
     assert_eq!((after.leader, after.raft_term), (before.leader, before.raft_term));
     assert!(after.db_size < before.db_size / 2, "{} of {}", after.db_size, before.db_size);

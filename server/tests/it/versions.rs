@@ -15,7 +15,8 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
 use tonic::Status;
 
-use super::boot::{config, folder, free_addr};
+use super::boot::{config, folder};
+use super::ports::free_addr;
 
 /// A value that was put just before the member was killed.
 const TAIL: &[u8] = b"only-in-the-log";
