@@ -41,6 +41,15 @@ impl Syncs {
     pub(super) fn data(self, file: &fs::File) -> io::Result<()> {
         if self == Syncs::Real { file.sync_data() } else { Ok(()) }
     }
+
+    /// Writes what is synced next.
+    fn write(self, file: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        #[cfg(target_os = "linux")]
+        if self == Syncs::Real {
+            return super::direct::write(file, offset, bytes);
+        }
+        file.write_all_at(bytes, offset)
+    }
 }
 
 impl RealDisk {
@@ -255,7 +264,7 @@ impl File for RealFile {
     ) -> BoxFuture<'_, io::Result<io::Result<()>>> {
         let syncs = self.syncs;
         self.on(move |file| {
-            file.write_all_at(&bytes, offset)?;
+            syncs.write(file, offset, &bytes)?;
             written();
             Ok(syncs.data(file))
         })

@@ -1,10 +1,12 @@
 //! The real world: files below a data directory, TCP, the system's clocks and its randomness.
 //!
-//! A member has two threads beside its executor. The *file* thread runs the async face of the disk,
-//! so that no `fdatasync` ever stops the event loop; the *store* thread runs the synchronous work of
-//! the store, one job at a time. Both end when the last handle to the disk is gone.
+//! A member has threads beside its executor. The *file* thread runs the async face of the disk,
+//! so that no `fdatasync` ever stops the event loop; the others run the synchronous work of
+//! the store. All end when the last handle to the disk is gone.
 
 mod clock;
+#[cfg(target_os = "linux")]
+mod direct;
 mod disk;
 mod entropy;
 mod net;

@@ -35,6 +35,9 @@ struct Ahead {
 
 impl RealStateFile {
     pub(super) fn new(file: fs::File, syncs: Syncs) -> RealStateFile {
+        // A page of keys is hundreds of reads, and each would look at the clock. Only a file's owner may ask for this.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
         RealStateFile { file, syncs, ahead: Mutex::default() }
     }
 

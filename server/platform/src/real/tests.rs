@@ -37,6 +37,21 @@ impl Drop for TempDir {
 }
 
 #[tokio::test]
+async fn a_synced_write_is_read_back_whether_or_not_it_is_whole_pages() {
+    let dir = TempDir::new();
+    let file = dir.platform().disk.open("f", Open::Create).await.unwrap();
+    let mut wanted = Vec::new();
+    // Each of them overwrites bytes that the last read left in the page cache.
+    for (offset, len) in [(0, 8192), (4096, (2 << 20) + 4096), (8192, 100), (1, 4096), (0, 4096)] {
+        let bytes: Vec<u8> = (0..len).map(|at| ((at + offset + len) % 251) as u8).collect();
+        wanted.resize(wanted.len().max(offset + len), 0);
+        wanted[offset..offset + len].copy_from_slice(&bytes);
+        file.write_and_sync(offset as u64, bytes.into(), || ()).await.unwrap().unwrap();
+        assert!(file.read_at(0, usize::MAX).await.unwrap() == wanted, "{len} bytes at {offset}");
+    }
+}
+
+#[tokio::test]
 async fn files_are_written_read_cut_renamed_and_listed() {
     let dir = TempDir::new();
     let disk = dir.platform().disk;

@@ -22,29 +22,31 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) fn start(name: &str, threads: usize) -> io::Result<Worker> {
-        Worker::start_after(name, threads, || ())
+        Worker::start_with(name, threads, false)
     }
 
     /// The same with threads that let the others of the process go first where processors are short.
     pub(super) fn start_behind(name: &str, threads: usize) -> io::Result<Worker> {
-        Worker::start_after(name, threads, || {
-            // On Linux a priority is that of one thread; elsewhere it would be the process's.
-            if cfg!(target_os = "linux") {
-                let _ = rustix::process::nice(BEHIND);
-            }
-        })
+        Worker::start_with(name, threads, true)
     }
 
     #[expect(clippy::disallowed_methods, reason = "the real world's disk has a thread")]
-    fn start_after(name: &str, threads: usize, begin: fn()) -> io::Result<Worker> {
+    fn start_with(name: &str, threads: usize, is_behind: bool) -> io::Result<Worker> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let queue = Arc::new(Mutex::new(queue));
         for _ in 0..threads {
             let queue = Arc::clone(&queue);
             thread::Builder::new().name(name.to_owned()).spawn(move || {
-                begin();
+                // On Linux a priority is that of one thread; elsewhere it would be the process's.
+                if is_behind && cfg!(target_os = "linux") {
+                    let _ = rustix::process::nice(BEHIND);
+                }
                 while let Some(job) = next(&queue) {
                     job();
+                    if is_behind {
+                        // A thread that was woken meanwhile would wait for the scheduler's next tick.
+                        thread::yield_now();
+                    }
                 }
             })?;
         }
