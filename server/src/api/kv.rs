@@ -72,7 +72,7 @@ impl Kv {
         let long_bytes = LONG_PIECES * piece_bytes;
         // Either the answer and its room, or how many bytes it will have.
         let looked = read(node, move |store| {
-            let bytes = store.weigh(&asked);
+            let bytes = store.weigh(&asked)?;
             let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
             let room = fits.then(|| Room::take(&answers, bytes)).flatten();
             if bytes > small_bytes && room.is_none() {

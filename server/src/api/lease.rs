@@ -137,7 +137,7 @@ impl lease_server::Lease for Lease {
             return Ok(Response::new(gone));
         };
         let keys: Vec<Bytes> = if keys {
-            read(&self.node, move |store| Ok(Ok(store.lease_keys(id)))).await?
+            read(&self.node, move |store| store.lease_keys(id).map(Ok)).await?
         } else {
             vec![]
         };

@@ -57,7 +57,7 @@ impl LongAnswer {
         request: RangeRequest,
     ) -> Result<LongAnswer, Status> {
         let store = node.store();
-        let moment = read(node, move |_| Ok(Ok(store.moment()))).await?;
+        let moment = read(node, move |_| store.moment().map(Ok)).await?;
         let source = Source { node: node.clone(), moment, request };
         let (mut length, mut count, mut last) = (0, None, RangeResponse::default());
         let mut pieces = pin!(source.clone().pieces());

@@ -50,7 +50,7 @@ impl Batch {
         let compacts =
             |asked: &Asked| matches!(asked, Asked::Command(Command { body: Body::Compact(_), .. }));
         if self.asked.iter().any(|(_, asked)| compacts(asked)) {
-            store.show_all();
+            store.show_all()?;
         }
         let before = store.revision();
         let outcome = store.write(self.is_brief, |writer| {

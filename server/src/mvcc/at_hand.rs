@@ -28,7 +28,7 @@ impl Store {
 
     /// Whether the writer finds everything at hand that these commands need, and need not wait for the storage.
     pub(crate) fn has_all_at_hand<'b>(&self, mut bodies: impl Iterator<Item = &'b Body>) -> bool {
-        let memory = self.memory();
+        let memory = self.memory_even_if_failed();
         let has_room = memory.records.recent_bytes() < self.limits().unstored_bytes;
         let view = memory.view(memory.state.revision);
         has_room && bodies.all(|body| view.has_at_hand(body, self.wants_previous()))

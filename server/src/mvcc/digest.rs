@@ -17,7 +17,7 @@ impl Store {
 
     /// Says what the state knows. That takes as long as writing leases and members does.
     pub(crate) fn tell_digest(&self) {
-        let memory = self.memory();
+        let Ok(memory) = self.memory() else { return };
         let state = &memory.state;
         let mut index = memory.index.clone();
         if memory.forgetting.is_some() {

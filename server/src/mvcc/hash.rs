@@ -62,8 +62,7 @@ impl Store {
     pub fn state_hash(&self) -> Result<StateHash, StoreError> {
         // What readers see and what the writer keeps to itself are of one moment while no batch runs.
         let (readable, marks) = {
-            let memory = self.memory();
-            self.check_whole()?;
+            let memory = self.memory()?;
             let State { applied, revision, compact_revision, .. } = memory.state;
             let marks = (applied, revision, compact_revision);
             let marks = postcard::to_stdvec(&(

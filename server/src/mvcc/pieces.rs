@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use super::range::View;
 use super::readable::Readable;
 use super::storage::guarded;
-use super::{Applies, Store};
+use super::{Applies, Store, StoreError};
 use crate::command::{RangeRequest, RangeResponse};
 
 /// What is still to be read of a range.
@@ -48,8 +48,8 @@ impl Store {
     }
 
     /// The store as it is now.
-    pub fn moment(self: Arc<Self>) -> Moment {
-        Moment { readable: self.readable(), store: self }
+    pub fn moment(self: Arc<Self>) -> Result<Moment, StoreError> {
+        Ok(Moment { readable: self.readable()?, store: self })
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn a_moment_stays_what_it_was() {
         let store = store();
-        let moment = Arc::clone(&store).moment();
+        let moment = Arc::clone(&store).moment().unwrap();
         let everything = RangeRequest { range: all(), ..RangeRequest::default() };
         let piece = |rest| {
             // Each time another key goes, and history with it.

@@ -2,6 +2,8 @@
 
 mod shrinking;
 mod storing;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +28,7 @@ pub(crate) use shrinking::Shrinking;
 pub struct Store {
     identity: Identity,
     limits: StoreLimits,
+    /// A batch that fails leaves half of itself here. It notes `failure` before it lets go.
     memory: RwLock<Memory>,
     /// What is read, as of the last batch.
     shown: Shown,
@@ -111,7 +114,7 @@ impl Store {
 
     /// How far the log is applied on the disk.
     pub fn durable_applied(&self) -> AppliedMark {
-        self.memory().durable
+        self.memory_even_if_failed().durable
     }
 
     /// The index at which this state came as a snapshot; 0 when it grew from nothing.
@@ -145,8 +148,8 @@ impl Store {
     }
 
     /// The keys that hang on a lease, in order. Waits for a batch that is being applied.
-    pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
-        self.memory().leases.keys(id)
+    pub fn lease_keys(&self, id: i64) -> Result<Vec<Bytes>, StoreError> {
+        Ok(self.memory()?.leases.keys(id))
     }
 
     /// All leases by id.
@@ -180,8 +183,8 @@ impl Store {
     }
 
     /// Bytes of the records that a range reads, or of more where an order decides which those are.
-    pub fn weigh(&self, request: &RangeRequest) -> u64 {
-        self.readable().view().weigh(request)
+    pub fn weigh(&self, request: &RangeRequest) -> Result<u64, StoreError> {
+        Ok(self.readable()?.view().weigh(request))
     }
 
     /// Reads a range from what is applied here.
@@ -195,8 +198,8 @@ impl Store {
     }
 
     /// Shows everything to readers before work that takes long: none of them has to wait for it.
-    pub(crate) fn show_all(&self) {
-        self.shown.show_all(&mut self.memory_mut());
+    pub(crate) fn show_all(&self) -> Result<(), StoreError> {
+        self.memory_mut().map(|mut memory| self.shown.show_all(&mut memory))
     }
 
     /// Runs `work`, which applies a batch of entries. An error leaves the store failed. A brief batch leaves the
@@ -206,8 +209,7 @@ impl Store {
         is_brief: bool,
         work: impl FnOnce(&mut Writer<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let mut memory = self.memory_mut();
-        self.check_whole()?;
+        let mut memory = self.memory_mut()?;
         let before = memory.state;
         let written = guarded(|| {
             let value = work(&mut Writer::new(&mut memory, self))?;
@@ -215,9 +217,9 @@ impl Store {
             self.shown.show(&mut memory);
             Ok(value)
         });
+        let value = self.or_fail(written)?;
         let is_too_much = memory.records.recent_bytes() > self.limits.unstored_bytes;
         drop(memory);
-        let value = self.or_fail(written)?;
         if is_too_much && !is_brief {
             probe!("batch leaves too much unstored");
             self.store_some()?;
@@ -239,14 +241,17 @@ impl Store {
         &self,
         work: impl FnOnce(&View<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        self.check_whole()?;
-        let readable = self.readable();
+        let readable = self.readable()?;
         guarded(|| work(&readable.view()))
     }
 
     /// Everything as of the last batch. Whoever is the first to ask after a while waits for a batch to end.
-    pub(super) fn readable(&self) -> Arc<Readable> {
-        self.shown.readable().unwrap_or_else(|| self.shown.take(&self.memory()))
+    pub(super) fn readable(&self) -> Result<Arc<Readable>, StoreError> {
+        self.check_whole()?;
+        match self.shown.readable() {
+            Some(readable) => Ok(readable),
+            None => self.memory().map(|memory| self.shown.take(&memory)),
+        }
     }
 
     /// The same, if nobody has to wait for it.
@@ -254,11 +259,20 @@ impl Store {
         self.shown.readable()
     }
 
-    pub(crate) fn memory(&self) -> RwLockReadGuard<'_, Memory> {
+    /// Memory between two batches. The check follows the lock: the batch that this waited for may have failed.
+    pub(crate) fn memory(&self) -> Result<RwLockReadGuard<'_, Memory>, StoreError> {
+        let memory = self.memory_even_if_failed();
+        self.check_whole().map(|()| memory)
+    }
+
+    /// It may hold half a batch. Nothing of that may be shown or stored.
+    pub(super) fn memory_even_if_failed(&self) -> RwLockReadGuard<'_, Memory> {
         self.memory.read().expect("no writer panics")
     }
 
-    fn memory_mut(&self) -> RwLockWriteGuard<'_, Memory> {
-        self.memory.write().expect("no writer panics")
+    /// As [`Store::memory`], to change it.
+    fn memory_mut(&self) -> Result<RwLockWriteGuard<'_, Memory>, StoreError> {
+        let memory = self.memory.write().expect("no writer panics");
+        self.check_whole().map(|()| memory)
     }
 }

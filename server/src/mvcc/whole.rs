@@ -31,8 +31,7 @@ impl Store {
     /// The store as it is now; later changes are not seen.
     pub fn whole(&self) -> Result<Whole, StoreError> {
         // Leases and records are of one moment while no batch runs.
-        let memory = self.memory();
-        self.check_whole()?;
+        let memory = self.memory()?;
         Ok(Whole { readable: Readable::new(&memory), leases: memory.leases.granted().clone() })
     }
 }

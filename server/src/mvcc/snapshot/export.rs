@@ -34,8 +34,7 @@ impl Store {
     /// Begins to read the state as it is now; also says how far that is.
     pub fn export(&self) -> Result<(SnapshotMark, Export), StoreError> {
         // Leases and records are of one moment while no batch runs.
-        let memory = self.memory();
-        self.check_whole()?;
+        let memory = self.memory()?;
         let Memory { state, cluster, proposals, leases, index, records, .. } = &*memory;
         let mark = SnapshotMark {
             index: state.applied.index,

@@ -128,7 +128,7 @@ impl Import {
             } else {
                 opened.read(reader, contents)?
             };
-            let memory = store.memory();
+            let memory = store.memory()?;
             let (read, taken) = (memory.index.added(), self.records);
             assert!(read == taken || planted!("R13"), "{read} records of {taken} are in the file");
             assert_eq!(memory.state, state, "the state of a snapshot as it is read back");

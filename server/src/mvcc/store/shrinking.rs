@@ -40,7 +40,7 @@ impl Store {
     /// Takes the next step.
     pub(crate) fn shrink(&self, shrinking: Shrinking) -> Result<Shrinking, StoreError> {
         Ok(match shrinking {
-            Shrinking::Removes { compacted } if self.is_removing_upto(compacted) => {
+            Shrinking::Removes { compacted } if self.is_removing_upto(compacted)? => {
                 self.store_some()?;
                 shrinking
             }
@@ -74,9 +74,9 @@ impl Store {
     }
 
     /// Whether the storage may still have records that are unreachable since a compaction.
-    fn is_removing_upto(&self, compacted: i64) -> bool {
-        let memory = self.memory();
-        memory.forgetting.is_some_and(|forgetting| forgetting.done < compacted)
-            || memory.awaiting_removal.first().is_some_and(|first| first.main <= compacted)
+    fn is_removing_upto(&self, compacted: i64) -> Result<bool, StoreError> {
+        let memory = self.memory()?;
+        Ok(memory.forgetting.is_some_and(|forgetting| forgetting.done < compacted)
+            || memory.awaiting_removal.first().is_some_and(|first| first.main <= compacted))
     }
 }

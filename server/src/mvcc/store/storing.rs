@@ -47,7 +47,7 @@ impl Store {
         self.check_whole()?;
         let done = guarded(|| Ok((work(&*self.storage)?, self.storage.view()?)));
         let (value, stored) = self.or_fail(done)?;
-        let mut memory = self.memory_mut();
+        let mut memory = self.memory_mut()?;
         memory.records = memory.records.after(0, stored);
         self.shown.show(&mut memory);
         Ok(value)
@@ -56,10 +56,9 @@ impl Store {
     /// Gives the storage what it does not have yet; returns how far the state is durable then. Others read and apply meanwhile.
     fn put_down(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
         let _storing = self.lock_storing();
-        self.check_whole()?;
-        let unstored = self.memory_mut().take_unstored(self.limits.compaction_step_records);
+        let unstored = self.memory_mut()?.take_unstored(self.limits.compaction_step_records);
         let stored = self.or_fail(guarded(|| self.store(&unstored, is_durable)))?;
-        let mut memory = self.memory_mut();
+        let mut memory = self.memory_mut()?;
         memory.is_stored(&unstored, stored);
         if is_durable {
             memory.durable = unstored.state.applied;
@@ -71,7 +70,7 @@ impl Store {
     /// Makes a mark durable ahead of the effects it speaks for (planted bug R1).
     pub(crate) fn commit_mark_early(&self, mark: AppliedMark) -> Result<(), StoreError> {
         let _storing = self.lock_storing();
-        let mut memory = self.memory_mut();
+        let mut memory = self.memory_mut()?;
         let mut unstored = memory.take_unstored(self.limits.compaction_step_records);
         unstored.state.applied = mark;
         let stored = self.store(&unstored, true)?;

@@ -171,7 +171,7 @@ fn a_deletion_at_the_compact_revision_is_still_told() {
         assert_eq!(expected.len(), 2, "the deletion and the put after it");
         store.flush().unwrap();
         // One of three steps was taken.
-        assert!(!store.memory().awaiting_removal.is_empty());
+        assert!(!store.memory().unwrap().awaiting_removal.is_empty());
         let mut left = disk;
         for _ in 0..4 {
             left = left.after_power_loss(|| false);
@@ -183,6 +183,7 @@ fn a_deletion_at_the_compact_revision_is_still_told() {
             Store::open(left.file(), IDENTITY, limits)
                 .unwrap()
                 .memory()
+                .unwrap()
                 .awaiting_removal
                 .is_empty()
         );

@@ -29,7 +29,7 @@ fn the_storage_takes_them_when_they_hold_too_much() {
     for n in 0..100u8 {
         let request = PutRequest { value: Bytes::from(vec![n; 1000]), ..put("key", "") };
         apply_one(&store, Body::Put(request)).unwrap();
-        most = most.max(store.memory().records.recent_bytes());
+        most = most.max(store.memory().unwrap().records.recent_bytes());
     }
     assert!((9_000..=10_000).contains(&most), "{most} bytes at most");
 }

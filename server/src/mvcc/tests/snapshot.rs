@@ -39,7 +39,7 @@ fn filled() -> Store {
         life: Life { incarnation: 5, boot: 3 },
     };
     apply_one(&store, Body::Publish(said)).unwrap();
-    assert!(!store.memory().awaiting_removal.is_empty());
+    assert!(!store.memory().unwrap().awaiting_removal.is_empty());
     store
 }
 

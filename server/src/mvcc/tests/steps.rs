@@ -42,7 +42,7 @@ fn nobody_can_tell_how_far_the_index_has_forgotten() {
         let disk = Disk::default();
         let (store, mut steps) = (compacted(&disk, limits), 0);
         while store.is_removing() {
-            steps += usize::from(store.memory().forgetting.is_some());
+            steps += usize::from(store.memory().unwrap().forgetting.is_some());
             assert_eq!(told(&store), expected);
             store.flush().unwrap();
             let restarted = Store::open(disk.copy().file(), IDENTITY, limits).unwrap();

@@ -35,7 +35,10 @@ fn a_snapshot_of_an_earlier_program_is_taken() {
         assert_eq!((store.applied().index, store.revision(), store.compact_revision()), (16, 9, 3));
         // As the program that sent it answered `etcdctl endpoint hashkv`.
         assert_eq!(store.hash_kv(0).unwrap().unwrap().hash, 570_811_072);
-        assert_eq!(store.lease_keys(0x2e95_3018_f7d5_d081), [Bytes::from_static(b"leased")]);
+        assert_eq!(
+            store.lease_keys(0x2e95_3018_f7d5_d081).unwrap(),
+            [Bytes::from_static(b"leased")]
+        );
         assert_eq!(store.cluster().published[&0x8dda_b735_34be_950c].name, "default");
     }
 }
