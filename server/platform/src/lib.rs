@@ -78,6 +78,11 @@ pub trait StateFile: fmt::Debug + Send + Sync + 'static {
         let _ = (offset, len);
         Ok(false)
     }
+
+    /// Whether the disk was found full, so that writes live on a small reserve. False where none is kept.
+    fn is_on_reserve(&self) -> bool {
+        false
+    }
 }
 
 /// A member's file system. Paths are relative to the data directory and separated by `/`.

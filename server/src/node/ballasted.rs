@@ -172,4 +172,8 @@ impl StateFile for BallastedStateFile {
         let punched = self.file.punch_hole(offset, len);
         if self.ballast.helps(&punched) { self.file.punch_hole(offset, len) } else { punched }
     }
+
+    fn is_on_reserve(&self) -> bool {
+        !self.ballast.is_held()
+    }
 }

@@ -81,7 +81,8 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Takes one short step towards a file without space that nothing uses. Others read meanwhile.
+    /// Takes one short step towards a file without space that nothing uses. Others read meanwhile. On a full disk
+    /// this and [`Storage::copy_next`] may make all batches durable that were written.
     fn tidy(&self) -> Result<(), StoreError> {
         Ok(())
     }

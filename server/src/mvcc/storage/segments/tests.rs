@@ -1,5 +1,7 @@
 //! A file of segments that is tidied, torn, set back and mended.
 
+mod full;
+
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;

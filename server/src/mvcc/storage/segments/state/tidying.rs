@@ -7,6 +7,7 @@ use super::State;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::mvcc::storage::Copied;
+use crate::mvcc::storage::segments::segment::Label;
 use crate::mvcc::storage::segments::tidy;
 use crate::probe;
 
@@ -15,6 +16,8 @@ const SPARE_SEGMENTS: u64 = 2;
 const SPARE_PART: u64 = 64;
 /// One step gives back the bytes of so many segments.
 const RETURNED_SEGMENTS: u64 = 4;
+/// On a full disk nothing is copied while readers keep so many segments' worth of retired records.
+const READ_SEGMENTS: u64 = 2;
 
 impl State {
     /// The segment from which a compaction is removing records.
@@ -40,11 +43,12 @@ impl State {
         if self.has_much_spare() {
             self.give_back()?;
         }
-        let next = tidy::next(&self.tables.segments, self.segment_bytes, self.spared());
-        match next {
-            Some(old) if !self.is_full => self.copy(old).map(drop),
-            _ => Ok(()),
+        if !self.is_full {
+            self.copy(|state| {
+                tidy::next(&state.tables.segments, state.segment_bytes, state.spared())
+            })?;
         }
+        Ok(())
     }
 
     /// Gives some spare blocks back, and says how many bytes.
@@ -58,25 +62,49 @@ impl State {
     /// Writes the next segment anew that has a removed record, with its small neighbours.
     pub(crate) fn copy_next(&mut self, from: Bound<Revision>) -> Result<Copied, StoreError> {
         self.free_unread();
-        let segments = &self.tables.segments;
-        let mut rest = segments.position(from)..segments.waiting().start;
-        let Some(at) = rest.find(|at| segments[*at].alive.removed_bytes > 0) else {
-            return Ok(Copied::Nothing);
-        };
-        let old = tidy::widened(at..at + 1, segments, self.segment_bytes);
-        let last = segments[old.end - 1].last;
-        Ok(if self.copy(old)? { Copied::Upto(last) } else { Copied::NoRoom })
+        self.copy(|state| {
+            let segments = &state.tables.segments;
+            let mut rest = segments.position(from)..segments.waiting().start;
+            let at = rest.find(|at| segments[*at].alive.removed_bytes > 0)?;
+            Some(tidy::widened(at..at + 1, segments, state.segment_bytes))
+        })
     }
 
-    /// Writes segments anew. False if the disk has no room for that.
-    fn copy(&mut self, old: Range<usize>) -> Result<bool, StoreError> {
+    /// Writes the segments anew that `choose` names, if the disk has room for that.
+    fn copy(
+        &mut self,
+        choose: impl Fn(&State) -> Option<Range<usize>>,
+    ) -> Result<Copied, StoreError> {
+        if self.tables.file.is_on_reserve() && choose(self).is_some() && !self.refill_reserve()? {
+            self.is_full = true;
+            return Ok(Copied::NoRoom);
+        }
+        // A commit may have given the segments other numbers.
+        let Some(old) = choose(self) else { return Ok(Copied::Nothing) };
+        let last = self.tables.segments[old.end - 1].last;
         probe!("segments of the state written anew");
         match self.write_anew(old) {
-            Err(StoreError::Storage(error)) if error.kind() == ErrorKind::StorageFull => {
+            Err(StoreError::Storage(error))
+                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
                 self.is_full = true;
-                Ok(false)
+                // What was written of the copy took the last blocks of the disk.
+                self.give_back()?;
+                Ok(Copied::NoRoom)
             }
-            written => written.map(|()| true),
+            written => written.map(|()| Copied::Upto(last)),
         }
+    }
+
+    /// Frees the originals of earlier copies, and gives blocks back: the log and the next commit live on the same
+    /// reserve. False if readers keep too many originals for another copy.
+    fn refill_reserve(&mut self) -> Result<bool, StoreError> {
+        if !self.retired.is_empty() {
+            self.write_anew(self.tables.segments.waiting())?;
+            self.commit()?;
+        }
+        self.give_back()?;
+        let labels = self.read.iter().filter_map(|segment| segment.label());
+        Ok(labels.map(Label::record_bytes).sum::<u64>() < READ_SEGMENTS * self.segment_bytes)
     }
 }
