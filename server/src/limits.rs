@@ -100,7 +100,8 @@ impl Default for Limits {
 /// How much the state does at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreLimits {
-    /// Most records that a compaction removes at a time; the index forgets about as many at a time.
+    /// Most records that a compaction removes at a time; the index forgets about as many at a time. While
+    /// 100,000 wait to be removed, a step takes two more for each record written since the step before.
     ///
     /// # Source
     /// etcd `--experimental-compaction-batch-limit`.

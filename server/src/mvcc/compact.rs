@@ -8,6 +8,9 @@ use super::record::Revision;
 use crate::command::Rejected;
 use crate::probe;
 
+/// With so many records to remove, the steps grow with the writes. The usual steps take a second for as many.
+const LARGE_BACKLOG: usize = if cfg!(test) { 200 } else { 100_000 };
+
 /// The index has begun to forget, and is not done.
 ///
 /// Members take their steps at their own pace, so their indexes differ meanwhile. And no record is removed: the
@@ -38,6 +41,15 @@ impl Writer<'_> {
 }
 
 impl Memory {
+    /// How many changes the next step beside the writer forgets, and how many records it removes.
+    ///
+    /// Each new record needs one turn to be forgotten and another to be removed, since nothing is removed while the
+    /// index forgets. So a step that takes two more for each new record outruns any writer, however often it compacts.
+    pub(crate) fn step(&self, usual: usize) -> usize {
+        let is_behind = self.awaiting_removal.len() >= LARGE_BACKLOG;
+        if is_behind { usual + 2 * self.records.recent().len() } else { usual }
+    }
+
     /// Has the index forget about so many unreachable changes, if there are any.
     pub(crate) fn forget_some(&mut self, step: usize) {
         let Some(Forgetting { forgotten, .. }) = &mut self.forgetting else { return };

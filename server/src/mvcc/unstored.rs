@@ -59,20 +59,21 @@ impl Unstored {
 }
 
 impl Memory {
-    /// All that the storage does not have, and at most so many compacted records that it is to remove. Whatever
-    /// changes from now on is for the next time.
-    pub(crate) fn take_unstored(&mut self, removed_max: usize) -> Unstored {
+    /// All that the storage does not have, and one [step](Memory::step) of compacted records that it is to remove.
+    /// Whatever changes from now on is for the next time.
+    pub(crate) fn take_unstored(&mut self, usual_step: usize) -> Unstored {
         let (durable, applied) = (self.durable.index, self.state.applied.index);
         assert!(durable <= applied, "durable up to {durable}, but applied up to {applied}");
         let Unwritten { leases, cluster, proposals } = std::mem::take(&mut self.unwritten);
-        self.forget_some(removed_max);
+        let step = self.step(usual_step);
+        self.forget_some(step);
         let forgotten = self.forgetting.map_or(0, |forgetting| forgetting.forgotten);
         Unstored {
             state: self.state,
             digest: self.index.digest().wrapping_add(forgotten),
             digested: self.forgetting.map(|forgetting| forgetting.done),
             records: self.records.recent().clone(),
-            removed: self.next_removed(removed_max),
+            removed: self.next_removed(step),
             cluster: cluster.then(|| Arc::clone(&self.cluster)),
             proposals: proposals.then(|| Arc::clone(&self.proposals)),
             leases: leases.into_iter().map(|id| (id, self.leases.get(id))).collect(),

@@ -142,7 +142,7 @@ pub(super) static BOUNDS: &[Bound] = &[
         what: "compacted records that the index forgets, or the state's file removes, at a time",
         takes: 1..=COUNT_MAX,
         field: |limits| &mut limits.store.compaction_step_records,
-        beyond: "the next ones go 10 ms later",
+        beyond: "the next ones go 10 ms later; while 100,000 wait, two more go for each new one",
     },
     Bound {
         flag: "bound-snapshot-chunk-bytes",

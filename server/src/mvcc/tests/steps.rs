@@ -1,5 +1,7 @@
 //! What the writer leaves undone so that no write waits: the rest of a compaction, and a value that nobody wants.
 
+use std::ops::Bound;
+
 use super::disk::Disk;
 use super::{IDENTITY, UNCACHED, all, apply_one, backends, entry, events_in, exported, put};
 use crate::apply::apply_batch;
@@ -52,6 +54,32 @@ fn nobody_can_tell_how_far_the_index_has_forgotten() {
             assert_eq!(told(&copy), expected);
         }
         assert!(steps > 10, "{steps} steps");
+    }
+}
+
+#[test]
+fn removal_keeps_up_with_writes_however_often_they_are_compacted() {
+    for period in [1, 5, 20] {
+        let limits = StoreLimits { compaction_step_records: 10, ..StoreLimits::USUAL };
+        let store = Store::open(Disk::default().file(), IDENTITY, limits).unwrap();
+        for round in 0..300 {
+            let next = store.applied().index + 1;
+            let one = |at: u64| entry(at, Body::Put(put(&format!("key-{}", at % 400), "")));
+            apply_batch(&store, &(next..next + 40).map(one).collect::<Vec<_>>()).unwrap();
+            if round % period == 0 {
+                let request = CompactRequest { revision: store.revision(), physical: false };
+                apply_one(&store, Body::Compact(request)).unwrap();
+            }
+            store.store_some().unwrap();
+        }
+        let (records, mut left) = (store.memory().unwrap().records.clone(), 0);
+        let scanned = records.scan((Bound::Unbounded, Bound::Unbounded), &mut |_, _| {
+            left += 1;
+            Ok(true)
+        });
+        scanned.unwrap();
+        // The usual steps remove at most 3,000.
+        assert!(left < 5000, "{left} of 12,000 records are left with a period of {period}");
     }
 }
 
