@@ -46,7 +46,7 @@ impl Label {
 /// See the head of the file.
 #[derive(Debug)]
 pub(super) enum Segment {
-    /// The records of one batch, which the file does not have yet.
+    /// Records of one batch, which the file does not have yet.
     Waiting(Places, Vec<Bytes>),
     /// In the file. After a start the places are known from the first reading of the outlines on.
     Written(OnceLock<Places>, Label),

@@ -15,6 +15,9 @@ use crate::mvcc::record::Revision;
 use crate::mvcc::storage::{Batch, ReadView, ScanRange, Scanned, ShowOutline, Visit};
 use crate::platform::StateFile;
 
+/// A segment that waits takes no further record once it has so many bytes: places in a segment have 32 bits.
+const WAITING_BYTES: u64 = 1 << 30;
+
 /// See the head of the file.
 #[derive(Clone)]
 pub(super) struct Tables {
@@ -96,14 +99,7 @@ impl Held {
 impl Tables {
     /// Changes the tables as the batch says. Returns the segments that have no record left.
     pub(super) fn take(&mut self, batch: &Batch<'_>) -> Result<Vec<Held>, StoreError> {
-        if let (Some((first, _)), Some((last, _))) = (batch.records.first(), batch.records.last()) {
-            let before = self.segments.last().map(|held| held.last);
-            assert!(before < Some(*first), "{first} follows {before:?}");
-            let bytes = batch.records.iter().map(|(_, sealed)| sealed.len() as u64).sum();
-            let alive = Alive::all(batch.records.len(), bytes);
-            let segment = Arc::new(Segment::waiting(batch.records));
-            self.segments.append(vec![Held { last: *last, segment, alive }]);
-        }
+        self.add(batch.records);
         let mut emptied = Vec::new();
         for revision in batch.removed {
             let at = self.segments.position(Bound::Included(*revision));
@@ -123,6 +119,23 @@ impl Tables {
             put(&mut self.meta, (*name).to_owned(), sealed.clone());
         }
         Ok(emptied)
+    }
+
+    /// Adds new records, in segments that wait.
+    fn add(&mut self, mut rest: &[(Revision, Bytes)]) {
+        while let Some((first, _)) = rest.first() {
+            let before = self.segments.last().map(|held| held.last);
+            assert!(before < Some(*first), "{first} follows {before:?}");
+            let (mut count, mut bytes) = (0, 0);
+            while count < rest.len() && bytes < WAITING_BYTES {
+                bytes += rest[count].1.len() as u64;
+                count += 1;
+            }
+            let (last, alive) = (rest[count - 1].0, Alive::all(count, bytes));
+            let segment = Arc::new(Segment::waiting(&rest[..count]));
+            self.segments.append(vec![Held { last, segment, alive }]);
+            rest = &rest[count..];
+        }
     }
 
     /// The first segment that ends at a revision or behind it, and all behind that one.

@@ -169,6 +169,24 @@ fn a_write_copies_few_entries_of_the_list() {
 }
 
 #[test]
+fn a_batch_may_have_more_than_four_gibibytes() {
+    // All records share their memory, and the tables do not look into it.
+    let shared = Bytes::from(vec![0; 1 << 20]);
+    let records: Vec<_> = (0..5000).map(|main| (revision(main), shared.clone())).collect();
+    let mut tables = Arc::unwrap_or_clone(begin(&Disk::default()).state().tables());
+    let removed = [revision(4500)];
+    tables.take(&Batch { records: &records, removed: &removed, ..Batch::default() }).unwrap();
+    tables.segments.check_invariants();
+    let mut read = Vec::new();
+    let scanned = tables.records(ALL, &mut |at, _| {
+        read.push(at.main);
+        Ok(true)
+    });
+    scanned.unwrap();
+    assert!(read.into_iter().eq((0..5000).filter(|main| *main != 4500)));
+}
+
+#[test]
 fn a_walk_drops_each_segment_from_the_cache_when_it_enters_it() {
     let disk = Disk::default();
     let file = begin(&disk);
