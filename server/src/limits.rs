@@ -51,6 +51,8 @@ pub struct Limits {
     pub wal_batch_bytes: usize,
     /// Bytes of the log that are gathered before they are written.
     pub wal_buffer_bytes: usize,
+    /// Old segments of the log that are kept, so that new ones are written over them.
+    pub wal_spare_segments: usize,
     /// Whether every sync of the log is read back from the medium before it counts.
     pub wal_reads_back: bool,
     /// The scrubber rests for so long between two passes over state and log.
@@ -88,6 +90,7 @@ impl Default for Limits {
             wal_reads_back: false,
             wal_batch_bytes: 512 << 10,
             wal_buffer_bytes: 1 << 20,
+            wal_spare_segments: 8,
             scrub_after: Duration::from_mins(10),
             absence_max: Duration::from_mins(10),
             healthy_after: Duration::from_secs(5),

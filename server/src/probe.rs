@@ -142,6 +142,7 @@ pub const NAMES: &[&str] = &[
     "wal older segment damaged",
     "wal segment header damaged",
     "wal segment missing",
+    "wal segment recycled",
     "wal segment rolled",
     "wal segments do not join",
     "wal segments removed",

@@ -38,7 +38,8 @@ pub fn log(bytes: &[u8]) {
     let segment = segment(bytes);
     let mut scan = Scan::default();
     scan.read(1, &segment);
-    let _ = (scan.is_damaged(1, &segment), damage_in(&segment, OWNER), damage_in(bytes, OWNER));
+    let damage = |bytes: &[u8]| damage_in("wal/0000000000000001.wal", bytes, OWNER);
+    let _ = (scan.is_damaged(1, &segment), damage(&segment), damage(bytes));
     Scan::default().read(1, bytes);
 
     let (runtime, folder) = &*RUNTIME;

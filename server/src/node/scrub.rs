@@ -84,6 +84,12 @@ async fn read_slowly(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+async fn is_gone(disk: &dyn Disk, path: &str) -> bool {
+    disk.open(path, Open::Existing)
+        .await
+        .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+}
+
 async fn log(shared: &Shared) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
     let mut paths = segment_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
@@ -94,7 +100,11 @@ async fn log(shared: &Shared) -> Result<(), Fatal> {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => read.map_err(Fatal::io(format!("read {path}")))?,
         };
-        if let Some(offset) = damage_in(&bytes, shared.identity) {
+        if let Some(offset) = damage_in(&path, &bytes, shared.identity) {
+            if shared.config.limits.wal_spare_segments > 0 && is_gone(&**disk, &path).await {
+                // The log was cut meanwhile, and a new segment may have been written over what was read.
+                continue;
+            }
             probe!("damaged segment left behind");
             tracing::warn!(path, offset, "the log is damaged: it begins anew behind the state");
             let _ = shared.inbox.send(Event::LogDamaged).await;

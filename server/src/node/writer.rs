@@ -69,7 +69,7 @@ struct Writer {
 impl Writer {
     async fn work(&mut self) -> Result<(), Fatal> {
         while let Some(first) = self.next().await? {
-            self.wait_for_space().await;
+            self.wait_for_space().await?;
             // Nobody waits for a cut: what is durable was said first.
             if let Some(mark) = self.write(first).await? {
                 self.wal.cut(&mark).await?;
@@ -79,23 +79,25 @@ impl Writer {
     }
 
     /// On a full disk the log takes nothing: what is left there is for the state.
-    async fn wait_for_space(&self) {
-        while !self.finds_space().await {
+    async fn wait_for_space(&mut self) -> Result<(), Fatal> {
+        while !self.finds_space().await? {
             self.platform.clock.sleep(LOOK_FOR_SPACE_AFTER).await;
         }
+        Ok(())
     }
 
-    /// Whether there is space; takes the ballast's again if it was given up.
-    async fn finds_space(&self) -> bool {
+    /// Whether there is space; takes the ballast's again if it was given up. A full disk keeps no spares.
+    async fn finds_space(&mut self) -> Result<bool, Fatal> {
         if self.ballast.is_held() {
-            return true;
+            return Ok(true);
         }
+        self.wal.remove_spares().await?;
         let is_found = self.ballast.hold(&self.platform.disk).await;
         if is_found {
             probe!("disk has space again");
             tracing::info!("the disk has space again: the member takes writes");
         }
-        is_found
+        Ok(is_found)
     }
 
     /// The next job. When none comes for a while the log seals itself. While the disk is full, puts are
@@ -103,20 +105,23 @@ impl Writer {
     async fn next(&mut self) -> Result<Option<Job>, Fatal> {
         self.remove_old().await?;
         let looks = !planted!("S20");
-        let mut has_space = if looks { self.finds_space().await } else { self.ballast.is_held() };
+        let mut has_space = if looks { self.finds_space().await? } else { self.ballast.is_held() };
         loop {
             let pause = if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER };
             let timer = self.platform.clock.sleep(pause);
             tokio::select! {
                 biased;
                 job = self.jobs.recv() => return Ok(job),
-                () = self.ballast.given_up() => has_space = false,
+                () = self.ballast.given_up() => {
+                    has_space = false;
+                    self.wal.remove_spares().await?;
+                }
                 () = timer, if !has_space || !self.sealed => {
                     if has_space {
                         self.wal.seal().await?;
                         self.sealed = true;
                     } else if looks {
-                        has_space = self.finds_space().await;
+                        has_space = self.finds_space().await?;
                     }
                 }
             }
@@ -126,7 +131,9 @@ impl Writer {
     /// Removes old segments: more than the last group has begun, and all while nobody waits.
     async fn remove_old(&mut self) -> Result<(), Fatal> {
         let mut least = std::mem::take(&mut self.begun) + 1;
-        while (least > 0 || self.jobs.is_empty()) && self.wal.remove_oldest().await? {
+        while (least > 0 || self.jobs.is_empty())
+            && self.wal.remove_oldest(self.ballast.is_held()).await?
+        {
             least = least.saturating_sub(1);
         }
         Ok(())

@@ -179,6 +179,7 @@ pub(super) async fn open_log(
         batch_bytes: config.limits.wal_batch_bytes,
         buffer_bytes: config.limits.wal_buffer_bytes,
         reads_back: config.limits.wal_reads_back,
+        spare_segments: config.limits.wal_spare_segments,
     };
     Ok(Wal::open(platform.disk.clone(), wal::DIR, identity, options).await?)
 }

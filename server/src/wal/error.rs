@@ -48,7 +48,7 @@ pub enum WalError {
     },
     /// Written by another version of the format.
     #[error(
-        "log: {path} has format version {found}, this server reads {expected}; \
+        "log: {path} has format version {found}, this server reads {expected} to {newest}; \
          start the server that wrote it, or give this one an empty data directory in a new cluster \
          and copy the keys over"
     )]
@@ -57,8 +57,10 @@ pub enum WalError {
         path: String,
         /// Its version.
         found: u32,
-        /// The version of this server.
+        /// The oldest version that this server reads.
         expected: u32,
+        /// The newest.
+        newest: u32,
     },
 }
 

@@ -7,6 +7,8 @@ use crate::identity::Identity;
 ///
 /// 1: as commit 057aa02 wrote it. 2: records carry the member's life, commands a version.
 pub(super) const VERSION: u32 = 2;
+/// The version of a segment that is written over an old one. It differs from 2 in its [`Stamp`] alone.
+pub(super) const RECYCLED_VERSION: u32 = 3;
 /// Bytes of a segment's header.
 pub(super) const SEGMENT_HEADER_LEN: usize = 60;
 /// Bytes of a batch's header.
@@ -43,6 +45,28 @@ pub(super) struct SegmentHeader {
     pub(super) first_sequence: u64,
     /// CRC of the last batch of the segment before, 0 in the first segment.
     pub(super) prev_crc: u32,
+    /// Whether the file held another segment before, whose bytes may follow the last batch.
+    pub(super) is_recycled: bool,
+}
+
+/// What tells the batches of a segment from all other bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stamp {
+    identity: Identity,
+    magic: [u8; 4],
+}
+
+impl Stamp {
+    /// Of a segment in a new file.
+    pub(super) const fn plain(identity: Identity) -> Stamp {
+        Stamp { identity, magic: BATCH_MAGIC }
+    }
+
+    /// Of a recycled segment that follows a batch of CRC `prev_crc`. The old bytes hold values of clients, and a
+    /// value may look like a batch. But the old bytes were written before that CRC existed.
+    pub(super) fn recycled(identity: Identity, prev_crc: u32) -> Stamp {
+        Stamp { identity, magic: (u32::from_le_bytes(BATCH_MAGIC) ^ prev_crc).to_le_bytes() }
+    }
 }
 
 /// Why a segment header cannot be used.
@@ -55,10 +79,19 @@ pub(super) enum HeaderFault {
 }
 
 impl SegmentHeader {
+    pub(super) fn stamp(&self) -> Stamp {
+        if self.is_recycled {
+            Stamp::recycled(self.identity, self.prev_crc)
+        } else {
+            Stamp::plain(self.identity)
+        }
+    }
+
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(SEGMENT_HEADER_LEN);
         out.extend_from_slice(&SEGMENT_MAGIC);
-        out.extend_from_slice(&VERSION.to_le_bytes());
+        let version = if self.is_recycled { RECYCLED_VERSION } else { VERSION };
+        out.extend_from_slice(&version.to_le_bytes());
         out.extend_from_slice(&self.identity.cluster_id.to_le_bytes());
         out.extend_from_slice(&self.identity.member_id.to_le_bytes());
         out.extend_from_slice(&self.segment.to_le_bytes());
@@ -80,7 +113,7 @@ impl SegmentHeader {
             return Err(HeaderFault::Unreadable);
         }
         let version = u32_at(bytes, 8);
-        if version != VERSION {
+        if version != VERSION && version != RECYCLED_VERSION {
             return Err(HeaderFault::Version(version));
         }
         Ok(SegmentHeader {
@@ -89,6 +122,7 @@ impl SegmentHeader {
             first_index: u64_at(bytes, 36),
             first_sequence: u64_at(bytes, 44),
             prev_crc: u32_at(bytes, 52),
+            is_recycled: version == RECYCLED_VERSION,
         })
     }
 }
@@ -123,23 +157,23 @@ impl Batch<'_> {
 /// Adds a batch to `out` and returns its CRC.
 pub(super) fn encode_batch(
     out: &mut Vec<u8>,
-    identity: Identity,
+    stamp: Stamp,
     header: BatchHeader,
     body: &[u8],
 ) -> u32 {
     let length = u32::try_from(body.len()).expect("a batch is bounded by the request size limit");
     let start = out.len();
-    out.extend_from_slice(&BATCH_MAGIC);
+    out.extend_from_slice(&stamp.magic);
     out.extend_from_slice(&length.to_le_bytes());
     out.extend_from_slice(&header.segment.to_le_bytes());
     out.extend_from_slice(&header.sequence.to_le_bytes());
     out.extend_from_slice(&header.durable_to.to_le_bytes());
     out.extend_from_slice(&header.prev_crc.to_le_bytes());
-    let crc = checksum(identity, &out[start..], body);
+    let crc = checksum(stamp.identity, &out[start..], body);
     out.extend_from_slice(&crc.to_le_bytes());
     out.extend_from_slice(body);
     debug_assert_eq!(
-        decode_batch(&out[start..], identity),
+        decode_batch(&out[start..], stamp),
         Some(Batch { header, crc, body }),
         "a batch as it is read back"
     );
@@ -147,14 +181,14 @@ pub(super) fn encode_batch(
 }
 
 /// Reads the batch at the start of `bytes`, if one verifies there.
-pub(super) fn decode_batch(bytes: &[u8], identity: Identity) -> Option<Batch<'_>> {
-    if bytes.len() < BATCH_HEADER_LEN || bytes[..4] != BATCH_MAGIC {
+pub(super) fn decode_batch(bytes: &[u8], stamp: Stamp) -> Option<Batch<'_>> {
+    if bytes.len() < BATCH_HEADER_LEN || bytes[..4] != stamp.magic {
         return None;
     }
     let length = u32_at(bytes, 4) as usize;
     let body = bytes.get(BATCH_HEADER_LEN..BATCH_HEADER_LEN.checked_add(length)?)?;
     let crc = u32_at(bytes, 36);
-    if checksum(identity, &bytes[..36], body) != crc {
+    if checksum(stamp.identity, &bytes[..36], body) != crc {
         return None;
     }
     let header = BatchHeader {
@@ -181,14 +215,14 @@ pub(super) struct LogEnd {
 pub(super) fn next_batch(
     bytes: &[u8],
     at: usize,
-    identity: Identity,
+    stamp: Stamp,
     end: LogEnd,
 ) -> Option<(usize, Batch<'_>)> {
     let page = next_page(at as u64) as usize;
     let padded = bytes.get(at..page).is_some_and(|gap| *gap == ZEROS[..gap.len()]);
     let starts = [Some(at), padded.then_some(page)];
     starts.into_iter().flatten().find_map(|start| {
-        let batch = decode_batch(&bytes[start..], identity)?;
+        let batch = decode_batch(&bytes[start..], stamp)?;
         let header = batch.header;
         let follows = header.segment == end.segment
             && header.sequence == end.sequence + 1
@@ -199,11 +233,23 @@ pub(super) fn next_batch(
 
 /// Looks in `rest`, which follows the last good batch of a log, for a later batch that knew the next one
 /// to be durable: then the log is damaged there, and not torn.
-pub(super) fn witness(rest: &[u8], identity: Identity, end: LogEnd) -> Option<BatchHeader> {
+pub(super) fn witness(rest: &[u8], stamp: Stamp, end: LogEnd) -> Option<BatchHeader> {
     let lost = end.sequence + 1;
-    let batches = (0..rest.len()).filter_map(|offset| decode_batch(&rest[offset..], identity));
+    let batches = (0..rest.len()).filter_map(|offset| decode_batch(&rest[offset..], stamp));
     let mut later = batches.map(|batch| batch.header).filter(|header| header.sequence > lost);
     later.find(|header| header.segment == end.segment && header.durable_to >= lost)
+}
+
+/// How far a torn write reaches into `rest`, which follows the last good batch of a segment. Among old bytes only
+/// a batch whose head is left can be told.
+pub(super) fn torn_len(rest: &[u8], header: &SegmentHeader) -> usize {
+    if !header.is_recycled {
+        return rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    }
+    let magic = header.stamp().magic;
+    let is_head = |head: &[u8]| head[..4] == magic && u64_at(head, 8) == header.segment;
+    let last = rest.windows(BATCH_HEADER_LEN).rposition(is_head);
+    last.map_or(0, |at| rest.len().min(at + BATCH_HEADER_LEN + u32_at(rest, at + 4) as usize))
 }
 
 /// Salted with the identity: a batch of another member never verifies here.

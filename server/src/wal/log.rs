@@ -4,12 +4,13 @@ mod open;
 mod pages;
 mod read_back;
 mod segments;
+mod spares;
 
 use std::io;
 use std::sync::Arc;
 
 use super::error::{WalError, io_error};
-use super::layout::{BATCH_HEADER_LEN, BatchHeader, encode_batch, next_page};
+use super::layout::{BATCH_HEADER_LEN, BatchHeader, Stamp, encode_batch, next_page};
 use super::record::RecordRef;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{AppendBatch, HardState, Index, SnapshotMark};
@@ -28,6 +29,8 @@ pub struct Options {
     pub buffer_bytes: usize,
     /// Whether every sync is read back from the medium. One with a new term or vote always is.
     pub reads_back: bool,
+    /// So many segments that were cut off are kept, and new ones are written over them.
+    pub spare_segments: usize,
 }
 
 impl Default for Options {
@@ -38,6 +41,7 @@ impl Default for Options {
             batch_bytes: 512 << 10,
             buffer_bytes: 1 << 20,
             reads_back: false,
+            spare_segments: 8,
         }
     }
 }
@@ -50,11 +54,17 @@ pub struct Wal {
     options: Options,
     /// Ascending and never empty; the last one is written to.
     segments: Vec<Segment>,
+    /// Files for the next segments.
+    spares: Vec<spares::Spare>,
     file: Arc<dyn File>,
+    /// Of the last segment.
+    stamp: Stamp,
     /// Where the last segment's last batch on disk ends.
     written: u64,
-    /// The file is at least so long: zeros follow the last batch.
+    /// The file is at least so long: zeros or old bytes follow the last batch.
     filled: u64,
+    /// Old bytes may lie before this offset; 0 in a new file.
+    old_end: u64,
     /// Batches that come after it.
     buffer: Vec<u8>,
     /// Sequence of the last batch, buffered ones included.
@@ -228,7 +238,7 @@ impl Wal {
         // What is gathered goes to the disk in whole pages.
         let len = self.buffer.len();
         self.buffer.reserve(next_page((len + BATCH_HEADER_LEN + body.len()) as u64) as usize - len);
-        self.crc = encode_batch(&mut self.buffer, self.identity, header, body);
+        self.crc = encode_batch(&mut self.buffer, self.stamp, header, body);
         self.sequence += 1;
     }
 

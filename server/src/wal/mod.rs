@@ -18,6 +18,11 @@
 //! snapshot mark and life, so [`Wal::cut`] may remove whole old segments and loses none of them.
 //! A sync that holds a new term or vote is read back from the medium before it returns.
 //!
+//! # Recycling
+//! A segment that was cut off may stay as a spare, `<16 hex digits>.wal.spare`, and a new segment is written over it.
+//! Such a segment has format version 3, and its batches have a magic that the old bytes cannot know. Zeros are written
+//! over the last old bytes before the next segment begins, so only the last segment holds any. A start removes all spares.
+//!
 //! # Recovery
 //! `durable_to` says how far the log was known synced when a batch was written. At the first batch
 //! that does not verify, recovery looks ahead: a later valid batch whose `durable_to` reaches the

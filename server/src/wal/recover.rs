@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::error::{Damage, WalError, io_error};
 use super::layout::{
-    HeaderFault, LogEnd, SEGMENT_HEADER_LEN, SegmentHeader, VERSION, decode_batch, fill_page,
-    next_batch, witness,
+    HeaderFault, LogEnd, RECYCLED_VERSION, SEGMENT_HEADER_LEN, SegmentHeader, Stamp, VERSION,
+    decode_batch, fill_page, next_batch, torn_len, witness,
 };
 use super::record::Content;
 use super::scan::digest;
@@ -57,6 +57,8 @@ pub(super) struct End {
     pub(super) file: Option<Arc<dyn File>>,
     /// Where the last batch ends in its segment.
     pub(super) at: u64,
+    /// Of the last segment.
+    pub(super) stamp: Stamp,
     pub(super) sequence: u64,
     pub(super) crc: u32,
     pub(super) content: Content,
@@ -78,6 +80,7 @@ pub(super) async fn read(
             segments: Vec::new(),
             file: None,
             at: 0,
+            stamp: Stamp::plain(identity),
             sequence: 0,
             crc: 0,
             content: Content::default(),
@@ -127,7 +130,8 @@ impl Reader<'_> {
         let header = match SegmentHeader::decode(&bytes) {
             Ok(header) => header,
             Err(HeaderFault::Version(found)) => {
-                return Err(WalError::WrongVersion { path, found, expected: VERSION });
+                let (expected, newest) = (VERSION, RECYCLED_VERSION);
+                return Err(WalError::WrongVersion { path, found, expected, newest });
             }
             Err(HeaderFault::Unreadable) if last => {
                 return self.torn_creation(number, &bytes).await;
@@ -154,15 +158,21 @@ impl Reader<'_> {
                 Damage::SegmentChain { wants: header.first_sequence, ends: self.end.sequence };
             return Err(self.corrupt(number, 0, damage));
         }
-        self.batches(number, &bytes, last).await
+        self.batches(&header, &bytes, last).await
     }
 
     /// Reads the batches of a segment whose header verified.
-    async fn batches(&mut self, number: u64, bytes: &[u8], last: bool) -> Result<(), WalError> {
+    async fn batches(
+        &mut self,
+        header: &SegmentHeader,
+        bytes: &[u8],
+        last: bool,
+    ) -> Result<(), WalError> {
+        let (number, stamp) = (header.segment, header.stamp());
+        self.end.stamp = stamp;
         self.end.content.begin_segment();
         let mut at = SEGMENT_HEADER_LEN;
-        while let Some((start, batch)) = next_batch(bytes, at, self.identity, self.come_to(number))
-        {
+        while let Some((start, batch)) = next_batch(bytes, at, stamp, self.come_to(number)) {
             let sequence = batch.header.sequence;
             self.end
                 .content
@@ -175,12 +185,11 @@ impl Reader<'_> {
         self.end.at = at as u64;
         if last {
             self.refuse_if_proven(number, &bytes[at..], at)?;
-            let torn = bytes[at..].iter().rposition(|byte| *byte != 0);
-            self.end.torn_bytes = torn.map_or(0, |last| last as u64 + 1);
+            self.end.torn_bytes = torn_len(&bytes[at..], header) as u64;
             return self.write_again(number, &bytes[..at]).await;
         }
         if bytes[at..].iter().any(|byte| *byte != 0) {
-            // A segment is created only when the segment before is durable as a whole.
+            // A segment is created only when the segment before is durable as a whole, and holds no old bytes.
             probe!("wal older segment damaged");
             let damage = Damage::BatchBeforeSegment { sequence: self.end.sequence + 1 };
             return Err(self.corrupt(number, at as u64, damage));
@@ -195,7 +204,7 @@ impl Reader<'_> {
 
     /// Looks ahead of the bad batch at `rest`: a later one that knew it to be durable?
     fn refuse_if_proven(&self, number: u64, rest: &[u8], at: usize) -> Result<(), WalError> {
-        let witness = witness(rest, self.identity, self.come_to(number));
+        let witness = witness(rest, self.end.stamp, self.come_to(number));
         let Some(witness) = witness.filter(|_| !planted!("C16")) else { return Ok(()) };
         probe!("wal corruption proven");
         let damage = Damage::Batch { sequence: self.end.sequence + 1, witness: witness.sequence };
@@ -242,8 +251,10 @@ impl Reader<'_> {
             // Earlier segments are removed only when a later segment is durable.
             return Err(self.corrupt(number, 0, Damage::SegmentHeader));
         }
+        let stamps = [Stamp::plain(self.identity), Stamp::recycled(self.identity, self.end.crc)];
         for offset in 0..bytes.len() {
-            let Some(batch) = decode_batch(&bytes[offset..], self.identity) else { continue };
+            let batch = stamps.iter().find_map(|stamp| decode_batch(&bytes[offset..], *stamp));
+            let Some(batch) = batch else { continue };
             let header = batch.header;
             // Its first batch knows the segment before to be durable, a later one this segment.
             if header.segment == number && header.durable_to > self.end.sequence {

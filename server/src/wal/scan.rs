@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 
 use super::layout::{LogEnd, PAGE, SEGMENT_HEADER_LEN, SegmentHeader, next_batch, witness};
 use super::record::Record;
+use super::segment::segment_path;
 use crate::consensus::types::{HardState, Index, Term};
 use crate::identity::Identity;
 
 /// What the bytes of a log say so far; segments are given in order and may grow.
 #[derive(Debug, Default)]
 pub struct Scan {
-    identity: Option<Identity>,
+    /// Of the segment being read.
+    header: Option<SegmentHeader>,
     /// The segment being read, and how far.
     at: Option<(u64, usize)>,
     /// The last batch: its sequence and CRC.
@@ -33,14 +35,18 @@ impl Scan {
     pub fn read(&mut self, number: u64, bytes: &[u8]) {
         if self.at.is_none_or(|(segment, _)| segment != number) {
             let Ok(header) = SegmentHeader::decode(bytes) else { return };
-            self.identity = Some(header.identity);
+            if header.segment != number {
+                // The disk has not kept the header that was written over an old one.
+                return;
+            }
+            self.header = Some(header);
             self.last.get_or_insert((header.first_sequence.saturating_sub(1), header.prev_crc));
             self.at = Some((number, SEGMENT_HEADER_LEN));
         }
-        let (Some((_, mut at)), Some(identity)) = (self.at, self.identity) else { return };
+        let (Some((_, mut at)), Some(header)) = (self.at, self.header) else { return };
         while let Some((sequence, crc)) = self.last
             && let end = (LogEnd { segment: number, sequence, crc })
-            && let Some((start, batch)) = next_batch(bytes, at, identity, end)
+            && let Some((start, batch)) = next_batch(bytes, at, header.stamp(), end)
         {
             // Every write begins on a page of its own, or with the header of a segment.
             let shares_write = start != SEGMENT_HEADER_LEN && !start.is_multiple_of(PAGE);
@@ -62,13 +68,13 @@ impl Scan {
     /// Whether segment `number`, the last one, holds more than was read, and a batch there says that what
     /// comes in between was durable: no power loss tears a log like that.
     pub fn is_damaged(&self, number: u64, bytes: &[u8]) -> bool {
-        let (Some((segment, at)), Some(identity), Some((sequence, crc))) =
-            (self.at, self.identity, self.last)
+        let (Some((segment, at)), Some(header), Some((sequence, crc))) =
+            (self.at, self.header, self.last)
         else {
             return false;
         };
         let rest = bytes.get(at..).filter(|_| segment == number).unwrap_or_default();
-        witness(rest, identity, LogEnd { segment, sequence, crc }).is_some()
+        witness(rest, header.stamp(), LogEnd { segment, sequence, crc }).is_some()
     }
 
     /// Whether the log would say something else without this record. Where it begins is no promise: the state
@@ -118,6 +124,11 @@ impl Scan {
         self.at.map(|(segment, _)| segment)
     }
 
+    /// Where the last batch ends in [`Scan::segment`], if old bytes may follow it there.
+    pub fn recycled_end(&self) -> Option<usize> {
+        self.at.filter(|_| self.header.is_some_and(|header| header.is_recycled)).map(|(_, at)| at)
+    }
+
     /// Up to here the entries are in the durable state, and need not be in the log.
     pub fn start(&self) -> Index {
         self.start
@@ -145,13 +156,18 @@ impl Scan {
     }
 }
 
-/// Where the bytes of a segment that is written to no more stop verifying; nowhere if all is well.
-pub fn damage_in(bytes: &[u8], identity: Identity) -> Option<usize> {
+/// Where the bytes of the segment at `path` that is written to no more stop verifying; nowhere if all is well.
+pub fn damage_in(path: &str, bytes: &[u8], identity: Identity) -> Option<usize> {
     let Ok(header) = SegmentHeader::decode(bytes) else { return Some(0) };
+    if !path.ends_with(&segment_path("", header.segment)) {
+        // A recycled file has kept none of its new writes.
+        return Some(0);
+    }
+    let stamp = SegmentHeader { identity, ..header }.stamp();
     let (segment, sequence) = (header.segment, header.first_sequence.saturating_sub(1));
     let mut end = LogEnd { segment, sequence, crc: header.prev_crc };
     let mut at = SEGMENT_HEADER_LEN;
-    while let Some((start, batch)) = next_batch(bytes, at, identity, end) {
+    while let Some((start, batch)) = next_batch(bytes, at, stamp, end) {
         at = start + batch.len();
         end = LogEnd { sequence: batch.header.sequence, crc: batch.crc, ..end };
     }

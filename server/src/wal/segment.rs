@@ -9,6 +9,9 @@ use crate::consensus::types::Index;
 use crate::identity::Identity;
 use crate::platform::{Disk, Open};
 
+/// Ends the name of a segment that was cut off, until a new segment is written over it.
+pub(super) const SPARE_SUFFIX: &str = ".spare";
+
 /// A segment on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Segment {
@@ -28,14 +31,16 @@ pub(super) fn segment_number(name: &str) -> Option<u64> {
     if hex.len() == 16 { u64::from_str_radix(hex, 16).ok() } else { None }
 }
 
-/// The files of a member's log, and what is left of copies of them; none where there is no log. Whatever else lies in
+/// The files of a member's log, its spares, and what is left of copies; none where there is no log. Whatever else lies in
 /// the folder, as `lost+found` does where a disk of its own is mounted, is not the log's.
 pub async fn own_paths(disk: &dyn Disk) -> io::Result<Vec<String>> {
     let names = match disk.list(DIR).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(vec![]),
         names => names?,
     };
-    let is_own = |name: &String| segment_number(name.trim_end_matches(COPY_SUFFIX)).is_some();
+    let is_own = |name: &String| {
+        segment_number(name.trim_end_matches(COPY_SUFFIX).trim_end_matches(SPARE_SUFFIX)).is_some()
+    };
     Ok(names.into_iter().filter(is_own).map(|name| format!("{DIR}/{name}")).collect())
 }
 

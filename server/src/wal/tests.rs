@@ -5,6 +5,7 @@ mod memory;
 mod read_back;
 #[cfg(not(madsim))]
 mod real_disk;
+mod recycled;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use futures_util::FutureExt;
 use proptest::prelude::*;
 
 use self::memory::MemoryDisk;
-use super::layout::{SEGMENT_HEADER_LEN, decode_batch, next_page};
+use super::layout::{SEGMENT_HEADER_LEN, Stamp, decode_batch, next_page};
 use super::*;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, Membership, Payload, SnapshotMark,
@@ -34,7 +35,15 @@ fn now<T>(future: impl Future<Output = T>) -> T {
 }
 
 fn open_sized(disk: &MemoryDisk, segment_bytes: u64) -> Result<(Wal, Recovered), WalError> {
-    let options = Options { segment_bytes, ..Options::default() };
+    open_with_spares(disk, segment_bytes, 0)
+}
+
+fn open_with_spares(
+    disk: &MemoryDisk,
+    segment_bytes: u64,
+    spare_segments: usize,
+) -> Result<(Wal, Recovered), WalError> {
+    let options = Options { segment_bytes, spare_segments, ..Options::default() };
     now(Wal::open(Arc::new(disk.clone()), "wal", IDENTITY, options))
 }
 
@@ -93,7 +102,7 @@ fn batches(bytes: &[u8]) -> Vec<(usize, u64)> {
     let mut at = SEGMENT_HEADER_LEN;
     let mut ends = Vec::new();
     while at < bytes.len() {
-        match decode_batch(&bytes[at..], IDENTITY) {
+        match decode_batch(&bytes[at..], Stamp::plain(IDENTITY)) {
             Some(batch) => {
                 at += batch.len();
                 ends.push((at, batch.header.durable_to));
@@ -110,7 +119,7 @@ fn places(bytes: &[u8]) -> impl Iterator<Item = usize> {
     used[..SEGMENT_HEADER_LEN].fill(true);
     let mut at = SEGMENT_HEADER_LEN;
     while at < bytes.len() {
-        match decode_batch(&bytes[at..], IDENTITY) {
+        match decode_batch(&bytes[at..], Stamp::plain(IDENTITY)) {
             Some(batch) => {
                 used[at..at + batch.len()].fill(true);
                 at += batch.len();
@@ -161,7 +170,7 @@ fn a_log_of_version_1_is_refused_by_name() {
     drop(open(&disk).unwrap());
     disk.set_bytes(FIRST, bytes.collect::<Result<_, _>>().unwrap());
     let text = open(&disk).map(|_| ()).unwrap_err().to_string();
-    let expected = "log: wal/0000000000000001.wal has format version 1, this server reads 2; \
+    let expected = "log: wal/0000000000000001.wal has format version 1, this server reads 2 to 3; \
                     start the server that wrote it, or give this one an empty data directory in a \
                     new cluster and copy the keys over";
     assert_eq!(text, expected);
@@ -331,7 +340,7 @@ fn the_log_of_another_member_is_refused() {
 fn a_segment_of_another_version_is_refused() {
     let (disk, _) = small_log();
     let mut bytes = disk.bytes(FIRST);
-    bytes[8] = 3;
+    bytes[8] = 4;
     disk.set_bytes(FIRST, bytes.clone());
     let rotten = open(&disk).err().unwrap();
     assert!(matches!(rotten, WalError::Corrupt { .. }), "{rotten}");
@@ -339,7 +348,7 @@ fn a_segment_of_another_version_is_refused() {
     bytes[56..60].copy_from_slice(&crc.to_le_bytes());
     disk.set_bytes(FIRST, bytes);
     let expected = expect![
-        "log: wal/0000000000000001.wal has format version 3, this server reads 2; start the \
+        "log: wal/0000000000000001.wal has format version 4, this server reads 2 to 3; start the \
          server that wrote it, or give this one an empty data directory in a new cluster and copy \
          the keys over"
     ];
@@ -349,7 +358,7 @@ fn a_segment_of_another_version_is_refused() {
 /// Cuts the log and removes what that leaves over; answers how many segments.
 fn cut(wal: &mut Wal, mark: &SnapshotMark) -> usize {
     now(wal.cut(mark)).unwrap();
-    std::iter::from_fn(|| now(wal.remove_oldest()).unwrap().then_some(())).count()
+    std::iter::from_fn(|| now(wal.remove_oldest(true)).unwrap().then_some(())).count()
 }
 
 /// A log of several segments with 40 entries.
@@ -476,10 +485,14 @@ fn what_a_file_system_keeps_in_the_folder_is_not_the_logs() {
     let disk = long_log();
     let own = now(own_paths(&disk)).unwrap();
     assert_eq!(own, now(segment_paths(&disk)).unwrap());
-    for name in ["wal/lost+found", "wal/LOCK", "wal/0000000000000001.wal.new"] {
+    for name in ["wal/lost+found", "wal/LOCK", &format!("{FIRST}.new"), &format!("{FIRST}.spare")] {
         now(disk.open(name, Open::Truncate)).unwrap();
     }
-    assert_eq!(now(own_paths(&disk)).unwrap().len(), own.len() + 1, "a copy is the log's");
+    assert_eq!(
+        now(own_paths(&disk)).unwrap().len(),
+        own.len() + 2,
+        "copies and spares are the log's"
+    );
     assert!(now(own_paths(&MemoryDisk::default())).unwrap().is_empty(), "there is no log");
 }
 
@@ -507,6 +520,7 @@ enum Step {
     Seal,
     Cut { keep: u64 },
     Snapshot { ahead: u64 },
+    Recycle,
     Kill,
     FailSync,
     PowerLoss { seed: u64, in_sync: bool },
@@ -520,6 +534,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Seal),
         1 => (0..6u64).prop_map(|keep| Step::Cut { keep }),
         1 => (1..20u64).prop_map(|ahead| Step::Snapshot { ahead }),
+        1 => Just(Step::Recycle),
         1 => Just(Step::Kill),
         1 => Just(Step::FailSync),
         3 => (any::<u64>(), any::<bool>())
@@ -534,15 +549,16 @@ struct Trial {
     /// The first is known durable.
     states: Vec<Recovered>,
     term: u64,
+    spares: usize,
 }
 
 const TRIAL_SEGMENT_BYTES: u64 = 20_000;
 
 impl Trial {
-    fn new() -> Trial {
+    fn new(spares: usize) -> Trial {
         let disk = MemoryDisk::default();
-        let (wal, state) = open_sized(&disk, TRIAL_SEGMENT_BYTES).unwrap();
-        Trial { disk, wal, states: vec![state], term: 1 }
+        let (wal, state) = open_with_spares(&disk, TRIAL_SEGMENT_BYTES, spares).unwrap();
+        Trial { disk, wal, states: vec![state], term: 1, spares }
     }
 
     fn last(&self) -> Recovered {
@@ -568,7 +584,8 @@ impl Trial {
     }
 
     fn reopen(&mut self) {
-        let (wal, mut found) = open_sized(&self.disk, TRIAL_SEGMENT_BYTES).unwrap();
+        let (wal, mut found) =
+            open_with_spares(&self.disk, TRIAL_SEGMENT_BYTES, self.spares).unwrap();
         found.torn_bytes = 0;
         assert!(self.states.contains(&found), "{found:#?} is none of {:#?}", self.states);
         self.states = vec![found];
@@ -611,6 +628,13 @@ impl Trial {
                 let append = batch(Some(hard(self.term, 0, index)), vec![]);
                 self.append(AppendBatch { snapshot: Some(mark(index, self.term)), ..append });
             }
+            // A start removes the spares, so single steps seldom come as far as to use one.
+            Step::Recycle => {
+                for round in 0..12 {
+                    self.take(Step::Append { back: 0, count: 1, size: 700 * round, vote: false });
+                    self.take(if round == 8 { Step::Cut { keep: 0 } } else { Step::Sync });
+                }
+            }
             Step::Kill => self.reopen(),
             Step::FailSync => {
                 self.disk.fail_syncs(1);
@@ -647,8 +671,9 @@ proptest! {
     #[test]
     fn no_crash_loses_what_was_synced_or_invents_anything(
         steps in proptest::collection::vec(step(), 1..60),
+        spares in 0..3usize,
     ) {
-        let mut trial = Trial::new();
+        let mut trial = Trial::new(spares);
         for step in steps {
             trial.take(step);
         }

@@ -131,6 +131,13 @@ pub(super) static BOUNDS: &[Bound] = &[
         beyond: "the next write takes them",
     },
     Bound {
+        flag: "bound-wal-spare-segments",
+        what: "old segments of the log, of 16 MiB each, that are kept to be written over",
+        takes: 0..=1024,
+        field: |limits| &mut limits.wal_spare_segments,
+        beyond: "others are removed",
+    },
+    Bound {
         flag: "bound-ballast-bytes",
         what: "bytes set aside for a full disk",
         takes: 128 * KIB..=GIB,

@@ -9,7 +9,7 @@ use crate::probe;
 use crate::wal::error::{WalError, io_error};
 use crate::wal::layout::next_page;
 use crate::wal::recover::{self, COPY_SUFFIX, Recovered};
-use crate::wal::segment::{segment_number, segment_path};
+use crate::wal::segment::{SPARE_SUFFIX, segment_number, segment_path};
 
 impl Wal {
     /// Opens the log in `dir`, or begins one, and returns what it held.
@@ -26,6 +26,11 @@ impl Wal {
         let numbers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
         for name in names.iter().filter(|name| name.ends_with(COPY_SUFFIX)) {
             probe!("wal unfinished copy found");
+            let path = format!("{dir}/{name}");
+            disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
+        }
+        // Nobody knows what an earlier process has written into a spare.
+        for name in names.iter().filter(|name| name.ends_with(SPARE_SUFFIX)) {
             let path = format!("{dir}/{name}");
             disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
         }
@@ -51,9 +56,12 @@ impl Wal {
             identity,
             options,
             segments: end.segments,
+            spares: Vec::new(),
             file,
+            stamp: end.stamp,
             written: end.at,
             filled: next_page(end.at),
+            old_end: 0,
             buffer: Vec::new(),
             sequence,
             crc,

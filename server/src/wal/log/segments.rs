@@ -35,15 +35,18 @@ impl Wal {
 
     /// Removes the oldest segment if the log was cut after all of it. Answers whether there was one.
     ///
-    /// One by one: a crash must not leave a gap between two segments, and appends may come between.
-    pub async fn remove_oldest(&mut self) -> Result<bool, WalError> {
+    /// One by one: a crash must not leave a gap between two segments, and appends may come between. The file may become a
+    /// spare if the disk `has_space`.
+    pub async fn remove_oldest(&mut self, has_space: bool) -> Result<bool, WalError> {
         self.refuse_poisoned()?;
         if self.segments.len() < 2 || self.segments[0].highest > self.cut {
             return Ok(false);
         }
         let path = segment_path(&self.dir, self.segments[0].number);
-        let done = self.disk.remove(&path).await;
-        self.checked("remove", &path, done)?;
+        if !(has_space && self.keep_as_spare(&path).await?) {
+            let done = self.disk.remove(&path).await;
+            self.checked("remove", &path, done)?;
+        }
         let done = self.disk.sync_dir(&self.dir).await;
         self.checked("sync", &path, done)?;
         self.segments.remove(0);
@@ -60,6 +63,7 @@ impl Wal {
         let grown = next_page(self.written) + (self.buffer.len() + BATCH_HEADER_LEN + len) as u64;
         if grown > self.options.segment_bytes {
             self.sync().await?;
+            self.clear_old_bytes().await?;
             let number = self.active().number + 1;
             self.begin_segment(number).await?;
             probe!("wal segment rolled");
@@ -68,21 +72,32 @@ impl Wal {
     }
 
     /// Creates a segment and makes its head durable. Everything before it is durable already.
+    ///
+    /// A spare gets the segment's name only when its head is durable: no crash shows an old header under a new name.
     pub(super) async fn begin_segment(&mut self, number: u64) -> Result<(), WalError> {
         let last = self.segments.last().map_or(0, |segment| segment.number);
         assert_eq!(number, last + 1, "a segment follows segment {last}");
         assert_eq!(self.durable, self.sequence, "batches durable and written before a segment");
         let path = segment_path(&self.dir, number);
-        let file = self.disk.open(&path, Open::Truncate).await;
-        self.file = self.checked("create", &path, file)?;
+        let spare = self.spares.pop();
+        self.file = if let Some(spare) = &spare {
+            let file = self.disk.open(&spare.path, Open::Existing).await;
+            self.checked("open", &spare.path, file)?
+        } else {
+            let file = self.disk.open(&path, Open::Truncate).await;
+            self.checked("create", &path, file)?
+        };
         let header = SegmentHeader {
             identity: self.identity,
             segment: number,
             first_index: self.last_index + 1,
             first_sequence: self.sequence + 1,
             prev_crc: self.crc,
+            is_recycled: spare.is_some(),
         };
-        (self.written, self.filled) = (0, 0);
+        let len = spare.as_ref().map_or(0, |spare| spare.len);
+        (self.written, self.filled, self.old_end) = (0, len, len);
+        self.stamp = header.stamp();
         self.buffer = header.encode();
         self.segments.push(Segment { number, highest: 0 });
         let head = RecordRef {
@@ -93,6 +108,11 @@ impl Wal {
         };
         self.encode(&head.encode());
         self.sync().await?;
+        if let Some(spare) = spare {
+            let done = self.disk.rename(&spare.path, &path).await;
+            self.checked("rename", &spare.path, done)?;
+            probe!("wal segment recycled");
+        }
         if planted!("M09") {
             return Ok(());
         }

@@ -28,8 +28,19 @@ struct State {
     empty_syncs: u32,
     /// The power goes in the middle of the next sync.
     interrupted: bool,
+    /// So many more syncs of files and of the directory succeed before the power goes.
+    syncs_left: Option<u32>,
     /// No more room for growing files.
     full: bool,
+}
+
+impl State {
+    /// Counts a sync; answers whether the power goes in it.
+    fn ends_in_sync(&mut self) -> bool {
+        let left = self.syncs_left;
+        self.syncs_left = left.map(|left| left.saturating_sub(1));
+        left == Some(0)
+    }
 }
 
 #[derive(Clone, Default)]
@@ -143,6 +154,11 @@ impl MemoryDisk {
         self.state().interrupted = interrupted;
     }
 
+    /// After `count` more syncs, those of the directory included, each changes nothing and fails.
+    pub(crate) fn interrupt_after(&self, count: Option<u32>) {
+        self.state().syncs_left = count;
+    }
+
     /// From now on (or no longer) files cannot grow.
     pub(crate) fn set_full(&self, full: bool) {
         self.state().full = full;
@@ -226,6 +242,9 @@ impl Disk for MemoryDisk {
 
     fn sync_dir<'a>(&'a self, _dir: &'a str) -> BoxFuture<'a, io::Result<()>> {
         let mut state = self.state();
+        if state.ends_in_sync() {
+            return ready(Err(io::ErrorKind::Interrupted.into()));
+        }
         state.durable_names = state.names.clone();
         ready(Ok(()))
     }
@@ -283,7 +302,7 @@ impl File for MemoryFile {
 
     fn sync_data(&self) -> BoxFuture<'_, io::Result<()>> {
         let mut state = self.disk.state();
-        if state.interrupted {
+        if state.interrupted || state.ends_in_sync() {
             return ready(Err(io::ErrorKind::Interrupted.into()));
         }
         let (failing, empty) = (state.failing_syncs > 0, state.empty_syncs > 0);
