@@ -45,6 +45,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub wal_batch_bytes: T::Number,
     /// Bytes of the log that are gathered before they are written.
     pub wal_buffer_bytes: T::Number,
+    /// Old segments of the log that are kept, so that new ones are written over them. A kept plan without this key has none.
+    pub wal_spare_segments: T::Number,
     /// 1: every sync of the log is read back from the medium; 0: only those with a new term or vote.
     pub wal_read_back: T::Number,
     /// Most records that a compaction removes at a time.
@@ -93,6 +95,7 @@ impl LimitSettings<Draw> {
             wal_segment_bytes: limit("wal_segment_bytes", 8 << 10, 64 << 10)?,
             wal_batch_bytes: limit("wal_batch_bytes", 1, 512 << 10)?,
             wal_buffer_bytes: limit("wal_buffer_bytes", 1, 1 << 20)?,
+            wal_spare_segments: limit("wal_spare_segments", 0, 8)?,
             wal_read_back,
             compaction_step: limit("compaction_step", 1, 1000)?,
             chunk_bytes: limit("chunk_bytes", 64, 256 << 10)?,
@@ -123,6 +126,7 @@ impl LimitSettings<Draw> {
             wal_segment_bytes: self.wal_segment_bytes.draw("wal_segment_bytes", keyed),
             wal_batch_bytes: self.wal_batch_bytes.draw("wal_batch_bytes", keyed),
             wal_buffer_bytes: self.wal_buffer_bytes.draw("wal_buffer_bytes", keyed),
+            wal_spare_segments: self.wal_spare_segments.draw("wal_spare_segments", keyed),
             wal_read_back: self.wal_read_back.draw("wal_read_back", keyed),
             compaction_step: self.compaction_step.draw("compaction_step", keyed),
             chunk_bytes: self.chunk_bytes.draw("chunk_bytes", keyed),
@@ -156,7 +160,8 @@ impl Default for LimitSettings<Draw> {
 }
 
 impl Default for LimitSettings {
+    /// What a kept plan means where it is silent. Members kept no spare segments before that key was there.
     fn default() -> LimitSettings {
-        LimitSettings::<Draw>::default().draw(&mut Least)
+        LimitSettings { wal_spare_segments: 0, ..LimitSettings::<Draw>::default().draw(&mut Least) }
     }
 }

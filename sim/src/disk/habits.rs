@@ -30,18 +30,20 @@ impl Volume {
         !self.has_ever_lied() && self.opened_ahead.get(path) == Some(&true)
     }
 
-    /// How many removals of files whose paths end in `suffix` wait for a sync of their directory.
+    /// How many removals of files whose paths end in `suffix` wait for a sync of their directory. A rename counts.
     pub fn unsynced_removals(&mut self, now_ns: u64, suffix: &str) -> usize {
         self.settle(now_ns);
         if self.has_ever_lied() {
             return 0;
         }
         let changes = self.unsynced_names.iter().map(|op| &op.change);
-        changes
-            .filter(
-                |change| matches!(change, NameChange::Remove { path } if path.ends_with(suffix)),
-            )
-            .count()
+        let is_removal = |change: &&NameChange| match change {
+            NameChange::Remove { path } | NameChange::Rename { from: path, .. } => {
+                path.ends_with(suffix)
+            }
+            NameChange::Create { .. } | NameChange::Directory { .. } => false,
+        };
+        changes.filter(is_removal).count()
     }
 
     /// A process is not to blame for what a sync has left undone.

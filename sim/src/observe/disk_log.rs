@@ -48,8 +48,9 @@ pub(super) struct EntryId {
 /// A file of a log, as it was at the last look.
 #[derive(Clone, Copy, Debug)]
 struct File {
-    id: u32,
-    /// How much of it was [`written`].
+    /// The number of its segment, and its own: a recycled file holds one segment after another.
+    id: (u64, u32),
+    /// How much of it was [`written`]; how much was read, where old bytes may follow.
     bytes: usize,
     /// No entry of this file or of those before is later.
     last: u64,
@@ -95,9 +96,11 @@ impl Log {
     /// Reads what is new. Answers whether anything but new bytes was found.
     pub(super) fn look(&mut self, segments: &[Segment<'_>]) -> bool {
         let is_as_before = |file: &File, segment: &Segment<'_>| {
-            file.id == segment.1 && file.bytes == written(segment.2)
+            file.id == (segment.0, segment.1) && file.bytes == written(segment.2)
         };
-        if self.files.len() == segments.len()
+        // Among old bytes only the reader can tell what is new.
+        if self.scan.recycled_end().is_none()
+            && self.files.len() == segments.len()
             && self.files.iter().zip(segments).all(|(file, segment)| is_as_before(file, segment))
         {
             return false;
@@ -114,7 +117,9 @@ impl Log {
                 last = last.max(self.scan.last());
             }
             last = last.max(before.get(place).map_or(0, |file| file.last));
-            self.files.push(File { id: *id, bytes: written(bytes), last });
+            let end = self.scan.recycled_end().filter(|_| self.scan.segment() == Some(*number));
+            let bytes = end.unwrap_or_else(|| written(bytes));
+            self.files.push(File { id: (*number, *id), bytes, last });
         }
         again
     }
@@ -123,13 +128,13 @@ impl Log {
     /// that the durable state does not cover. What was read of them counts until it is more than what is
     /// left: to read the log anew at each cut would cost the most of all that a run does.
     fn has_only_grown(&mut self, segments: &[Segment<'_>]) -> bool {
-        let first = segments.first().map(|segment| segment.1);
+        let first = segments.first().map(|segment| (segment.0, segment.1));
         let Some(gone) = self.files.iter().position(|file| Some(file.id) == first) else {
             return self.files.is_empty();
         };
         let (old, kept) = self.files.split_at(gone);
         let is_kept = |(file, segment): (&File, &Segment<'_>)| {
-            file.id == segment.1 && file.bytes <= written(segment.2)
+            file.id == (segment.0, segment.1) && file.bytes <= written(segment.2)
         };
         let gone_bytes = self.gone_bytes + old.iter().map(|file| file.bytes).sum::<usize>();
         let has_only_grown = kept.len() <= segments.len()
@@ -153,7 +158,7 @@ impl Log {
     /// The last file, how much of it was [`written`], and whether the log is sealed there.
     #[cfg(madsim)]
     pub(super) fn tail(&self) -> Option<Tail> {
-        let File { id, bytes, .. } = *self.files.last()?;
+        let File { id: (_, id), bytes, .. } = *self.files.last()?;
         Some(Tail { place: (id, bytes), is_sealed: self.scan.is_sealed() })
     }
 
@@ -182,17 +187,25 @@ pub(super) fn written(bytes: &[u8]) -> usize {
 mod tests {
     use super::*;
 
+    /// From this number on segments are recycled.
+    const RECYCLED: u64 = 7;
+    /// An old byte in such a segment.
+    const OLD: u8 = 255;
+
     /// A log whose bytes are entries, or 100 and the entry that the durable state covers.
     #[derive(Debug, Default)]
     struct Bytes {
         at: Option<(u64, usize)>,
         start: u64,
         entries: Vec<u64>,
+        is_recycled: bool,
     }
 
     impl DurableLog for Bytes {
         fn read(&mut self, number: u64, bytes: &[u8]) {
             let from = self.at.filter(|(segment, _)| *segment == number).map_or(0, |(_, at)| at);
+            let bytes = bytes.split(|byte| *byte == OLD).next().unwrap();
+            self.is_recycled = number >= RECYCLED;
             for byte in bytes[from..].iter().copied().map(u64::from) {
                 match byte.checked_sub(100) {
                     Some(start) => self.start = start,
@@ -204,6 +217,10 @@ mod tests {
 
         fn segment(&self) -> Option<u64> {
             self.at.map(|(segment, _)| segment)
+        }
+
+        fn recycled_end(&self) -> Option<usize> {
+            self.at.filter(|_| self.is_recycled).map(|(_, at)| at)
         }
 
         fn start(&self) -> u64 {
@@ -251,6 +268,14 @@ mod tests {
             [4096, 8192, 3]
         );
         assert_eq!(written(&[0; 9]), 0);
+    }
+
+    #[test]
+    fn what_takes_the_place_of_old_bytes_is_new() {
+        let mut log = log(&[(RECYCLED, 11, &[1, OLD, OLD])]);
+        assert!(!log.look(&[(RECYCLED, 11, &[1, 2, OLD])]));
+        assert_eq!(log.scan.last(), 2);
+        assert!(log.look(&[(RECYCLED + 2, 11, &[3, 4, OLD])]), "the file holds another segment");
     }
 
     #[test]

@@ -62,6 +62,10 @@ impl DurableLog for Scan {
         Scan::segment(self)
     }
 
+    fn recycled_end(&self) -> Option<usize> {
+        Scan::recycled_end(self)
+    }
+
     fn start(&self) -> u64 {
         Scan::start(self)
     }
@@ -209,6 +213,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
         ballast_bytes: 128 << 10,
         wal_batch_bytes: count(drawn.wal_batch_bytes),
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
+        wal_spare_segments: count(drawn.wal_spare_segments),
         wal_reads_back: drawn.wal_read_back == 1,
         scrub_after: Duration::from_secs(10),
         // Short, since whoever comes back later needs a snapshot.
@@ -270,6 +275,15 @@ mod tests {
         assert_eq!(ports.collect::<Vec<_>>(), [PEER_PORT, MOVED_PEER_PORT, PEER_PORT]);
         assert_eq!(config.listen_peer, [config.initial_cluster[1].peer_addr]);
         assert_eq!(config.own_peer_urls(), [crate::host::moved_peer_url(Member::new(2))]);
+    }
+
+    #[test]
+    fn a_scenario_has_the_usual_spares_and_a_silent_plan_has_none() {
+        let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
+        let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
+        let usual = limits(&planner::plan(&scenario, 1, &[]).limits);
+        assert_eq!(usual.wal_spare_segments, Limits::default().wal_spare_segments);
+        assert_eq!(limits(&serde_json::from_str("{}").unwrap()).wal_spare_segments, 0);
     }
 
     #[test]

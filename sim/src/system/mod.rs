@@ -123,6 +123,10 @@ pub trait DurableLog: fmt::Debug + Send {
     fn read(&mut self, number: u64, bytes: &[u8]);
     /// The segment it has come to.
     fn segment(&self) -> Option<u64>;
+    /// How far it has read that segment, if bytes of an older one may follow there. Who writes only new files says nothing.
+    fn recycled_end(&self) -> Option<usize> {
+        None
+    }
     /// Up to here the entries are in the durable state, and need not be in the log.
     fn start(&self) -> u64;
     /// The last entry, or [`DurableLog::start`].

@@ -3,6 +3,7 @@
 //!
 //! Only in plans with rot in a log, and at a member whose copy counts as damaged already.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use mettle_scenarios::fault::{DiskFault, Fault, FileClass as Files};
@@ -21,6 +22,9 @@ const SEALED_NS: u64 = 700 * MILLISECOND_NS;
 
 /// Every write of a log begins on a page of its own.
 const PAGE: usize = 4096;
+
+/// Where the first batch of a segment has its magic. The old batches in a recycled segment have another.
+const MAGIC: Range<usize> = 60..64;
 
 impl Attempt<'_> {
     /// Kills a member, flips a bit near the end of its log, and waits until the member takes part again.
@@ -60,7 +64,8 @@ fn rot(volume: &mut Volume, now_ns: u64) {
     let files = volume.durable_files(now_ns, "wal");
     let last = files.into_iter().rfind(|(name, ..)| name.strip_suffix(".wal").is_some());
     let Some((_, file, bytes)) = last else { return };
-    let Some(page) = bytes.chunks(PAGE).rposition(|page| page.starts_with(b"MBAT")) else { return };
+    let Some(magic) = bytes.get(MAGIC) else { return };
+    let Some(page) = bytes.chunks(PAGE).rposition(|page| page.starts_with(magic)) else { return };
     if let Some(at) = bytes[..page * PAGE].iter().rposition(|byte| *byte != 0) {
         volume.rot_at(now_ns, ROTS, file, at as u64);
     }
