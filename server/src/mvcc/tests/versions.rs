@@ -33,8 +33,8 @@ fn a_snapshot_of_an_earlier_program_is_taken() {
         let chunks = [Bytes::from_static(SNAPSHOT)];
         let store = Store::import(Disk::default().file(), TAKER, limits, chunks).unwrap();
         assert_eq!((store.applied().index, store.revision(), store.compact_revision()), (16, 9, 3));
-        // As the program that sent it answered `etcdctl endpoint hashkv`.
-        assert_eq!(store.hash_kv(0).unwrap().unwrap().hash, 570_811_072);
+        // The program that sent it answered `etcdctl endpoint hashkv` with this, mixed with the hash of nothing.
+        assert_eq!(store.hash_kv(0).unwrap().unwrap().hash, 1_231_068_083);
         assert_eq!(
             store.lease_keys(0x2e95_3018_f7d5_d081).unwrap(),
             [Bytes::from_static(b"leased")]
