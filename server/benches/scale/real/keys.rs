@@ -24,10 +24,12 @@ const LISTERS: usize = 16;
 /// Half of what etcd takes for a million keys.
 const MEMORY_BAR: u64 = 283 * MIB;
 
-pub(crate) async fn measure(setup: &Setup, keys: u64, rows: &Rows) {
+/// The keys are written in the order that the stride gives.
+pub(crate) async fn measure(setup: &Setup, keys: u64, stride: u64, rows: &Rows) {
     let mut cluster = Cluster::start(setup, "keys", 1).await;
-    let took = data::fill(cluster.channel(0), keys, VALUE_BYTES, data::STRIDE).await;
-    let tried = format!("{keys} of 256 B on one member, in a scrambled order, 128 a transaction");
+    let took = data::fill(cluster.channel(0), keys, VALUE_BYTES, stride).await;
+    let order = if stride == 1 { "their" } else { "a scrambled" };
+    let tried = format!("{keys} of 256 B on one member, in {order} order, 128 a transaction");
     rows.tell("keys", &tried, &format!("written in {}", seconds(took)));
     memory(&cluster, "5 s after the fill", rows).await;
     // The puts come before the pages, so that the pinned revision lies in the past.

@@ -30,8 +30,10 @@ const QUOTA_BYTES: u64 = 1 << 40;
 /// What can be measured by itself.
 #[derive(Clone, Copy, ValueEnum)]
 enum Part {
-    /// Many small keys: memory, pages, lists, restart
+    /// Many small keys, written in their order: memory, pages, lists, restart
     Keys,
+    /// The same, written in no order: neighbours lie far apart in the file
+    Scrambled,
     /// A large store: puts, compaction, space, restart, a laggard
     Large,
     /// Many watchers, and readers that do not read
@@ -48,6 +50,7 @@ impl Part {
     fn name(self) -> &'static str {
         match self {
             Part::Keys => "keys",
+            Part::Scrambled => "scrambled",
             Part::Large => "large",
             Part::Watchers => "watchers",
             Part::Values => "values",
@@ -58,7 +61,7 @@ impl Part {
 
     fn beyond(self) -> &'static str {
         match self {
-            Part::Keys => keys::BEYOND,
+            Part::Keys | Part::Scrambled => keys::BEYOND,
             Part::Large => large::BEYOND,
             Part::Watchers => watchers::BEYOND,
             Part::Values => values::BEYOND,
@@ -69,8 +72,10 @@ impl Part {
 
     async fn measure(self, arguments: &Arguments, setup: &Setup, rows: &Rows) {
         let rest = "the rest of this part";
+        let filled_by = |stride| keys::measure(setup, arguments.keys, stride, rows);
         let measuring = match self {
-            Part::Keys => rows.attempt(rest, keys::measure(setup, arguments.keys, rows)),
+            Part::Keys => rows.attempt(rest, filled_by(1)),
+            Part::Scrambled => rows.attempt(rest, filled_by(data::STRIDE)),
             Part::Large => rows.attempt(rest, large::measure(setup, arguments.large_keys, rows)),
             Part::Watchers => rows.attempt(rest, watchers::measure(setup, rows)),
             Part::Values => rows.attempt(rest, values::measure(setup, rows)),
@@ -95,7 +100,7 @@ struct Arguments {
     /// Where the members keep their data, which is removed, and their logs, which stay
     #[arg(long, value_name = "PATH")]
     dir: Option<PathBuf>,
-    /// How many keys the part `keys` has
+    /// How many keys the parts `keys` and `scrambled` have
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(1_000..=data::KEYS_MAX))]
     keys: u64,
     /// How many keys the part `large` has
