@@ -29,7 +29,7 @@ mod real {
     use mettle_server::platform::real::{self, Syncs};
     use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::stop::Stop;
-    use mettle_server::process::{descriptors, log};
+    use mettle_server::process::{descriptors, log, memory};
     use mettle_server::server::Listening;
     use mettle_server::{server, snapshot_command, wal_dir};
 
@@ -48,6 +48,7 @@ mod real {
     const START_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
     pub(super) fn main() -> ExitCode {
+        memory::take_small_pages();
         let code = run();
         log::end();
         code
