@@ -20,8 +20,8 @@ use tower_service::Service as _;
 use crate::given::{folder, pieces};
 
 /// What members ask each other.
-pub(crate) const PEER_METHODS: [&str; 6] =
-    ["Stream", "Snapshot", "Standing", "Members", "Lease", "State"];
+pub(crate) const PEER_METHODS: [&str; 7] =
+    ["Stream", "Snapshot", "Standing", "Members", "Lease", "State", "Records"];
 
 const OWN: Identity = Identity { cluster_id: 1, member_id: 1 };
 

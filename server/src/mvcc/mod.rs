@@ -83,7 +83,7 @@ pub use proposals::WINDOW;
 pub use record::Revision;
 pub use snapshot::{Build, Export, Import};
 pub use storage::panics_are_caught;
-pub(crate) use store::Shrinking;
 pub use store::Store;
+pub(crate) use store::{Damage, Shrinking};
 pub use whole::{Standing, Whole};
 pub(crate) use write::Writer;

@@ -1,5 +1,6 @@
 //! The store itself: opening, reading, and the one writer.
 
+mod mending;
 mod shrinking;
 mod storing;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 use crate::probe;
+pub(crate) use mending::Damage;
 pub(crate) use shrinking::Shrinking;
 
 /// The multi-version store of one member. One writer at a time; readers see whole batches.

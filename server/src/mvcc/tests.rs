@@ -3,6 +3,7 @@
 mod beside;
 mod crash;
 pub(crate) mod disk;
+mod mending;
 pub(crate) mod model;
 mod property;
 mod records;

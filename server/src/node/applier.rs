@@ -11,12 +11,12 @@ use super::handle::Shared;
 use super::lessor::Word;
 use super::members_file::Kept;
 use super::storing::{Storing, flush};
-use super::{Fatal, Tasks, declared, defragment, snapshot};
+use super::{Fatal, Tasks, declared, defragment, mend, snapshot};
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
 use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
 use crate::mvcc::{AppliedMark, Store};
-use crate::peer::{Peers, Snapshot};
+use crate::peer::{Lent, Peers, RecordName, Snapshot};
 use crate::platform::{Clock, Timer, blocking, briefly};
 use crate::probe;
 
@@ -37,6 +37,8 @@ pub enum Job {
     Shrink(Defragmented),
     /// Read the state for a member that has lost its own.
     Lend(oneshot::Sender<mpsc::Receiver<Bytes>>),
+    /// Read records for a member whose own are damaged.
+    LendRecords(Vec<RecordName>, oneshot::Sender<Lent>),
     /// Write a peer's snapshot beside the state, while it comes.
     Write {
         /// The snapshot.
@@ -102,6 +104,9 @@ pub(crate) async fn run(
             }
             Job::Shrink(reply) => storing.shrink(reply),
             Job::Lend(reply) => lend(shared, reply, &tasks),
+            Job::LendRecords(names, reply) => {
+                tasks.spawn("lender of records", mend::lend(Arc::clone(shared), names, reply));
+            }
             Job::Write { snapshot, given_up } => write(shared, snapshot, given_up, &tasks),
             Job::Install(written) => install(shared, *written).await?,
             Job::Close(store) => blocking(&shared.platform.disk, move || drop(store)).await,

@@ -40,6 +40,7 @@ mod fatal;
 mod gathered;
 mod held;
 mod intake;
+mod mend;
 
 pub mod event;
 

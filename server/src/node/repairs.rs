@@ -15,6 +15,8 @@ pub enum Means {
     StateKept,
     /// The state's file is written anew while the member runs.
     StateFromMemory,
+    /// Other members have sent single records, while the member runs.
+    RecordsFromPeer,
     /// The cluster has taken the member in anew, and a new log begins behind the state of a peer.
     LogFromPeer,
     /// The log is cut behind the durable state while the member runs.
@@ -23,11 +25,12 @@ pub enum Means {
 
 impl Means {
     /// Every means, in the order of the metrics.
-    pub const ALL: [Means; 6] = [
+    pub const ALL: [Means; 7] = [
         Means::StateFromLog,
         Means::StateFromPeer,
         Means::StateKept,
         Means::StateFromMemory,
+        Means::RecordsFromPeer,
         Means::LogFromPeer,
         Means::LogCut,
     ];
@@ -39,6 +42,7 @@ impl Means {
             Means::StateFromPeer => ("state", "peer"),
             Means::StateKept => ("state", "second_look"),
             Means::StateFromMemory => ("state", "memory"),
+            Means::RecordsFromPeer => ("records", "peer"),
             Means::LogFromPeer => ("log", "peer"),
             Means::LogCut => ("log", "cut"),
         }

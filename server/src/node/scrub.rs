@@ -1,18 +1,19 @@
 //! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help. After a
 //! start it reads the state at once.
 //!
-//! A state with a damaged record ends the member, which then takes another member's. What only a start reads of the state
-//! is written anew if it is damaged. A damaged segment of the log is left behind: the state is made durable, and
-//! the log begins after it. Only segments that are written to no more are read.
+//! Damaged records are fetched from the other members ([`mend`]). Where that fails the member ends, and then takes another
+//! member's state. What only a start reads of the state is written anew if it is damaged. A damaged segment of the log is
+//! left behind: the state is made durable, and the log begins after it. Only segments that are written to no more are read.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Fatal;
 use super::event::Event;
 use super::handle::Shared;
 use super::snapshot::STATE_FILE;
+use super::{Fatal, mend};
+use crate::mvcc::{Revision, StoreError};
 use crate::platform::{Disk, Open, reading};
 use crate::probe;
 use crate::wal::{damage_in, segment_paths};
@@ -50,9 +51,7 @@ async fn state(shared: &Shared, pause: Duration) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
     let mut last = None;
     loop {
-        // A snapshot may have taken its place since.
-        let store = shared.store();
-        let upto = reading(disk, move || store.scrub(last, STEP_BYTES)).await?;
+        let upto = step(shared, last).await?;
         let store = shared.store();
         if !reading(disk, move || store.is_file_whole(last, upto)).await? {
             probe!("damaged part of the state written anew");
@@ -65,6 +64,24 @@ async fn state(shared: &Shared, pause: Duration) -> Result<(), Fatal> {
         }
         last = upto;
         shared.platform.clock.sleep(pause).await;
+    }
+}
+
+/// Reads the records after one, and reads them again after each repair. Returns the last one; none at the end.
+async fn step(shared: &Shared, last: Option<Revision>) -> Result<Option<Revision>, Fatal> {
+    let mut mended = None;
+    loop {
+        // A snapshot may have taken its place since.
+        let store = shared.store();
+        let error =
+            match reading(&shared.platform.disk, move || store.scrub(last, STEP_BYTES)).await {
+                Err(error @ StoreError::Corrupt(_)) => error,
+                read => return Ok(read?),
+            };
+        mended = mend::segment(shared, last, STEP_BYTES, mended).await?;
+        if mended.is_none() {
+            return Err(error.into());
+        }
     }
 }
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mettle_api::peer::{
-    Frame, Head, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, SnapshotEnd,
-    StandingRequest, StandingResponse, StateRequest, StreamEnd, peer_server::Peer,
+    Frame, Head, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
+    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
+    peer_server::Peer,
 };
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::ReceiverStream;
@@ -22,7 +23,7 @@ use super::refusal::refuse;
 use super::register::Register;
 use super::seal::{crc_of_standing, open};
 use super::traffic::Traffic;
-use super::{lease, members};
+use super::{lease, members, records};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{Identity, Life};
@@ -276,6 +277,18 @@ impl<I: Inbox> Peer for PeerService<I> {
         self.give(Received::AsksLessor { id, renews, reply }).await?;
         let time = time.await.map_err(|_| Status::unavailable("the member does not lead"))?;
         Ok(Response::new(lease::answer(time)))
+    }
+
+    async fn records(
+        &self,
+        request: Request<RecordsRequest>,
+    ) -> Result<Response<RecordsResponse>, Status> {
+        let RecordsRequest { head, revisions } = request.into_inner();
+        self.asks(head)?;
+        let (names, (reply, lent)) = (records::wanted(&revisions)?, oneshot::channel());
+        self.give(Received::WantsRecords { names, reply }).await?;
+        let lent = lent.await.map_err(|_| Status::unavailable("the member is stopping"))?;
+        Ok(Response::new(records::answer(lent)))
     }
 
     type StateStream = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;

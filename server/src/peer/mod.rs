@@ -14,7 +14,8 @@
 //! nobody but the peer that it asked. Beside the head stands where the sender is reached (`whereabouts`).
 //!
 //! A member that has lost its log asks its peers to be taken in anew (`standing`), and one that has lost
-//! its state asks for theirs (`state`); what they do then is `server/repair`'s.
+//! its state asks for theirs (`state`); what they do then is `server/repair`'s. One with damaged records asks for
+//! just those (`records`).
 //!
 //! Heads, messages and chunks carry checksums, since a bit that flips on the way past TCP's checksum
 //! would otherwise become an entry, an index or a term. A flipped length can make a stream wait for
@@ -38,6 +39,7 @@ mod members;
 mod outbound;
 mod outbox;
 mod received;
+mod records;
 mod refusal;
 mod register;
 mod seal;
@@ -54,6 +56,7 @@ pub use lease::LeaseTime;
 pub use links::Spawn;
 pub use members::{Roster, ask as ask_members};
 pub use received::{Closed, Inbox, Received, Snapshot};
+pub use records::{Lent, RECORDS_MAX, RecordName};
 pub use refusal::Disowned;
 pub use register::{Beginning, Register, Stranger};
 pub use standing::{Standing, ask as ask_standing};

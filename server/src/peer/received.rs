@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::allowance::Share;
 use super::lease::LeaseTime;
 use super::members::Roster;
+use super::records::{Lent, RecordName};
 use super::refusal::Disowned;
 use crate::consensus::types::{Message, NodeId};
 use crate::identity::Life;
@@ -54,6 +55,13 @@ pub enum Received {
         /// Told so; never, if this member has not heard of it yet.
         reply: oneshot::Sender<Roster>,
     },
+    /// A member has damaged records, and asks for this one's.
+    WantsRecords {
+        /// Which records.
+        names: Vec<RecordName>,
+        /// Told some of them.
+        reply: oneshot::Sender<Lent>,
+    },
     /// A member has lost its state, and asks for this one's.
     WantsState {
         /// Told the chunks, as of a snapshot.
@@ -84,6 +92,7 @@ impl Received {
             | Received::Rejoins { .. }
             | Received::AsksLessor { .. }
             | Received::AsksMembers { .. }
+            | Received::WantsRecords { .. }
             | Received::WantsState { .. } => None,
         }
     }

@@ -9,6 +9,7 @@ mod gateway;
 mod panics;
 mod ports;
 mod ranges;
+mod rot;
 mod rpcs;
 mod strangers;
 mod tasks;

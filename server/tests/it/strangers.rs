@@ -8,8 +8,8 @@ use clap::Parser;
 use mettle_api::etcdserverpb::{PutRequest, kv_client::KvClient};
 use mettle_api::peer::peer_server::{Peer, PeerServer};
 use mettle_api::peer::{
-    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, SnapshotEnd,
-    StandingRequest, StandingResponse, StateRequest, StreamEnd,
+    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
+    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
 };
 use mettle_server::config::Config;
 use mettle_server::flags::Flags;
@@ -54,6 +54,13 @@ impl Peer for Gateway {
     }
 
     async fn lease(&self, _: Request<LeaseRequest>) -> Result<Response<LeaseResponse>, Status> {
+        denied()
+    }
+
+    async fn records(
+        &self,
+        _: Request<RecordsRequest>,
+    ) -> Result<Response<RecordsResponse>, Status> {
         denied()
     }
 

@@ -29,16 +29,16 @@ use super::strangers::config;
 use super::tasks::{FINE, STORE_HANGS, Trap};
 
 /// Attempts, each after a pause, until something is so.
-const ATTEMPTS: u32 = 400;
-const PAUSE: Duration = Duration::from_millis(50);
+pub(super) const ATTEMPTS: u32 = 400;
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
-struct Member {
-    client: SocketAddr,
+pub(super) struct Member {
+    pub(super) client: SocketAddr,
     net: Arc<dyn Net>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     mode: Arc<AtomicU8>,
     stop: oneshot::Sender<()>,
-    ended: JoinHandle<Result<(), Fatal>>,
+    pub(super) ended: JoinHandle<Result<(), Fatal>>,
 }
 
 impl Member {
@@ -58,7 +58,7 @@ impl Member {
         Member { client, net, clock, mode, stop, ended }
     }
 
-    fn channel(&self) -> Channel {
+    pub(super) fn channel(&self) -> Channel {
         Channel::new(self.net.clone(), self.clock.clone(), self.client, Settings::client_api())
     }
 
@@ -78,7 +78,7 @@ impl Member {
     }
 
     /// Waits until the member has taken a put.
-    async fn serves(&self) {
+    pub(super) async fn serves(&self) {
         for _ in 0..ATTEMPTS {
             assert!(!self.ended.is_finished(), "the member at {} has ended", self.client);
             if self.put().await.is_ok() {
@@ -91,7 +91,7 @@ impl Member {
 }
 
 /// Directory and configuration of each member.
-fn declare(name: &str) -> Vec<(PathBuf, Config)> {
+pub(super) fn declare(name: &str) -> Vec<(PathBuf, Config)> {
     let dir = folder(name);
     let peers = free_addrs(3);
     let member = |n: usize| {
@@ -103,7 +103,7 @@ fn declare(name: &str) -> Vec<(PathBuf, Config)> {
     (0..3).map(member).collect()
 }
 
-fn start(declared: Vec<(PathBuf, Config)>) -> Vec<Member> {
+pub(super) fn start(declared: Vec<(PathBuf, Config)>) -> Vec<Member> {
     declared.into_iter().map(|(dir, config)| Member::start(&dir, config)).collect()
 }
 

@@ -20,8 +20,8 @@ use mettle_api::health::{HealthCheckRequest, HealthCheckResponse};
 use mettle_api::peer::peer_client::PeerClient;
 use mettle_api::peer::peer_server::{Peer, PeerServer};
 use mettle_api::peer::{
-    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, SnapshotEnd,
-    StandingRequest, StandingResponse, StateRequest, StreamEnd,
+    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
+    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
 };
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
@@ -227,6 +227,13 @@ impl Peer for Answers {
         _: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
         Err(Status::unimplemented("standing"))
+    }
+
+    async fn records(
+        &self,
+        _: Request<RecordsRequest>,
+    ) -> Result<Response<RecordsResponse>, Status> {
+        Err(Status::unimplemented("records"))
     }
 
     type StateStream = ReceiverStream<Result<Frame, Status>>;

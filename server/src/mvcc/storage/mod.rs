@@ -10,6 +10,7 @@ mod redb;
 mod segments;
 mod summed;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -39,6 +40,16 @@ pub(crate) struct Ways {
     pub(crate) forgets_in_parts: bool,
     /// [`Storage::copy_next`] and [`Storage::give_back`] work. Else only a new file is as small as it can be.
     pub(crate) shrinks_in_place: bool,
+    /// [`Storage::damaged`] and [`Storage::mend`] work. Else only another state mends a damaged record.
+    pub(crate) mends_records: bool,
+}
+
+/// A damaged record, as its outline describes the whole one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Damaged {
+    pub(crate) revision: Revision,
+    pub(crate) len: u32,
+    pub(crate) crc: u32,
 }
 
 /// What came of [`Storage::copy_next`].
@@ -74,6 +85,17 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
     /// the parts of the file that the walk enters then.
     fn forget_cached(&self, _from: Bound<Revision>, _bytes: u64) -> Result<(), StoreError> {
         Ok(())
+    }
+
+    /// A walk has met damage within so many bytes. Names all damaged records of the first part of the file that has
+    /// some, in order.
+    fn damaged(&self, _from: Bound<Revision>, _bytes: u64) -> Result<Vec<Damaged>, StoreError> {
+        Ok(Vec::new())
+    }
+
+    /// Copies that part, with these records in the place of the damaged ones. The caller has checked them.
+    fn mend(&self, _whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
+        Ok(Copied::Nothing)
     }
 
     /// Whether [`Storage::tidy`] has something to do.

@@ -72,7 +72,12 @@ impl Drop for Redb {
 
 impl Storage for Redb {
     fn ways(&self) -> Ways {
-        Ways { checks_values_at_start: true, forgets_in_parts: false, shrinks_in_place: false }
+        Ways {
+            checks_values_at_start: true,
+            forgets_in_parts: false,
+            shrinks_in_place: false,
+            mends_records: false,
+        }
     }
 
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {

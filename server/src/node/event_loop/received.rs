@@ -42,6 +42,9 @@ impl EventLoop {
                     let _ = reply.send(Roster { cluster_id, members });
                 }
             }
+            Received::WantsRecords { names, reply } => {
+                let _ = self.applier.send(applier::Job::LendRecords(names, reply));
+            }
             Received::WantsState { reply } => {
                 let _ = self.applier.send(applier::Job::Lend(reply));
             }

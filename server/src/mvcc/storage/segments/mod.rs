@@ -23,12 +23,15 @@ mod state;
 mod tables;
 mod tidy;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Bound, RangeBounds as _};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::{Batch, Copied, ReadView, ScanRange, Storage, Ways};
+use bytes::Bytes;
+
+use super::{Batch, Copied, Damaged, ReadView, ScanRange, Storage, Ways};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
@@ -92,7 +95,12 @@ impl Segments {
 
 impl Storage for Segments {
     fn ways(&self) -> Ways {
-        Ways { checks_values_at_start: false, forgets_in_parts: true, shrinks_in_place: true }
+        Ways {
+            checks_values_at_start: false,
+            forgets_in_parts: true,
+            shrinks_in_place: true,
+            mends_records: true,
+        }
     }
 
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
@@ -133,6 +141,23 @@ impl Storage for Segments {
             left -= unread;
         }
         Ok(())
+    }
+
+    fn damaged(&self, from: Bound<Revision>, bytes: u64) -> Result<Vec<Damaged>, StoreError> {
+        let tables = self.state().tables();
+        let mut passed = 0;
+        for held in tables.from(from) {
+            let damaged = held.damaged(&*tables.file)?;
+            passed += held.bytes_from(&*tables.file, from)?;
+            if !damaged.is_empty() || passed >= bytes {
+                return Ok(damaged);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    fn mend(&self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
+        self.change(|state| state.mend(whole))
     }
 
     fn is_untidy(&self) -> bool {

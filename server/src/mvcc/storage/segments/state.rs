@@ -2,10 +2,11 @@
 
 mod tidying;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use serde::Serialize;
 
 use super::blob::Blob;
@@ -114,13 +115,23 @@ impl State {
     /// Puts new segments in the place of some, with the records of those that are not removed. An error leaves the
     /// tables as they were.
     fn write_anew(&mut self, old: Range<usize>) -> Result<(), StoreError> {
+        self.write_anew_with(old, &BTreeMap::new())
+    }
+
+    /// The same, with some records in the place of those that the file has.
+    fn write_anew_with(
+        &mut self,
+        old: Range<usize>,
+        whole: &BTreeMap<Revision, Bytes>,
+    ) -> Result<(), StoreError> {
         let State { tables, space, .. } = self;
         let file = Arc::clone(&tables.file);
         let mut left = tables.segments.bytes_of(old.clone());
         let (mut draft, mut new) = (Draft::default(), Vec::new());
         // What comes from the file is checked: damage is not copied.
         let are_new = old.start >= tables.segments.waiting().start;
-        let mut add = |revision, sealed: &[u8]| {
+        let mut add = |revision: Revision, sealed: &[u8]| {
+            let sealed = whole.get(&revision).map_or(sealed, |record| &record[..]);
             let outline = if are_new {
                 Outline::of_new(revision, sealed)
             } else {

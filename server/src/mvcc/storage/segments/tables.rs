@@ -1,7 +1,7 @@
 //! The tables as of one moment: the segments in order, and which of their records are removed. Whoever holds the
 //! tables keeps their segments from being overwritten.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeBounds as _};
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::list::List;
 use super::segment::Segment;
 use crate::mvcc::StoreError;
-use crate::mvcc::record::Revision;
-use crate::mvcc::storage::{Batch, ReadView, ScanRange, Scanned, ShowOutline, Visit};
+use crate::mvcc::record::{Record, Revision};
+use crate::mvcc::storage::{Batch, Damaged, ReadView, ScanRange, Scanned, ShowOutline, Visit};
 use crate::platform::StateFile;
 
 /// A segment that waits takes no further record once it has so many bytes: places in a segment have 32 bits.
@@ -93,6 +93,27 @@ impl Held {
         let numbers = self.segment.places(file)?.within(range);
         let numbers = numbers.filter(|number| self.alive.has(*number));
         self.segment.read(file, numbers, &mut Vec::new(), visit)
+    }
+
+    /// Its damaged records that are not removed. Damaged outlines of such records are an error.
+    pub(super) fn damaged(&self, file: &dyn StateFile) -> Result<Vec<Damaged>, StoreError> {
+        let (mut revisions, mut damaged) = (BTreeSet::new(), Vec::new());
+        self.scan(file, (Bound::Unbounded, Bound::Unbounded), &mut |revision, sealed| {
+            if Record::look(revision, sealed).is_err() {
+                revisions.insert(revision);
+            }
+            Ok(true)
+        })?;
+        if !revisions.is_empty() {
+            self.segment.outlines(file, &mut |_, outline| {
+                let (revision, len, crc) = (outline.revision, outline.len, outline.crc);
+                if revisions.contains(&revision) {
+                    damaged.push(Damaged { revision, len, crc });
+                }
+                Ok(())
+            })?;
+        }
+        Ok(damaged)
     }
 }
 

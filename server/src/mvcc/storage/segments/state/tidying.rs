@@ -1,7 +1,11 @@
 //! How the writer of the file wins space: it copies segments without their removed records, and gives blocks back.
+//! Such a copy also mends a segment.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::ops::{Bound, Range};
+
+use bytes::Bytes;
 
 use super::State;
 use crate::mvcc::StoreError;
@@ -44,7 +48,7 @@ impl State {
             self.give_back()?;
         }
         if !self.is_full {
-            self.copy(|state| {
+            self.copy(&BTreeMap::new(), |state| {
                 tidy::next(&state.tables.segments, state.segment_bytes, state.spared())
             })?;
         }
@@ -62,7 +66,7 @@ impl State {
     /// Writes the next segment anew that has a removed record, with its small neighbours.
     pub(crate) fn copy_next(&mut self, from: Bound<Revision>) -> Result<Copied, StoreError> {
         self.free_unread();
-        self.copy(|state| {
+        self.copy(&BTreeMap::new(), |state| {
             let segments = &state.tables.segments;
             let mut rest = segments.position(from)..segments.waiting().start;
             let at = rest.find(|at| segments[*at].alive.removed_bytes > 0)?;
@@ -70,9 +74,21 @@ impl State {
         })
     }
 
-    /// Writes the segments anew that `choose` names, if the disk has room for that.
+    /// Writes the segment of these records anew, with them in the place of its own.
+    pub(crate) fn mend(&mut self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
+        self.free_unread();
+        self.copy(whole, |state| {
+            let segments = &state.tables.segments;
+            let at = segments.position(Bound::Included(*whole.keys().next()?));
+            (at < segments.waiting().start).then_some(at..at + 1)
+        })
+    }
+
+    /// Writes the segments anew that `choose` names, if the disk has room for that. The records of `whole` are not taken
+    /// from the file.
     fn copy(
         &mut self,
+        whole: &BTreeMap<Revision, Bytes>,
         choose: impl Fn(&State) -> Option<Range<usize>>,
     ) -> Result<Copied, StoreError> {
         if self.tables.file.is_on_reserve() && choose(self).is_some() && !self.refill_reserve()? {
@@ -83,7 +99,7 @@ impl State {
         let Some(old) = choose(self) else { return Ok(Copied::Nothing) };
         let last = self.tables.segments[old.end - 1].last;
         probe!("segments of the state written anew");
-        match self.write_anew(old) {
+        match self.write_anew_with(old, whole) {
             Err(StoreError::Storage(error))
                 if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
             {

@@ -1,0 +1,93 @@
+//! Damaged records are mended with those of another store.
+
+use super::disk::Disk;
+use super::{IDENTITY, UNCACHED, all, apply_one, put};
+use crate::command::{Body, RangeRequest};
+use crate::limits::StoreLimits;
+use crate::mvcc::{Damage, Revision, Store, StoreError};
+
+/// Two segments of three records each. The values are `<word>-0` and so on, from revision 2 on.
+fn filled(word: &str, limits: StoreLimits) -> (Disk, Store) {
+    let disk = Disk::default();
+    let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
+    for n in 0..6 {
+        apply_one(&store, Body::Put(put(&format!("key-{n}"), &format!("{word}-{n}")))).unwrap();
+        if n % 3 == 2 {
+            store.flush().unwrap();
+        }
+    }
+    (disk, store)
+}
+
+fn damage(store: &Store) -> Damage {
+    assert!(matches!(store.scrub(None, usize::MAX), Err(StoreError::Corrupt(_))));
+    store.damage(None, usize::MAX).unwrap().unwrap()
+}
+
+fn lacking(damage: &Damage) -> Vec<Revision> {
+    damage.lacking().map(|(revision, _)| revision).collect()
+}
+
+/// Says how many of the lender's records were taken.
+fn borrow(damage: &mut Damage, lender: &Store) -> usize {
+    let lent = lender.lend(&lacking(damage), usize::MAX).unwrap();
+    lent.into_iter().map(|(revision, sealed)| usize::from(damage.take(revision, sealed))).sum()
+}
+
+fn at(main: i64) -> Revision {
+    Revision { main, sub: 0 }
+}
+
+#[test]
+fn each_segment_is_mended_durably_from_either_backend() {
+    for is_redb in [false, true] {
+        let (disk, store) = filled("value", UNCACHED);
+        let (_, lender) = filled("value", StoreLimits { is_redb, ..UNCACHED });
+        for value in [b"value-0", b"value-2", b"value-4"] {
+            disk.flip_bit_of(value);
+        }
+        for expected in [vec![at(2), at(4)], vec![at(6)]] {
+            let mut damage = damage(&store);
+            assert_eq!(lacking(&damage), expected);
+            assert_eq!(borrow(&mut damage, &lender), expected.len());
+            assert!(store.mend(&damage).unwrap());
+        }
+        let left = Store::open(disk.after_power_loss(|| false).file(), IDENTITY, UNCACHED).unwrap();
+        let read = RangeRequest { range: all(), ..RangeRequest::default() };
+        for mended in [&store, &left] {
+            mended.scrub(None, usize::MAX).unwrap();
+            assert_eq!(mended.range(&read).unwrap(), lender.range(&read).unwrap());
+        }
+    }
+}
+
+#[test]
+fn another_record_of_the_same_revision_and_length_is_not_taken() {
+    let (disk, store) = filled("value", UNCACHED);
+    let (_, stranger) = filled("other", UNCACHED);
+    disk.flip_bit_of(b"value-1");
+    let mut damage = damage(&store);
+    assert_eq!(stranger.lend(&lacking(&damage), usize::MAX).unwrap().len(), 1);
+    assert_eq!(borrow(&mut damage, &stranger), 0);
+    assert!(!store.mend(&damage).unwrap());
+}
+
+#[test]
+fn a_lender_leaves_out_what_is_damaged_or_missing_and_keeps_its_bound() {
+    let (disk, store) = filled("value", UNCACHED);
+    disk.flip_bit_of(b"value-0");
+    let lent = |bytes_max| -> Vec<Revision> {
+        let lent = store.lend(&[at(2), at(3), at(5), at(99)], bytes_max).unwrap();
+        lent.into_iter().map(|(revision, _)| revision).collect()
+    };
+    assert_eq!(lent(usize::MAX), [at(3), at(5)]);
+    assert_eq!(lent(1), [at(3)]);
+}
+
+#[test]
+fn without_whole_outlines_nothing_is_mended() {
+    let (disk, store) = filled("value", UNCACHED);
+    // The key lies in the record and in its outline.
+    disk.flip_bit_of_all(b"key-1", 2);
+    assert!(matches!(store.damage(None, usize::MAX), Err(StoreError::Corrupt(_))));
+}

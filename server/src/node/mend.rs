@@ -1,0 +1,103 @@
+//! Mends the damaged records of one segment with those of the other members, while the member runs.
+//!
+//! Lending waits for no repair, and a lender only leaves out a record that is damaged there too. So a question never
+//! blocks or ends a damaged lender. The lender's own scrubber finds that record.
+
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::Fatal;
+use super::handle::Shared;
+use super::repairs::Means;
+use crate::consensus::types::NodeId;
+use crate::mvcc::{Damage, Revision};
+use crate::peer::{Lent, RECORDS_MAX, RecordName};
+use crate::platform::{reading, storing};
+use crate::probe;
+
+/// An answer ends with the record that brings it to so many bytes.
+const LENT_BYTES: usize = 1 << 20;
+
+/// Mends the first segment with damage within so many bytes after a record. Returns the last mended record; none if the
+/// damage stays.
+///
+/// Damage up to the record `mended` stays: the disk has not kept what the last repair wrote.
+///
+/// # Errors
+/// When storage fails, or more is damaged than records.
+pub(super) async fn segment(
+    shared: &Shared,
+    after: Option<Revision>,
+    bytes: usize,
+    mended: Option<Revision>,
+) -> Result<Option<Revision>, Fatal> {
+    let Shared { platform, metrics, identity, .. } = shared;
+    let (disk, clock) = (&platform.disk, &platform.clock);
+    let members = shared.known_members().unwrap_or_default().into_iter().map(|member| member.id);
+    let peers: Vec<NodeId> = members.filter(|id| *id != identity.member_id).collect();
+    // The repair stays with this store, though a snapshot may take its place.
+    let store = shared.store();
+    if peers.is_empty() || !store.ways().mends_records {
+        return Ok(None);
+    }
+    let (damage, store) = reading(disk, move || (store.damage(after, bytes), store)).await;
+    let Some(mut damage) = damage?.filter(|damage| mended < Some(damage.first)) else {
+        return Ok(None);
+    };
+    let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
+    metrics.repairs.found(Means::RecordsFromPeer, clock.now());
+    tracing::warn!(records, %first, %last, "records of the state are damaged: peers are asked for them");
+    for peer in peers {
+        while !damage.has_all() && borrow(shared, peer, &mut damage).await {}
+    }
+    let lacking = damage.lacking().len();
+    if !storing(disk, move || store.mend(&damage)).await? {
+        tracing::warn!(
+            lacking,
+            "the records are not mended: no peer has them, or the disk is full"
+        );
+        return Ok(None);
+    }
+    probe!("damaged records mended");
+    if let Some(took) = metrics.repairs.whole(Means::RecordsFromPeer, clock.now(), clock.wall()) {
+        let (what, by) = Means::RecordsFromPeer.words();
+        tracing::warn!(what, by, ?took, %first, %last, "the member is whole again");
+    }
+    Ok(Some(last))
+}
+
+/// Asks a peer once. True if a lacking record came.
+async fn borrow(shared: &Shared, peer: NodeId, damage: &mut Damage) -> bool {
+    let (mut names, mut bytes) = (Vec::new(), 0);
+    for (Revision { main, sub }, len) in damage.lacking().take(RECORDS_MAX) {
+        names.push((main, sub));
+        bytes += len as usize;
+    }
+    let lent = shared.peers.ask_records(peer, names, bytes).await.unwrap_or_else(|status| {
+        tracing::warn!(from = format_args!("{peer:x}"), why = status.message(), "no records came");
+        Vec::new()
+    });
+    let mut has_taken = false;
+    for ((main, sub), sealed) in lent {
+        has_taken |= damage.take(Revision { main, sub }, sealed);
+    }
+    has_taken
+}
+
+/// Reads records for another member.
+///
+/// # Errors
+/// When the state cannot be read.
+pub(super) async fn lend(
+    shared: Arc<Shared>,
+    names: Vec<RecordName>,
+    reply: oneshot::Sender<Lent>,
+) -> Result<(), Fatal> {
+    let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
+    let store = shared.store();
+    let lent = reading(&shared.platform.disk, move || store.lend(&wanted, LENT_BYTES)).await?;
+    let named = lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed));
+    let _ = reply.send(named.collect());
+    Ok(())
+}

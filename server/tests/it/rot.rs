@@ -1,0 +1,82 @@
+//! A value rots under members that run: they fetch that record, and keep their state files.
+
+use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::Path;
+
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::{PutRequest, RangeRequest};
+
+use super::trio::{ATTEMPTS, Member, PAUSE, declare, start};
+
+const VALUE: &[u8] = b"the value that is going to rot";
+const MENDED: &str = "mettle_damage_mended_total{what=\"records\",by=\"peer\"} 1";
+
+/// Waits until the member's file has the value, and says where.
+async fn place(member: &Member, file: &Path) -> u64 {
+    for _ in 0..ATTEMPTS {
+        let bytes = fs::read(file).unwrap();
+        if let Some(at) = bytes.windows(VALUE.len()).position(|window| window == VALUE) {
+            return at as u64;
+        }
+        member.clock.sleep(PAUSE).await;
+    }
+    panic!("the value does not come to {}", file.display());
+}
+
+fn metrics(client: SocketAddr) -> String {
+    let mut connection = TcpStream::connect(client).unwrap();
+    connection.write_all(b"GET /metrics HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n").unwrap();
+    let mut page = String::new();
+    connection.read_to_string(&mut page).unwrap();
+    page
+}
+
+async fn is_mended(member: &Member) -> bool {
+    let client = member.client;
+    for _ in 0..ATTEMPTS {
+        assert!(!member.ended.is_finished(), "the member at {client} has ended");
+        if tokio::task::spawn_blocking(move || metrics(client)).await.unwrap().contains(MENDED) {
+            return true;
+        }
+        member.clock.sleep(PAUSE).await;
+    }
+    false
+}
+
+#[tokio::test]
+async fn two_members_with_the_same_rotten_record_fetch_it_and_stay_up() {
+    let mut declared = declare("rot-mended");
+    for (_, config) in &mut declared {
+        config.limits.scrub_after = PAUSE;
+        // Every read goes to the file.
+        config.limits.store.values_bytes = 0;
+    }
+    let files: Vec<_> = declared.iter().map(|(dir, _)| dir.join("state.redb")).collect();
+    let members = start(declared);
+    members[0].serves().await;
+    let put = PutRequest { key: "b".into(), value: VALUE.into(), ..PutRequest::default() };
+    KvClient::new(members[0].channel()).put(put).await.unwrap();
+    let mut places = Vec::new();
+    for (member, file) in members.iter().zip(&files) {
+        member.serves().await;
+        places.push(place(member, file).await);
+    }
+    let inodes = || files.iter().map(|file| fs::metadata(file).unwrap().ino()).collect::<Vec<_>>();
+    let before = inodes();
+    for (file, at) in files.iter().zip(places).take(2) {
+        File::options().write(true).open(file).unwrap().write_all_at(b"T", at).unwrap();
+    }
+    for member in &members[..2] {
+        assert!(is_mended(member).await, "the member at {} mends nothing", member.client);
+        let range = RangeRequest { key: "b".into(), ..RangeRequest::default() };
+        let read = KvClient::new(member.channel()).range(range).await.unwrap().into_inner();
+        assert_eq!(read.kvs[0].value, VALUE);
+    }
+    for member in &members {
+        member.serves().await;
+    }
+    assert_eq!(inodes(), before, "a state came, in another file");
+}
