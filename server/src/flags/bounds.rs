@@ -26,6 +26,9 @@ const HOLD_A_REQUEST: [(&str, &str); 2] = [
     ("bound-ballast-bytes", "a large write that meets a full disk could not come to its end"),
 ];
 
+/// The ballast has room for so many segments of the state.
+const BALLAST_SEGMENTS: usize = 2;
+
 /// The bounds that were given, with their values.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bounds(Vec<(&'static Bound, usize)>);
@@ -39,8 +42,21 @@ impl Bounds {
             }
             *(bound.field)(&mut config.limits) = value;
         }
-        Ok(())
+        check_ballast(&config.limits)
     }
+}
+
+/// The state writes whole segments, also when it meets a full disk.
+fn check_ballast(limits: &Limits) -> Result<(), FlagError> {
+    let least = BALLAST_SEGMENTS * limits.store.segment_bytes;
+    if limits.ballast_bytes >= least {
+        return Ok(());
+    }
+    let why = format!(
+        "a segment that meets a full disk could not be written; give at least {}, or lower --bound-segment-bytes",
+        size(least)
+    );
+    Err(FlagError { flag: "bound-ballast-bytes", value: size(limits.ballast_bytes), why })
 }
 
 /// Why a value does not go with the other flags, and what to do.

@@ -18,7 +18,7 @@ that a run of a minute meets what lies beyond. Bounds that nothing changes are c
 `_MAX`.
 
 Every flag is also a variable and a key of `--config-file` ([how](README.md#bounds)). `--bound-inbox-bytes` and
-`--bound-ballast-bytes` take no less than `--max-request-bytes`.
+`--bound-ballast-bytes` take no less than `--max-request-bytes`. The ballast is at least twice `--bound-segment-bytes`.
 
 | what | default | flag | beyond |
 |---|--:|---|---|

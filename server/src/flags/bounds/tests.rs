@@ -36,7 +36,9 @@ fn every_flag_takes_its_range_and_no_more() {
         assert!(flag.starts_with(PREFIX), "{flag}");
         let given = |value: usize| -> Result<usize, String> {
             let arg = format!("--{flag}={}", bound.show(value));
-            let mut limits = limits(&["--max-request-bytes=1", &arg], &[])?;
+            let ballast = [("ETCD_BOUND_BALLAST_BYTES", "1GiB")];
+            let environment = if flag == "bound-segment-bytes" { &ballast[..] } else { &[] };
+            let mut limits = limits(&["--max-request-bytes=1", &arg], environment)?;
             Ok(*(bound.field)(&mut limits))
         };
         let (least, most) = (*bound.takes.start(), *bound.takes.end());
@@ -92,4 +94,15 @@ fn errors_name_cause_and_remedy() {
         let error = limits(&[arg, metrics], &[]).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn the_ballast_holds_two_segments() {
+    let usual = format!("--bound-segment-bytes={}", StoreLimits::USUAL.segment_bytes);
+    limits(&[&usual], &[]).unwrap();
+    limits(&["--bound-segment-bytes=256MiB", "--bound-ballast-bytes=512MiB"], &[]).unwrap();
+    let small = limits(&[&usual, "--bound-ballast-bytes=2MiB"], &[]).unwrap_err();
+    assert!(small.contains("give at least 8 MiB, or lower --bound-segment-bytes"), "{small}");
+    let large = limits(&["--bound-segment-bytes=256MiB"], &[]).unwrap_err();
+    assert!(large.contains("give at least 512 MiB"), "{large}");
 }
