@@ -50,8 +50,14 @@ impl InPlace {
         InPlace { shrinking: shared.store().shrinking(), begun: Begun::now(shared), reply }
     }
 
-    /// A step has come so far. Answers if that is the end.
+    /// A step has come so far. Answers if that is the end. Readers are not waited for longer than the caller waits.
     pub(super) fn after(self, shared: &Shared, shrinking: Shrinking) -> Option<InPlace> {
+        if shrinking.waits() && self.reply.is_closed() {
+            give_up(
+                "a long read keeps the space, and the caller is gone: ask again after that read",
+            );
+            return None;
+        }
         let Shrinking::Done { had_room } = shrinking else {
             return Some(InPlace { shrinking, ..self });
         };

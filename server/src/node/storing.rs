@@ -24,6 +24,9 @@ const REMOVE_AFTER: Duration = Duration::from_millis(10);
 /// Between two steps that tidy the file. A step copies about one segment, so this bounds what the disk is asked for.
 const TIDY_AFTER: Duration = Duration::from_millis(50);
 
+/// Between two looks of a defragmentation that waits for readers.
+const SHRINK_AFTER: Duration = Duration::from_millis(20);
+
 /// What the state's file is given to do.
 #[derive(Clone, Copy)]
 enum Step {
@@ -46,6 +49,8 @@ pub(super) struct Storing<'a> {
     flush_at: Option<Pin<Box<dyn Sleep>>>,
     remove_at: Option<Pin<Box<dyn Sleep>>>,
     tidy_at: Option<Pin<Box<dyn Sleep>>>,
+    /// The defragmentation waits for readers.
+    shrink_at: Option<Pin<Box<dyn Sleep>>>,
 }
 
 impl Storing<'_> {
@@ -60,6 +65,7 @@ impl Storing<'_> {
             flush_at,
             remove_at,
             tidy_at,
+            shrink_at: None,
         }
     }
 
@@ -101,11 +107,12 @@ impl Storing<'_> {
             self.tidy_at.get_or_insert_with(|| clock.sleep(TIDY_AFTER));
         }
         drop(store);
-        let shrinks = self.in_place.is_some();
+        let shrinks = self.in_place.is_some() && self.shrink_at.is_none();
         let has_turn = shrinks && !matches!(self.last, Step::Shrink);
         let step = tokio::select! {
             biased;
             () = std::future::ready(()), if has_turn => Step::Shrink,
+            () = due(&mut self.shrink_at) => Step::Shrink,
             () = std::future::ready(()), if self.wants_flush => Step::Flush,
             () = due(&mut self.flush_at) => Step::Flush,
             () = due(&mut self.tidy_at) => Step::Tidy,
@@ -127,6 +134,9 @@ impl Storing<'_> {
         self.under_way = None;
         if let Some(shrinking) = done? {
             self.in_place = self.in_place.take().and_then(|one| one.after(self.shared, shrinking));
+            if self.in_place.is_some() && shrinking.waits() {
+                self.shrink_at = Some(self.shared.platform.clock.sleep(SHRINK_AFTER));
+            }
         }
         Ok(())
     }
@@ -149,6 +159,7 @@ impl Storing<'_> {
                 Store::tidy
             }
             Step::Shrink => {
+                self.shrink_at = None;
                 let shrinking = self.in_place.as_ref().expect("one goes on").shrinking;
                 // The loop hears at the next flush how far these steps have made the state durable.
                 self.applied();

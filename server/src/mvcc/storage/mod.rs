@@ -115,6 +115,11 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
         Ok(Copied::Nothing)
     }
 
+    /// Whether much space would be free but for readers of earlier moments.
+    fn is_much_read(&self) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
     /// Gives some free space back to the file system, and says how many bytes.
     fn give_back(&self) -> Result<u64, StoreError> {
         Ok(0)

@@ -1,7 +1,7 @@
 //! Makes the file as small as its records allow, in place and in short steps. Others apply and read meanwhile.
 //!
 //! The work is that of the compactions before it began. What later ones leave is not waited for, so a load does not
-//! keep it from ending.
+//! keep it from ending. A long reader is waited for: it keeps the originals, so copies would only make the file larger.
 
 use std::ops::Bound;
 
@@ -20,10 +20,21 @@ pub(crate) enum Shrinking {
     Removes { compacted: i64 },
     /// Copies the parts of the file that held those records.
     Copies { compacted: i64, from: Bound<Revision>, copies: u64 },
+    /// Readers keep too much for more copies.
+    WaitsToCopy { compacted: i64, from: Bound<Revision> },
+    /// All is copied, and readers keep the originals.
+    WaitsToGiveBack,
     /// Gives free space back, at most so many bytes more.
     GivesBack { left: u64, had_room: bool },
     /// Without room for a copy, removed records are left in the file.
     Done { had_room: bool },
+}
+
+impl Shrinking {
+    /// Whether the next step does nothing unless a reader has ended.
+    pub(crate) fn waits(self) -> bool {
+        matches!(self, Shrinking::WaitsToCopy { .. } | Shrinking::WaitsToGiveBack)
+    }
 }
 
 impl Store {
@@ -47,29 +58,58 @@ impl Store {
             Shrinking::Removes { compacted } => {
                 // That frees the parts without any record, and so makes room for the copies.
                 self.flush()?;
-                Shrinking::Copies { compacted, from: Bound::Unbounded, copies: 0 }
+                self.before_copies(compacted, Bound::Unbounded)?
             }
             Shrinking::Copies { compacted, from, copies } => {
                 match self.rearrange(|storage| storage.copy_next(from))? {
                     Copied::Upto(last) if last.main <= compacted => {
-                        let copies = copies + 1;
-                        if copies.is_multiple_of(COPIES_FOR_A_FLUSH) {
+                        let (from, copies) = (Bound::Excluded(last), copies + 1);
+                        if copies < COPIES_FOR_A_FLUSH {
+                            Shrinking::Copies { compacted, from, copies }
+                        } else {
                             self.flush()?;
+                            self.before_copies(compacted, from)?
                         }
-                        Shrinking::Copies { compacted, from: Bound::Excluded(last), copies }
                     }
-                    copied => {
+                    Copied::Upto(_) | Copied::Nothing => {
                         self.flush()?;
-                        let had_room = !matches!(copied, Copied::NoRoom);
-                        Shrinking::GivesBack { left: self.storage.size(), had_room }
+                        self.before_giving_back()?
+                    }
+                    Copied::NoRoom => {
+                        self.flush()?;
+                        Shrinking::GivesBack { left: self.storage.size(), had_room: false }
                     }
                 }
             }
+            Shrinking::WaitsToCopy { compacted, from } => self.before_copies(compacted, from)?,
+            Shrinking::WaitsToGiveBack => self.before_giving_back()?,
             Shrinking::GivesBack { left, had_room } => match self.rearrange(Storage::give_back)? {
                 given if given == 0 || given >= left => Shrinking::Done { had_room },
                 given => Shrinking::GivesBack { left: left - given, had_room },
             },
             Shrinking::Done { .. } => shrinking,
+        })
+    }
+
+    /// Copies go on once the originals of earlier ones are free.
+    fn before_copies(
+        &self,
+        compacted: i64,
+        from: Bound<Revision>,
+    ) -> Result<Shrinking, StoreError> {
+        Ok(if self.rearrange(Storage::is_much_read)? {
+            Shrinking::WaitsToCopy { compacted, from }
+        } else {
+            Shrinking::Copies { compacted, from, copies: 0 }
+        })
+    }
+
+    /// Space is given back once the originals of the last copies are free.
+    fn before_giving_back(&self) -> Result<Shrinking, StoreError> {
+        Ok(if self.rearrange(Storage::is_much_read)? {
+            Shrinking::WaitsToGiveBack
+        } else {
+            Shrinking::GivesBack { left: self.storage.size(), had_room: true }
         })
     }
 

@@ -1,5 +1,7 @@
 //! A file of segments shrinks in place, while more is applied.
 
+use std::sync::Arc;
+
 use super::disk::Disk;
 use super::{IDENTITY, all, apply_one, put};
 use crate::command::{Body, CompactRequest, RangeRequest};
@@ -13,16 +15,39 @@ fn compact(store: &Store) {
     apply_one(store, Body::Compact(request)).unwrap();
 }
 
+/// Too few of these records go for the file to be untidy, and some go in every segment.
+fn fill(store: &Store, records: usize) {
+    for n in 0..records {
+        let key = if n % 10 == 0 { "often".to_owned() } else { format!("key-{n}") };
+        apply_one(store, Body::Put(put(&key, &"v".repeat(4000)))).unwrap();
+    }
+    store.flush().unwrap();
+}
+
+#[test]
+fn it_waits_for_a_long_reader() {
+    // The smaller state is copied whole before the first flush.
+    for records in [100, 400] {
+        let store = Arc::new(Store::open(Disk::default().file(), IDENTITY, LIMITS).unwrap());
+        fill(&store, records);
+        let (before, reader) = (store.size(), Arc::clone(&store).moment().unwrap());
+        compact(&store);
+        let steps = |from: Shrinking| (0..100).fold(from, |at, _| store.shrink(at).unwrap());
+        let waiting = steps(store.shrinking());
+        assert!(waiting.waits(), "{waiting:?}");
+        assert!(store.size() < before + 12 * LIMITS.segment_bytes as u64, "{}", store.size());
+        drop(reader);
+        let done = steps(waiting);
+        assert!(matches!(done, Shrinking::Done { had_room: true }), "{done:?}");
+        assert!(store.size() < before, "{} of {before}", store.size());
+    }
+}
+
 #[test]
 fn it_ends_under_load_and_wins_the_space_of_few_removed_records() {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, LIMITS).unwrap();
-    // Too few of the records go for the file to be untidy, and some go in every segment.
-    for n in 0..400 {
-        let key = if n % 10 == 0 { "often".to_owned() } else { format!("key-{n}") };
-        apply_one(&store, Body::Put(put(&key, &"v".repeat(4000)))).unwrap();
-    }
-    store.flush().unwrap();
+    fill(&store, 400);
     let before = store.size();
     compact(&store);
     let mut shrinking = store.shrinking();

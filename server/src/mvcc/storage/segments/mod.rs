@@ -172,6 +172,10 @@ impl Storage for Segments {
         self.change(|state| state.copy_next(from))
     }
 
+    fn is_much_read(&self) -> Result<bool, StoreError> {
+        self.change(|state| Ok(state.is_much_read()))
+    }
+
     fn give_back(&self) -> Result<u64, StoreError> {
         self.change(State::give_back)
     }

@@ -20,7 +20,7 @@ const SPARE_SEGMENTS: u64 = 2;
 const SPARE_PART: u64 = 64;
 /// One step gives back the bytes of so many segments.
 const RETURNED_SEGMENTS: u64 = 4;
-/// On a full disk nothing is copied while readers keep so many segments' worth of retired records.
+/// While readers keep so many segments' worth of retired records, a defragmentation waits and a full disk gets no copy.
 const READ_SEGMENTS: u64 = 2;
 
 impl State {
@@ -120,7 +120,13 @@ impl State {
             self.commit()?;
         }
         self.give_back()?;
+        Ok(!self.is_much_read())
+    }
+
+    /// Whether readers keep many segments that no manifest names any more.
+    pub(crate) fn is_much_read(&mut self) -> bool {
+        self.free_unread();
         let labels = self.read.iter().filter_map(|segment| segment.label());
-        Ok(labels.map(Label::record_bytes).sum::<u64>() < READ_SEGMENTS * self.segment_bytes)
+        labels.map(Label::record_bytes).sum::<u64>() >= READ_SEGMENTS * self.segment_bytes
     }
 }
