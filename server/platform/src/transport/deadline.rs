@@ -18,6 +18,9 @@ use crate::{BoxFuture, Clock, Sleep};
 /// The text of a call that ran out of time.
 const TEXT: &str = "context deadline exceeded";
 
+/// A gRPC message begins with a byte for its compression and four for its length.
+const PREFIX_BYTES: u8 = 5;
+
 /// The time a caller gives its call.
 ///
 /// # Source
@@ -114,14 +117,51 @@ pub(super) fn exceeded() -> Status {
 /// Holds a response's body to what is left of the time.
 pub(super) fn hold(response: Response<Body>, timer: Pin<Box<dyn Sleep>>) -> Response<Body> {
     response.map(|body| {
-        if body.is_end_stream() { body } else { Body::new(Held { body, timer, over: false }) }
+        if body.is_end_stream() {
+            body
+        } else {
+            Body::new(Held { body, timer, place: Place::default(), over: false })
+        }
     })
 }
 
+/// How far a body has come in its last message.
+#[derive(Default)]
+struct Place {
+    /// Bytes of the prefix that have passed; none between two messages.
+    prefix: u8,
+    /// Bytes of the message that are still to come, once the prefix is whole.
+    left: u32,
+}
+
+impl Place {
+    fn pass(&mut self, mut data: &[u8]) {
+        while let Some((byte, rest)) = data.split_first() {
+            if self.prefix < PREFIX_BYTES {
+                // The four bytes of the length push the first one out.
+                self.left = (self.left << 8) | u32::from(*byte);
+                self.prefix += 1;
+                data = rest;
+            } else {
+                let taken = self.left.min(u32::try_from(data.len()).unwrap_or(u32::MAX));
+                self.left -= taken;
+                data = &data[taken as usize..];
+            }
+            if self.prefix == PREFIX_BYTES && self.left == 0 {
+                self.prefix = 0;
+            }
+        }
+    }
+}
+
 /// A body that ends with the status in its trailers when the time is over.
+///
+/// Inside a message it fails with the status, since trailers there mean a broken message. A server then resets the
+/// stream with `CANCEL`, which grpc-go takes for `DeadlineExceeded` once its own time is over.
 struct Held {
     body: Body,
     timer: Pin<Box<dyn Sleep>>,
+    place: Place,
     over: bool,
 }
 
@@ -137,6 +177,11 @@ impl http_body::Body for Held {
             return Poll::Ready(None);
         }
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) {
+            if let Some(Ok(frame)) = &frame
+                && let Some(data) = frame.data_ref()
+            {
+                self.place.pass(data);
+            }
             return Poll::Ready(frame);
         }
         if self.timer.as_mut().poll(cx).is_pending() {
@@ -145,6 +190,11 @@ impl http_body::Body for Held {
         self.over = true;
         // Dropping the real body ends the work behind it.
         self.body = Body::empty();
+        if self.place.prefix > 0 {
+            let mut status = exceeded();
+            status.set_source(Arc::new(h2::Error::from(h2::Reason::CANCEL)));
+            return Poll::Ready(Some(Err(status)));
+        }
         let mut trailers = HeaderMap::new();
         Poll::Ready(Some(match exceeded().add_header(&mut trailers) {
             Ok(()) => Ok(Frame::trailers(trailers)),

@@ -1,5 +1,6 @@
 //! The transport over in-memory streams and a clock that moves only when told.
 
+mod cut_messages;
 mod strange_clients;
 
 use std::collections::BTreeMap;
