@@ -1,12 +1,16 @@
 //! A member's log as its disk holds it durably: read from the medium, batch by batch as it grows,
 //! without the bytes that a power loss could take.
 
+use twox_hash::XxHash3_128;
+
 #[cfg(madsim)]
 use super::idle::Tail;
 use super::promises::LogState;
 use super::raft::LastEntry;
 use crate::member::Member;
 use crate::system::{DurableLog, LogReader};
+
+const PAGE: usize = 4096;
 
 /// A segment of a log on a disk: its number, the number of its file, its durable bytes.
 pub type Segment<'a> = (u64, u32, &'a [u8]);
@@ -54,6 +58,31 @@ struct File {
     bytes: usize,
     /// No entry of this file or of those before is later.
     last: u64,
+    /// Old bytes keep a recycled file from looking shorter when it loses its end.
+    ending: Option<Ending>,
+}
+
+/// The last bytes that were read of a recycled file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Ending {
+    end: usize,
+    hash: u128,
+}
+
+impl Ending {
+    /// None if the file is shorter.
+    fn of(bytes: &[u8], end: usize) -> Option<Ending> {
+        let last = bytes.get(end.saturating_sub(PAGE)..end)?;
+        Some(Ending { end, hash: XxHash3_128::oneshot(last) })
+    }
+}
+
+impl File {
+    /// Whether a segment is this file, and still has the last bytes that were read.
+    fn is_in(&self, segment: &Segment<'_>) -> bool {
+        self.id == (segment.0, segment.1)
+            && self.ending.is_none_or(|ending| Ending::of(segment.2, ending.end) == Some(ending))
+    }
 }
 
 /// Follows one member's log.
@@ -96,7 +125,7 @@ impl Log {
     /// Reads what is new. Answers whether anything but new bytes was found.
     pub(super) fn look(&mut self, segments: &[Segment<'_>]) -> bool {
         let is_as_before = |file: &File, segment: &Segment<'_>| {
-            file.id == (segment.0, segment.1) && file.bytes == written(segment.2)
+            file.is_in(segment) && file.bytes == written(segment.2)
         };
         // Among old bytes only the reader can tell what is new.
         if self.scan.recycled_end().is_none()
@@ -118,8 +147,10 @@ impl Log {
             }
             last = last.max(before.get(place).map_or(0, |file| file.last));
             let end = self.scan.recycled_end().filter(|_| self.scan.segment() == Some(*number));
+            let ending = end.and_then(|end| Ending::of(bytes, end));
+            let ending = ending.or(before.get(place).and_then(|file| file.ending));
             let bytes = end.unwrap_or_else(|| written(bytes));
-            self.files.push(File { id: (*number, *id), bytes, last });
+            self.files.push(File { id: (*number, *id), bytes, last, ending });
         }
         again
     }
@@ -134,7 +165,7 @@ impl Log {
         };
         let (old, kept) = self.files.split_at(gone);
         let is_kept = |(file, segment): (&File, &Segment<'_>)| {
-            file.id == (segment.0, segment.1) && file.bytes <= written(segment.2)
+            file.is_in(segment) && file.bytes <= written(segment.2)
         };
         let gone_bytes = self.gone_bytes + old.iter().map(|file| file.bytes).sum::<usize>();
         let has_only_grown = kept.len() <= segments.len()
@@ -177,7 +208,6 @@ impl Log {
 /// How much of a file was written, in whole pages. A log may leave zeros behind that for what comes next, so the
 /// length of its file does not tell whether it grew; every write begins on a page of its own, and not with zeros.
 pub(super) fn written(bytes: &[u8]) -> usize {
-    const PAGE: usize = 4096;
     let is_written = |page: &[u8]| *page != [0; PAGE][..page.len()];
     let pages = bytes.chunks(PAGE).rposition(is_written).map_or(0, |last| last + 1);
     bytes.len().min(pages * PAGE)
@@ -276,6 +306,15 @@ mod tests {
         assert!(!log.look(&[(RECYCLED, 11, &[1, 2, OLD])]));
         assert_eq!(log.scan.last(), 2);
         assert!(log.look(&[(RECYCLED + 2, 11, &[3, 4, OLD])]), "the file holds another segment");
+    }
+
+    #[test]
+    fn an_end_that_is_lost_among_old_bytes_is_noticed() {
+        for lost in [0, OLD] {
+            let mut log = log(&[(RECYCLED, 11, &[1, 2, OLD])]);
+            assert!(log.look(&[(RECYCLED, 11, &[1, lost, OLD])]));
+            assert_eq!(log.scan.entry(2), None);
+        }
     }
 
     #[test]
