@@ -36,7 +36,7 @@ use crate::node::Handle;
 use crate::platform::BoxFuture;
 use crate::watch::{StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use crate::{planted, probe};
-use pieces::{Answer, Common, Pieces};
+use pieces::{Answer, Pieces, Writing};
 
 /// The Watch service of a member. tonic reads the wishes, and [`Pieces`] writes the answers.
 #[derive(Clone)]
@@ -49,7 +49,7 @@ struct Written(Arc<Mutex<Body>>);
 impl Served {
     /// A wish may have so many bytes.
     pub(super) fn new(node: Handle, wish_bytes: usize) -> Served {
-        let watch = Watch { node, common: Common::new() };
+        let watch = Watch { node, writing: Writing::new() };
         Served(WatchServer::new(watch).max_decoding_message_size(wish_bytes))
     }
 }
@@ -81,7 +81,7 @@ impl Service<http::Request<Body>> for Served {
 
 struct Watch {
     node: Handle,
-    common: Arc<Common>,
+    writing: Arc<Writing>,
 }
 
 #[tonic::async_trait]
@@ -97,7 +97,7 @@ impl watch_server::Watch for Watch {
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));
         }
-        let body = Body::new(Pieces::new(answers, Arc::clone(&self.common)));
+        let body = Body::new(Pieces::new(answers, Arc::clone(&self.writing)));
         let mut response = Response::new(empty());
         response.extensions_mut().insert(Written(Arc::new(Mutex::new(body))));
         Ok(response)

@@ -40,21 +40,21 @@ pub(super) const TURNS: usize = 8;
 /// A gRPC message begins with a byte for its compression and four for its length.
 const PREFIX_BYTES: usize = 5;
 
-/// What the watch streams of one client address have in common.
-pub(super) struct Common {
+/// What the watch streams of one client address share to write their answers.
+pub(super) struct Writing {
     pub(super) ring: Ring,
     pub(super) turns: Semaphore,
 }
 
-impl Common {
-    pub(super) fn new() -> Arc<Common> {
-        Arc::new(Common { ring: Ring::new(), turns: Semaphore::new(TURNS) })
+impl Writing {
+    pub(super) fn new() -> Arc<Writing> {
+        Arc::new(Writing { ring: Ring::new(), turns: Semaphore::new(TURNS) })
     }
 
     /// Waits for the streams that came earlier, and then for all other tasks that are ready.
     ///
     /// A task of its own waits. So a body that nobody polls any more keeps no turn.
-    fn turn(self: Arc<Common>) -> BoxFuture<'static, ()> {
+    fn turn(self: Arc<Writing>) -> BoxFuture<'static, ()> {
         let waiting = tokio::spawn(async move {
             let _turn = self.turns.acquire().await.expect("nobody closes it");
             tokio::task::yield_now().await;
@@ -78,7 +78,7 @@ pub(super) struct Answer {
 /// See the head of the file.
 pub(super) struct Pieces<S> {
     answers: S,
-    common: Arc<Common>,
+    writing: Arc<Writing>,
     /// The answer that the next piece begins with.
     first: Option<Answer>,
     /// The events that are left of an answer whose head is written.
@@ -90,9 +90,9 @@ pub(super) struct Pieces<S> {
 }
 
 impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
-    pub(super) fn new(answers: S, common: Arc<Common>) -> Pieces<S> {
+    pub(super) fn new(answers: S, writing: Arc<Writing>) -> Pieces<S> {
         let rest = vec::IntoIter::default();
-        Pieces { answers, common, first: None, rest, turn: None, end: None, is_over: false }
+        Pieces { answers, writing, first: None, rest, turn: None, end: None, is_over: false }
     }
 
     /// The next answer, unless they have ended.
@@ -136,7 +136,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
     /// Writes the length and the head of an answer.
     fn begin(&mut self, answer: Answer, piece: &mut BytesMut) {
         let parts: Vec<Part> =
-            answer.events.iter().map(|event| self.common.ring.part(event)).collect();
+            answer.events.iter().map(|event| self.writing.ring.part(event)).collect();
         let length = answer.head.encoded_len() + parts.iter().map(Part::bytes).sum::<usize>();
         let Ok(told) = u32::try_from(length) else {
             let why = format!("a watch response of {length} bytes is too long: ask for fragments");
@@ -179,7 +179,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> http_body::Body for Piece
             }
             // The rest of a long answer is much to write too.
             if this.first.as_ref().is_none_or(|first| first.waiting_bytes >= CROWDED_BYTES) {
-                this.turn = Some(Arc::clone(&this.common).turn());
+                this.turn = Some(Arc::clone(&this.writing).turn());
             }
         }
         if let Some(turn) = &mut this.turn {

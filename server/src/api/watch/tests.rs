@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::pieces::{Answer, Common, Pieces, TURNS};
+use super::pieces::{Answer, Pieces, TURNS, Writing};
 use super::ring::{Part, Ring};
 use crate::command::KeyValue;
 use crate::mvcc::{Event, EventKind};
@@ -34,9 +34,9 @@ fn answer(events: &[SharedEvent], waiting_bytes: usize) -> Answer {
     Answer { head, events: events.to_vec(), waiting_bytes }
 }
 
-fn body(answers: Vec<Answer>, common: &Arc<Common>) -> Body {
+fn body(answers: Vec<Answer>, writing: &Arc<Writing>) -> Body {
     let answers = answers.into_iter().map(Ok).chain([Err(Status::unavailable("no leader"))]);
-    Body::new(Pieces::new(stream::iter(answers), Arc::clone(common)))
+    Body::new(Pieces::new(stream::iter(answers), Arc::clone(writing)))
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn the_pieces_are_small_and_together_what_prost_writes() {
         expected.extend((message.len() as u32).to_be_bytes());
         expected.extend(message);
     }
-    let (mut body, mut written) = (body(answers().into(), &Common::new()), Vec::new());
+    let (mut body, mut written) = (body(answers().into(), &Writing::new()), Vec::new());
     let last = loop {
         match body.frame().await.unwrap().unwrap().into_data() {
             Ok(piece) => {
@@ -96,12 +96,12 @@ fn a_recent_small_event_for_several_watchers_is_encoded_once() {
 
 #[tokio::test]
 async fn a_stream_waits_for_its_turn_only_when_much_waits() {
-    let common = Common::new();
-    let taken = common.turns.acquire_many(TURNS as u32).await.unwrap();
-    let mut quiet = body(vec![answer(&[], 0)], &common);
+    let writing = Writing::new();
+    let taken = writing.turns.acquire_many(TURNS as u32).await.unwrap();
+    let mut quiet = body(vec![answer(&[], 0)], &writing);
     assert!(quiet.frame().now_or_never().is_some());
     let mut crowded: Vec<Body> =
-        (0..=TURNS).map(|_| body(vec![answer(&[], 1 << 20)], &common)).collect();
+        (0..=TURNS).map(|_| body(vec![answer(&[], 1 << 20)], &writing)).collect();
     for _ in 0..10 {
         assert!(crowded.iter_mut().all(|body| body.frame().now_or_never().is_none()));
         tokio::task::yield_now().await;
