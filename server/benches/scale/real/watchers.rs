@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use mettle_api::etcdserverpb as pb;
 
-use super::load::{Load, Pace};
+use super::load::{Load, Pace, Puts};
 use super::rows::{Rows, mib, ms, seconds};
 use super::streams::{Events, follow};
 use crate::members::cluster::{Cluster, Setup};
@@ -88,24 +88,37 @@ async fn one_key(setup: &Setup, rows: &Rows) {
     judge_count("events of one key", "1,000 for each put", &events, rows);
 }
 
+/// A client that does not read still takes what its windows hold: 2 MiB here. Until then the server cannot tell it from
+/// one that reads, and all share the processors. So the first seconds have rows of their own.
 async fn slow_readers(setup: &Setup, rows: &Rows) {
     let cluster = Cluster::start(setup, "slow-readers", 1).await;
     let duration = Duration::from_secs(20);
     let load = Load { pace: Pace::PerSecond(1_000), keys: 10_000, value_bytes: 4096 };
     let process = cluster.process(0);
-    let alone = load.run(&cluster, duration).await.figures();
-    let measured = format!("{alone}; peak of memory {}", mib(process.peak()));
-    rows.tell("puts, no readers", "4 KiB, 1,000 a second for 20 s", &measured);
-    let mut streams = Vec::new();
-    for _ in 0..=SLOW_READERS {
-        streams.push(Watching::open(cluster.channel(0), vec![of_everything()]).await);
+    let mut reader = [Watching::open(cluster.channel(0), vec![of_everything()]).await];
+    let (puts, events) = follow(&cluster, &mut reader, load, duration, 1).await;
+    let measured = format!("{}; peak of memory {}", puts.figures(), mib(process.peak()));
+    rows.tell("puts, no slow readers", "4 KiB, 1,000 a second for 20 s", &measured);
+    let tried = "one watcher of everything, which reads; from a put's answer to its event";
+    judge_delays("a watcher, no slow readers", tried, &puts, &events, rows);
+    let mut slow = Vec::new();
+    for _ in 0..SLOW_READERS {
+        slow.push(Watching::open(cluster.channel(0), vec![of_everything()]).await);
     }
     process.forget_peak();
-    // Only the last stream is read.
-    let (puts, events) = follow(&cluster, &mut streams[SLOW_READERS..], load, duration, 1).await;
-    let tried = "the same, while 300 connections watch everything and never read";
-    let measured = format!("{}; peak of memory {}", puts.figures(), mib(process.peak()));
-    rows.tell("slow readers", tried, &measured);
+    let filling = "300 connections watch everything and never read; the first 5 s, in which their windows take 600 MiB";
+    let phases =
+        [("filling", filling, Duration::from_secs(5)), ("stalled", "the next 20 s", duration)];
+    for (phase, tried, duration) in phases {
+        let (puts, events) = follow(&cluster, &mut reader, load, duration, 1).await;
+        let measured = format!("{}; peak of memory {}", puts.figures(), mib(process.peak()));
+        rows.tell(&format!("puts, slow readers {phase}"), tried, &measured);
+        judge_delays(&format!("a watcher, slow readers {phase}"), "the same", &puts, &events, rows);
+    }
+}
+
+/// A row on how late the events of one watcher came, and whether all did.
+fn judge_delays(dimension: &str, tried: &str, puts: &Puts, events: &Events, rows: &Rows) {
     let delays: Vec<Duration> = puts
         .acknowledged()
         .into_iter()
@@ -118,7 +131,6 @@ async fn slow_readers(setup: &Setup, rows: &Rows) {
     let delays = Latencies::of(delays);
     let (p99, longest) = (ms(delays.p99), ms(delays.longest));
     let measured = format!("{came} of {} events; p99 {p99}, longest {longest}", events.due);
-    let tried = "one more watcher of everything, which reads; from a put's answer to its event";
     let met = came == events.due && events.count == came;
-    rows.judge("a watcher beside slow readers", tried, &measured, "every event, once", met);
+    rows.judge(dimension, tried, &measured, "every event, once", met);
 }
