@@ -16,11 +16,16 @@ use crate::ports::free_addrs;
 /// How long a cluster may take to serve, and a watch to say what it is asked for.
 const PATIENCE: Duration = Duration::from_secs(20);
 
+/// The variable of the environment that has the path of an earlier `mettled`.
+const EARLIER: &str = "METTLE_EARLIER";
+
 /// Which server to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Program {
     /// Ours.
     Mettled,
+    /// An earlier build of ours, which [`EARLIER`] names.
+    Earlier,
     /// The real one.
     Etcd,
 }
@@ -29,6 +34,7 @@ impl Program {
     fn path(self) -> PathBuf {
         match self {
             Program::Mettled => env!("CARGO_BIN_EXE_mettled").into(),
+            Program::Earlier => std::env::var_os(EARLIER).expect("asked before").into(),
             Program::Etcd => on_path("etcd").expect("asked before"),
         }
     }
@@ -58,6 +64,16 @@ pub(crate) fn etcd_missing() -> bool {
         eprintln!("etcd is not installed: nothing was compared with it");
     }
     missing || etcdctl_missing()
+}
+
+/// Whether no earlier `mettled` is named; says so, too.
+#[expect(clippy::print_stderr, reason = "for who runs the tests")]
+pub(crate) fn earlier_missing() -> bool {
+    let missing = std::env::var_os(EARLIER).is_none();
+    if missing {
+        eprintln!("{EARLIER} names no earlier mettled: no cluster of two programs was tested");
+    }
+    missing
 }
 
 /// Runs a command of `mettled` that ends by itself; answers what it said.
@@ -114,7 +130,7 @@ impl Cluster {
         let mut cluster = Cluster::declare(program, size);
         for n in 0..size {
             let program = match tool {
-                Program::Mettled => program.path(),
+                Program::Mettled | Program::Earlier => program.path(),
                 Program::Etcd => on_path("etcdctl").expect("asked before"),
             };
             let mut restore = Command::new(program);

@@ -15,6 +15,7 @@ mod large;
 mod load;
 mod logs;
 mod members;
+mod mixed;
 mod moves;
 mod pressure;
 mod script;
