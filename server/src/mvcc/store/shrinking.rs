@@ -83,10 +83,12 @@ impl Store {
             }
             Shrinking::WaitsToCopy { compacted, from } => self.before_copies(compacted, from)?,
             Shrinking::WaitsToGiveBack => self.before_giving_back()?,
-            Shrinking::GivesBack { left, had_room } => match self.rearrange(Storage::give_back)? {
-                given if given == 0 || given >= left => Shrinking::Done { had_room },
-                given => Shrinking::GivesBack { left: left - given, had_room },
-            },
+            Shrinking::GivesBack { left, had_room } => {
+                match self.with_storage(Storage::give_back)? {
+                    given if given == 0 || given >= left => Shrinking::Done { had_room },
+                    given => Shrinking::GivesBack { left: left - given, had_room },
+                }
+            }
             Shrinking::Done { .. } => shrinking,
         })
     }
@@ -97,7 +99,7 @@ impl Store {
         compacted: i64,
         from: Bound<Revision>,
     ) -> Result<Shrinking, StoreError> {
-        Ok(if self.rearrange(Storage::is_much_read)? {
+        Ok(if self.with_storage(Storage::is_much_read)? {
             Shrinking::WaitsToCopy { compacted, from }
         } else {
             Shrinking::Copies { compacted, from, copies: 0 }
@@ -106,7 +108,7 @@ impl Store {
 
     /// Space is given back once the originals of the last copies are free.
     fn before_giving_back(&self) -> Result<Shrinking, StoreError> {
-        Ok(if self.rearrange(Storage::is_much_read)? {
+        Ok(if self.with_storage(Storage::is_much_read)? {
             Shrinking::WaitsToGiveBack
         } else {
             Shrinking::GivesBack { left: self.storage.size(), had_room: true }

@@ -38,6 +38,16 @@ impl Store {
         self.rearrange(Storage::tidy)
     }
 
+    /// Has the storage do what moves no record. Readers keep their view.
+    pub(super) fn with_storage<T>(
+        &self,
+        work: impl FnOnce(&(dyn Storage + 'static)) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let _storing = self.lock_storing();
+        self.check_whole()?;
+        self.or_fail(guarded(|| work(&*self.storage)))
+    }
+
     /// Has the storage move what it holds. Readers go by the new places from then on.
     pub(super) fn rearrange<T>(
         &self,
