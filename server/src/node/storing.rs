@@ -8,7 +8,7 @@ use super::Fatal;
 use super::defragment::InPlace;
 use super::event::{Defragmented, Event, NodeError};
 use super::handle::Shared;
-use crate::mvcc::{Shrinking, Store};
+use crate::mvcc::{Shrinking, Store, StoreError};
 use crate::platform::{BoxFuture, Sleep, storing};
 
 /// The state becomes durable this long after a change, whether or not the log wants to be cut: it
@@ -142,40 +142,39 @@ impl Storing<'_> {
     }
 
     fn begin(&mut self, step: Step) {
-        let shared = Arc::clone(self.shared);
         self.last = step;
-        let work = match step {
+        match step {
             Step::Flush => {
                 (self.wants_flush, self.flush_at, self.remove_at) = (false, None, None);
+                let shared = Arc::clone(self.shared);
                 self.under_way = Some(Box::pin(async move { flush(&shared).await.map(|()| None) }));
-                return;
             }
             Step::Store => {
                 self.remove_at = None;
-                Store::store_some
+                self.change(|state| state.store_some().map(|()| None));
             }
             Step::Tidy => {
                 self.tidy_at = None;
-                Store::tidy
+                self.change(|state| state.tidy().map(|()| None));
             }
             Step::Shrink => {
                 self.shrink_at = None;
                 let shrinking = self.in_place.as_ref().expect("one goes on").shrinking;
-                // The loop hears at the next flush how far these steps have made the state durable.
-                self.applied();
-                self.under_way = Some(Box::pin(async move {
-                    let state = shared.store();
-                    let step = storing(&shared.platform.disk, move || state.shrink(shrinking));
-                    Ok(Some(step.await?))
-                }));
-                return;
+                self.change(move |state| state.shrink(shrinking).map(Some));
             }
-        };
+        }
+    }
+
+    /// Begins a change of the file. The loop hears at the next flush how far the state is durable then.
+    fn change(
+        &mut self,
+        work: impl FnOnce(&Store) -> Result<Option<Shrinking>, StoreError> + Send + 'static,
+    ) {
         self.applied();
+        let shared = Arc::clone(self.shared);
         self.under_way = Some(Box::pin(async move {
             let state = shared.store();
-            storing(&shared.platform.disk, move || work(&state)).await?;
-            Ok(None)
+            Ok(storing(&shared.platform.disk, move || work(&state)).await?)
         }));
     }
 }
