@@ -8,6 +8,12 @@ use std::time::Duration;
 /// Most bytes of the proposals of a member's clients that wait for their answers; more are refused at once.
 pub const PROPOSALS_BYTES_MAX: usize = 64 << 20;
 
+/// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
+///
+/// # Source
+/// etcd `embed/config.go`, `reservedInternalFDNum`.
+pub const RESERVED_DESCRIPTORS: u64 = 150;
+
 /// How much a member takes, keeps and does at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {

@@ -4,7 +4,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
 use super::FlagError;
 use crate::config::Config;
-use crate::limits::{Limits, StoreLimits};
+use crate::limits::{Limits, RESERVED_DESCRIPTORS, StoreLimits};
 
 #[cfg(test)]
 mod page;
@@ -152,7 +152,7 @@ impl Bound {
         let mut limits = Limits { store: StoreLimits::USUAL, ..Limits::default() };
         match *(self.field)(&mut limits) {
             // Only connections have no figure.
-            usize::MAX => "descriptors of the process, less 150".to_owned(),
+            usize::MAX => format!("descriptors of the process, less {RESERVED_DESCRIPTORS}"),
             value => self.show(value),
         }
     }
