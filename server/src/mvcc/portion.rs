@@ -38,7 +38,7 @@ impl Portion {
     }
 
     pub(super) fn add(&mut self, outline: &Outline<'_>) {
-        let found = Found { end: 0, lease: outline.lease, entry: IndexEntry::outlined(outline) };
+        let found = Found { end: 0, lease: outline.lease, entry: IndexEntry::of(outline) };
         self.push(outline.key, found);
     }
 

@@ -63,6 +63,13 @@ impl Record {
         seal(&salt(revision), self)
     }
 
+    /// The outline of this record. `sealed` is what [`Record::seal`] wrote for the same revision.
+    pub(crate) fn outline(&self, revision: Revision, sealed: &[u8]) -> Outline<'_> {
+        let Record { create_revision, version, lease, .. } = *self;
+        let (key, value) = (&self.key[..], &self.value[..]);
+        Outline::with(revision, sealed, &Record { key, value, create_revision, version, lease })
+    }
+
     /// Reads back what [`Record::seal`] wrote for the same revision.
     pub(crate) fn open(revision: Revision, sealed: &[u8]) -> Result<Record, StoreError> {
         open(&salt(revision), sealed).map_err(|reason| damaged(revision, &reason))

@@ -283,7 +283,7 @@ impl Writer<'_> {
         let revision = Revision { main: self.memory.state.revision + 1, sub };
         let sealed = added.seal(revision);
         self.memory.leases.attach(&added.key, added.lease);
-        self.memory.index.add(&added.key, IndexEntry::of(revision, &added, &sealed));
+        self.memory.index.add(&added.key, IndexEntry::of(&added.outline(revision, &sealed)));
         self.memory.records.add(revision, sealed);
         self.memory.values.keep(revision, added);
         if self.events.is_empty() {

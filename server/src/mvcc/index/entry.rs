@@ -1,6 +1,6 @@
 //! One change of a key, as the index keeps it.
 
-use crate::mvcc::record::{self, Outline, Record, Revision};
+use crate::mvcc::record::{Outline, Revision};
 
 /// A change as the index keeps it, so that many answers need not read the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,20 +16,10 @@ pub(crate) struct IndexEntry {
 }
 
 impl IndexEntry {
-    pub(crate) fn outlined(outline: &Outline<'_>) -> IndexEntry {
+    pub(crate) fn of(outline: &Outline<'_>) -> IndexEntry {
         let Outline { revision, create_revision, version, len, crc, .. } = *outline;
         let bytes = len.saturating_add(REVISION_BYTES as u32);
         IndexEntry { revision, create_revision, version, bytes, crc }
-    }
-
-    pub(crate) fn of(revision: Revision, record: &Record, sealed: &[u8]) -> IndexEntry {
-        IndexEntry {
-            revision,
-            create_revision: record.create_revision,
-            version: record.version,
-            bytes: u32::try_from(sealed.len() + REVISION_BYTES).unwrap_or(u32::MAX),
-            crc: record::crc_of(sealed),
-        }
     }
 
     pub(super) fn share(&self) -> u64 {
