@@ -1,7 +1,7 @@
 //! Members on loopback, whose processes and data go with their cluster.
 
 use std::fs::File;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::calls::{self, answer, within};
 use super::data;
+use super::ports::free_addr;
 use super::process::Process;
 
 /// How long a member may take to serve, to end, or to catch up.
@@ -70,11 +71,8 @@ impl Cluster {
 
     /// Gives more members their addresses and an empty log.
     fn declare(&mut self, count: usize) {
-        // All are held at once, so that they differ.
-        let bind = || TcpListener::bind("127.0.0.1:0").unwrap();
-        let sockets: Vec<[TcpListener; 2]> = (0..count).map(|_| [bind(), bind()]).collect();
-        for pair in sockets {
-            let [client, peer] = pair.map(|socket| socket.local_addr().unwrap());
+        for _ in 0..count {
+            let (client, peer) = (free_addr(), free_addr());
             let log = self.setup.dir.join(format!("{}-m{}.log", self.name, self.members.len()));
             std::fs::write(&log, "").unwrap();
             self.members.push(Member { client, peer, log, child: None });

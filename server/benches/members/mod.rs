@@ -6,5 +6,7 @@ pub(crate) mod calls;
 pub(crate) mod cluster;
 pub(crate) mod data;
 pub(crate) mod latencies;
+#[path = "../../tests/it/ports.rs"]
+mod ports;
 pub(crate) mod process;
 pub(crate) mod watching;
