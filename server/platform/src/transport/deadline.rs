@@ -13,13 +13,11 @@ use http_body::{Body as _, Frame, SizeHint};
 use tonic::{Status, body::Body};
 use tower_service::Service;
 
+use super::PREFIX_BYTES;
 use crate::{BoxFuture, Clock, Sleep};
 
 /// The text of a call that ran out of time.
 const TEXT: &str = "context deadline exceeded";
-
-/// A gRPC message begins with a byte for its compression and four for its length.
-const PREFIX_BYTES: u8 = 5;
 
 /// The time a caller gives its call.
 ///
@@ -129,7 +127,7 @@ pub(super) fn hold(response: Response<Body>, timer: Pin<Box<dyn Sleep>>) -> Resp
 #[derive(Default)]
 struct Place {
     /// Bytes of the prefix that have passed; none between two messages.
-    prefix: u8,
+    prefix: usize,
     /// Bytes of the message that are still to come, once the prefix is whole.
     left: u32,
 }

@@ -13,8 +13,7 @@ use http_body::{Body as _, Frame, SizeHint};
 use tonic::{Status, body::Body};
 use tower_service::Service;
 
-/// A message on the wire begins with a byte for its compression and four for its length.
-const HEAD: usize = 5;
+use super::PREFIX_BYTES;
 
 /// Wraps services in [`Limit`].
 #[derive(Clone, Debug)]
@@ -109,7 +108,7 @@ impl Lengths {
             // The first byte is the flag of compression; shifted out, it does not count.
             self.length = if self.head == 0 { 0 } else { self.length << 8 | usize::from(byte) };
             self.head += 1;
-            if self.head == HEAD {
+            if self.head == PREFIX_BYTES {
                 if self.length > self.max_bytes {
                     return Err(too_large(self.length, self.max_bytes));
                 }
@@ -186,7 +185,7 @@ mod tests {
             assert_eq!(status.code(), tonic::Code::ResourceExhausted);
             let text = "grpc: received message larger than max (8 vs. 7)";
             assert_eq!(status.message(), text);
-            let head_ends = fits.len() + HEAD;
+            let head_ends = fits.len() + PREFIX_BYTES;
             assert_eq!(taken, bytes.len().min(head_ends.div_ceil(cut) * cut), "cut {cut}");
         }
     }

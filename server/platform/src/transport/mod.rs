@@ -39,5 +39,8 @@ pub use serve::serve;
 pub use settings::Settings;
 pub use taken::Patience;
 
+/// A gRPC message begins with a byte for its compression and four for its length.
+pub const PREFIX_BYTES: usize = 5;
+
 #[cfg(test)]
 mod tests;

@@ -23,6 +23,7 @@ use tonic::Status;
 
 use super::ring::{Part, Ring};
 use crate::platform::BoxFuture;
+use crate::transport::PREFIX_BYTES;
 use crate::watch::SharedEvent;
 
 /// A piece ends with the event that makes it so long.
@@ -36,9 +37,6 @@ const CROWDED_BYTES: usize = 64 << 10;
 
 /// So many streams have their turn at a time.
 pub(super) const TURNS: usize = 8;
-
-/// A gRPC message begins with a byte for its compression and four for its length.
-const PREFIX_BYTES: usize = 5;
 
 /// What the watch streams of one client address share to write their answers.
 pub(super) struct Writing {
