@@ -28,10 +28,27 @@ pub struct Corruption {
 pub struct Statement {
     /// Who says it.
     pub member: u64,
-    /// After this entry.
+    /// The entry, plus the kind of the digest. Only every 64th entry has a digest. So a program of another kind takes
+    /// this for an entry of which it knows nothing, and ignores the statement.
     pub index: u64,
     /// The digest.
     pub digest: u64,
+}
+
+impl Statement {
+    /// What this program's digests cover; below 64. 0: records and revisions. 1: also leases, members, alarms and
+    /// applied proposals.
+    const KIND: u64 = 1;
+
+    /// What a member of this program says of its state after an entry.
+    pub fn after(member: u64, entry: u64, digest: u64) -> Statement {
+        Statement { member, index: entry + Statement::KIND, digest }
+    }
+
+    /// The entry that it speaks of. For a digest of another kind, that is an entry without a digest.
+    pub fn entry(&self) -> u64 {
+        self.index.saturating_sub(Statement::KIND)
+    }
 }
 
 /// A member that has lost its log begins another life. Whoever knows of it forgets what the old life

@@ -1,11 +1,15 @@
 //! What the state added up to after some of the last entries, for members to compare.
+//!
+//! The digest covers all that the log decides: records, revisions, leases, members, alarms, and which proposals were
+//! applied. Whoever changes what it covers, or how, raises the kind in [`Statement`](crate::command::Statement).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::memory::State;
+use super::memory::Memory;
+use super::mix::mixed;
 
-/// Every so many entries there is one.
+/// Every so many entries there is one. The numbers between them tell the kinds of statements apart.
 const EVERY: u64 = 64;
 /// So many are remembered.
 const MOST: usize = 64;
@@ -14,24 +18,37 @@ const MOST: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checkpoints(Arc<VecDeque<(u64, u64)>>);
 
-impl Checkpoints {
-    /// An entry was applied; `records` is the digest of the records.
-    pub(crate) fn applied(&mut self, state: &State, records: u64) {
-        let index = state.applied.index;
-        if !index.is_multiple_of(EVERY) {
+impl Memory {
+    /// An entry was applied. An index that still forgets is further at one member than at another, so it gives no
+    /// digest.
+    pub(super) fn note_checkpoint(&mut self) {
+        let index = self.state.applied.index;
+        if !index.is_multiple_of(EVERY) || self.forgetting.is_some() {
             return;
         }
-        let remembered = Arc::make_mut(&mut self.0);
+        let digest = self.digest();
+        let remembered = Arc::make_mut(&mut self.checkpoints.0);
         if remembered.len() == MOST {
             remembered.pop_front();
         }
-        let numbers = [state.revision, state.compact_revision];
-        let mixed = numbers.iter().fold(records, |sum, number| {
-            (sum.rotate_left(17) ^ *number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-        });
-        remembered.push_back((index, mixed));
+        remembered.push_back((index, digest));
     }
 
+    /// Visits no record and no lease: their sums are kept while they change.
+    fn digest(&self) -> u64 {
+        let rest = postcard::to_stdvec(&(&*self.cluster, &*self.proposals))
+            .expect("values of ours always serialize");
+        mixed([
+            self.index.digest(),
+            self.state.revision as u64,
+            self.state.compact_revision as u64,
+            self.leases.digest(),
+            u64::from(crc32c::crc32c(&rest)),
+        ])
+    }
+}
+
+impl Checkpoints {
     /// The digest after an entry, if it is remembered.
     pub(crate) fn after(&self, index: u64) -> Option<u64> {
         self.0.iter().find(|(after, _)| *after == index).map(|(_, digest)| *digest)

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::mix::mixed;
 use crate::command::LeaseMark;
 
 /// A lease as all members know it.
@@ -28,14 +29,22 @@ impl Lease {
     pub fn mark(&self) -> LeaseMark {
         LeaseMark { granted: self.granted, noted: self.noted }
     }
+
+    /// Its share of the digest over all leases: a sum, so that a lease can be taken out of it again.
+    fn share(self, id: i64) -> u64 {
+        let Lease { ttl, remaining, granted, noted } = self;
+        mixed([id as u64, ttl as u64, remaining as u64, granted, noted])
+    }
 }
 
 /// See the head of the file.
 ///
-/// Invariant: `keys` and `of_key` say the same, and name no lease that is over.
+/// Invariant: `keys` and `of_key` say the same, and name no lease that is over. `digest` is the sum of the shares
+/// of `granted`.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     granted: BTreeMap<i64, Lease>,
+    digest: u64,
     keys: BTreeMap<i64, BTreeSet<Bytes>>,
     of_key: BTreeMap<Bytes, i64>,
     /// Leases that came, changed or went since somebody asked for these.
@@ -49,6 +58,11 @@ impl Leases {
 
     pub(crate) fn granted(&self) -> &BTreeMap<i64, Lease> {
         &self.granted
+    }
+
+    /// A digest over all leases, whatever their order. The records say which keys hang on them.
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
     }
 
     /// What came of leases since this was asked last: nothing is left of those that went.
@@ -68,14 +82,16 @@ impl Leases {
 
     /// Notes a lease, new or changed.
     pub(crate) fn put(&mut self, id: i64, lease: Lease) {
-        self.granted.insert(id, lease);
+        let before = self.granted.insert(id, lease).map_or(0, |before| before.share(id));
+        self.digest = self.digest.wrapping_sub(before).wrapping_add(lease.share(id));
         self.changed.insert(id);
     }
 
     /// Forgets a lease on which no key hangs any more.
     pub(crate) fn remove(&mut self, id: i64) {
         assert!(!self.keys.contains_key(&id), "lease {id:x} ends with keys");
-        self.granted.remove(&id);
+        let before = self.granted.remove(&id).map_or(0, |before| before.share(id));
+        self.digest = self.digest.wrapping_sub(before);
         self.changed.insert(id);
     }
 

@@ -46,6 +46,7 @@ mod keys;
 mod leases;
 mod members;
 mod memory;
+mod mix;
 mod opened;
 mod pieces;
 mod portion;

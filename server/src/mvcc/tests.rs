@@ -1,6 +1,7 @@
 //! Stories, a naive model, crashes, and damage.
 
 mod beside;
+pub(crate) mod checkpoints;
 mod crash;
 pub(crate) mod disk;
 mod mending;

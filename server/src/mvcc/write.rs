@@ -57,11 +57,8 @@ impl Writer<'_> {
 
     /// Notes an entry as applied.
     pub(crate) fn set_applied(&mut self, mark: AppliedMark) {
-        let Memory { index, state, checkpoints, forgetting, .. } = &mut *self.memory;
-        state.applied = mark;
-        if forgetting.is_none() {
-            checkpoints.applied(state, index.digest());
-        }
+        self.memory.state.applied = mark;
+        self.memory.note_checkpoint();
     }
 
     /// Notes a proposal as applied; false when it must not be applied (again).

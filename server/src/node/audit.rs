@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::command::Statement;
 use crate::consensus::types::{Index, NodeId};
 
-/// Entries of which statements are remembered.
+/// Entries of which statements are remembered, beside the one that is spoken of.
 const ENTRIES_MAX: usize = 16;
 
 /// What members said of their states.
@@ -50,34 +50,42 @@ impl Audit {
     pub(super) fn begin(&mut self, newest: Option<(Index, u64)>) -> Option<Statement> {
         let (index, digest) = newest.filter(|(index, _)| *index > self.said && self.quorum > 1)?;
         self.said = index;
-        Some(Statement { member: self.own, index, digest })
+        Some(Statement::after(self.own, index, digest))
     }
 
     /// A statement was applied; `digest` is this member's own after the same entry, if known.
     pub(super) fn hear(&mut self, said: Statement, digest: Option<u64>) -> Finding {
-        let heard = self.heard.entry(said.index).or_default();
+        let index = said.entry();
+        while self.heard.len() > ENTRIES_MAX {
+            self.heard.pop_first();
+        }
+        let heard = self.heard.entry(index).or_default();
         heard.insert(said.member, said.digest);
         let Some(own) = digest else { return Finding::Nothing };
         let differ = heard.values().any(|other| *other != own);
         let agree_on = |digest: u64| heard.values().filter(|other| **other == digest).count();
-        let finding =
-            if heard.values().any(|other| *other != own && agree_on(*other) >= self.quorum) {
-                Finding::Wrong { index: said.index }
-            } else if differ && !heard.contains_key(&self.own) {
-                Finding::Speak(Statement { member: self.own, index: said.index, digest: own })
-            } else {
-                Finding::Nothing
-            };
-        while self.heard.len() > ENTRIES_MAX {
-            self.heard.pop_first();
+        if heard.values().any(|other| *other != own && agree_on(*other) >= self.quorum) {
+            Finding::Wrong { index }
+        } else if differ && !heard.contains_key(&self.own) {
+            Finding::Speak(Statement::after(self.own, index, own))
+        } else {
+            Finding::Nothing
         }
-        finding
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command::{Body, LeaseGrant};
+    use crate::limits::StoreLimits;
+    use crate::mvcc::Store;
+    use crate::mvcc::tests::checkpoints::store_after;
+
+    /// A store at entry 64 that has one lease and no record.
+    fn with_lease(ttl: i64) -> Store {
+        store_after(StoreLimits::default(), vec![Body::LeaseGrant(LeaseGrant { id: 7, ttl })]).0
+    }
 
     /// Members that all hear everything that is said; each knows its digest after entry 64.
     fn outcome(digests: &[u64]) -> Vec<NodeId> {
@@ -121,9 +129,51 @@ mod tests {
     #[test]
     fn without_a_digest_of_its_own_a_member_says_nothing() {
         let mut audit = Audit::new(1, 3);
-        let said = |member| Statement { member, index: 64, digest: member };
+        let said = |member| Statement::after(member, 64, member);
         assert_eq!(audit.hear(said(2), None), Finding::Nothing);
         assert_eq!(audit.hear(said(3), None), Finding::Nothing);
         assert_eq!(audit.begin(None), None);
+    }
+
+    #[test]
+    fn a_member_with_another_lease_is_found() {
+        let digests = [10, 11, 10].map(|ttl| with_lease(ttl).digest_after(64).unwrap());
+        assert_eq!(outcome(&digests), [2]);
+    }
+
+    #[test]
+    fn a_quorum_of_the_program_before_is_ignored() {
+        let (store, mut audit) = (with_lease(10), Audit::new(1, 3));
+        let other = !store.digest_after(64).unwrap();
+        let mut hear = |said: Statement| audit.hear(said, store.digest_after(said.entry()));
+        for member in [2, 3] {
+            assert_eq!(hear(Statement { member, index: 64, digest: other }), Finding::Nothing);
+        }
+        // Nor do their words count when somebody of this program says the same.
+        assert!(matches!(hear(Statement::after(2, 64, other)), Finding::Speak(_)));
+    }
+
+    /// That program has digests after the same entries, and looks one up by `index` as it stands.
+    #[test]
+    fn the_program_before_has_no_digest_for_what_this_one_says() {
+        let store = with_lease(10);
+        let newest = store.newest_digest();
+        let begun = Audit::new(1, 3).begin(newest).unwrap();
+        let Finding::Speak(answer) = Audit::new(2, 3).hear(begun, Some(!begun.digest)) else {
+            panic!("it differs, and says so")
+        };
+        for said in [begun, answer] {
+            assert!(!said.index.is_multiple_of(64), "{said:?}");
+            assert_eq!(store.digest_after(said.entry()), Some(begun.digest));
+        }
+    }
+
+    #[test]
+    fn statements_without_a_digest_to_compare_do_not_pile_up() {
+        let mut audit = Audit::new(1, 3);
+        for round in 1..100 {
+            audit.hear(Statement { member: 2, index: 64 * round, digest: 7 }, None);
+        }
+        assert_eq!(audit.heard.len(), ENTRIES_MAX + 1);
     }
 }

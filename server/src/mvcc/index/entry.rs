@@ -1,5 +1,6 @@
 //! One change of a key, as the index keeps it.
 
+use crate::mvcc::mix::mixed;
 use crate::mvcc::record::{Outline, Revision};
 
 /// A change as the index keeps it, so that many answers need not read the record.
@@ -61,13 +62,8 @@ impl IndexEntry {
 /// What a revision costs as a key of the table.
 const REVISION_BYTES: usize = 12;
 
-/// A change's share of the digest over all changes: a sum, so that a change can be taken out of it again. The
-/// numbers are splitmix64's.
+/// A change's share of the digest over all changes: a sum, so that a change can be taken out of it again.
 pub(crate) fn share(revision: Revision, crc: u32) -> u64 {
     let Revision { main, sub } = revision;
-    let mut mixed = (main as u64) << 32 ^ u64::from(sub) << 20 ^ u64::from(crc);
-    mixed = mixed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ mixed >> 31
+    mixed([(main as u64) << 32 ^ u64::from(sub) << 20 ^ u64::from(crc)])
 }

@@ -39,7 +39,7 @@ impl EventLoop {
 
     /// A member has said what its state adds up to.
     fn on_statement(&mut self, said: Statement) {
-        let digest = self.shared.store().digest_after(said.index);
+        let digest = self.shared.store().digest_after(said.entry());
         if digest.is_some_and(|own| own != said.digest) {
             self.shared.metrics.digests_differed.add(1);
         }
@@ -47,7 +47,7 @@ impl EventLoop {
             Finding::Nothing => {}
             Finding::Speak(statement) => {
                 tracing::error!(
-                    index = said.index,
+                    index = said.entry(),
                     said_by = format_args!("{:x}", said.member),
                     "the members' states differ after this entry"
                 );
