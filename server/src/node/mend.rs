@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
 use super::Fatal;
@@ -48,9 +50,7 @@ pub(super) async fn segment(
     let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
     metrics.repairs.found(Means::RecordsFromPeer, clock.now());
     tracing::warn!(records, %first, %last, "records of the state are damaged: peers are asked for them");
-    for peer in peers {
-        while !damage.has_all() && borrow(shared, peer, &mut damage).await {}
-    }
+    while !damage.has_all() && borrow(shared, &peers, &mut damage).await {}
     let lacking = damage.lacking().len();
     if !storing(disk, move || store.mend(&damage)).await? {
         tracing::warn!(
@@ -67,22 +67,32 @@ pub(super) async fn segment(
     Ok(Some(last))
 }
 
-/// Asks a peer once. True if a lacking record came.
-async fn borrow(shared: &Shared, peer: NodeId, damage: &mut Damage) -> bool {
+/// Asks all peers at once: a reader may wait, and a silent peer is not to hold it up. True if a lacking record came.
+async fn borrow(shared: &Shared, peers: &[NodeId], damage: &mut Damage) -> bool {
     let (mut names, mut bytes) = (Vec::new(), 0);
     for (Revision { main, sub }, len) in damage.lacking().take(RECORDS_MAX) {
         names.push((main, sub));
         bytes += len as usize;
     }
-    let lent = shared.peers.ask_records(peer, names, bytes).await.unwrap_or_else(|status| {
-        tracing::warn!(from = format_args!("{peer:x}"), why = status.message(), "no records came");
-        Vec::new()
-    });
+    let mut answers = FuturesUnordered::new();
+    for peer in peers {
+        answers.push(ask(shared, *peer, names.clone(), bytes));
+    }
     let mut has_taken = false;
-    for ((main, sub), sealed) in lent {
-        has_taken |= damage.take(Revision { main, sub }, sealed);
+    while !has_taken && let Some(lent) = answers.next().await {
+        for ((main, sub), sealed) in lent {
+            has_taken |= damage.take(Revision { main, sub }, sealed);
+        }
     }
     has_taken
+}
+
+/// What one peer has of these records.
+async fn ask(shared: &Shared, peer: NodeId, names: Vec<RecordName>, bytes: usize) -> Lent {
+    shared.peers.ask_records(peer, names, bytes).await.unwrap_or_else(|status| {
+        tracing::warn!(from = format_args!("{peer:x}"), why = status.message(), "no records came");
+        Vec::new()
+    })
 }
 
 /// Reads records for another member.
