@@ -100,10 +100,11 @@ mod tests {
     use crate::{Scenario, load};
 
     /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
-    const PROBES: [&str; 11] = [
+    const PROBES: [&str; 12] = [
         "compaction applied",
         "consensus follower needs a snapshot",
         "consensus vote given",
+        "damaged record mended for a reader",
         "damaged records mended",
         "log cut",
         "snapshot goes on over another connection",

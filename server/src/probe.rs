@@ -58,6 +58,7 @@ pub const NAMES: &[&str] = &[
     "consensus vote refused while the leader is alive",
     "copy of the state's mark written anew",
     "damaged part of the state written anew",
+    "damaged record mended for a reader",
     "damaged records mended",
     "damaged segment left behind",
     "defragmentation refused while the file is busy",

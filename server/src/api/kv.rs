@@ -60,8 +60,9 @@ impl Kv {
         let piece_bytes = node.config().limits.watch.response_bytes as u64;
         let small_bytes = piece_bytes / SMALL_PARTS;
         let at_once = node.store().range_at_once(&request);
-        if let Some(found) = at_once {
-            let found = trusted(node, found).await?;
+        if let Some(found) = at_once
+            && let Some(found) = trusted(node, found).await?
+        {
             let bytes = found.kvs.iter().map(|kv| kv.value.len() as u64).sum();
             if bytes > small_bytes {
                 along.insert(Room::wait(node, bytes).await?);

@@ -5,7 +5,7 @@
 //! of all: so the pieces of an answer are the answer.
 
 use std::future::ready;
-use std::pin::pin;
+use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -18,10 +18,10 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::Refusal;
-use super::answer::{header, read};
+use super::answer::{header, read, read_on};
 use super::convert::Answer as _;
 use crate::command::{KeyValue, RangeRequest, RangeResponse};
-use crate::mvcc::{Moment, Rest};
+use crate::mvcc::{Moment, Piece, Rest};
 use crate::node::Handle;
 use crate::probe;
 
@@ -56,18 +56,28 @@ impl LongAnswer {
         node: &Handle,
         request: RangeRequest,
     ) -> Result<LongAnswer, Status> {
-        let store = node.store();
-        let moment = read(node, move |_| store.moment().map(Ok)).await?;
-        let source = Source { node: node.clone(), moment, request };
+        loop {
+            let moment = read(node, |store| Arc::clone(store).moment().map(Ok)).await?;
+            let source = Source { node: node.clone(), moment, request: request.clone() };
+            if let Some(answer) = LongAnswer::of(source).await? {
+                return Ok(answer);
+            }
+        }
+    }
+
+    /// None if the moment has a damaged record. A later moment has that record whole.
+    async fn of(source: Source) -> Result<Option<LongAnswer>, Status> {
         let (mut length, mut count, mut last) = (0, None, RangeResponse::default());
-        let mut pieces = pin!(source.clone().pieces());
-        while let Some(piece) = pieces.try_next().await? {
+        let mut next = Some(Rest::from(source.request.clone()));
+        while let Some(rest) = next {
+            let Some((piece, behind)) = source.piece(rest).await? else { return Ok(None) };
+            next = behind;
             count.get_or_insert(piece.count);
             last = RangeResponse { kvs: Vec::new(), ..piece };
             length += keys(piece.kvs).encoded_len();
         }
         last.count = count.unwrap_or_default();
-        let header = header(node, last.revision);
+        let header = header(&source.node, last.revision);
         let rest = last.under(header);
         length += rest.encoded_len();
         if length > BYTES_MAX {
@@ -78,7 +88,7 @@ impl LongAnswer {
         head.put_u8(0);
         head.put_u32(length as u32);
         rest.encode(&mut head).expect("the buffer grows");
-        Ok(LongAnswer { source, head: head.freeze() })
+        Ok(Some(LongAnswer { source, head: head.freeze() }))
     }
 
     /// Reads the range for its keys, each piece when the client can take it.
@@ -93,14 +103,19 @@ impl LongAnswer {
 }
 
 impl Source {
+    async fn piece(&self, rest: Rest) -> Result<Option<Piece>, Refusal> {
+        let bytes = self.node.config().limits.watch.response_bytes as u64;
+        let moment = self.moment.clone();
+        read_on(&self.node, move || moment.piece(rest, bytes)).await
+    }
+
+    /// A damaged record ends them with a refusal: the length of this moment's answer is told already.
     fn pieces(self) -> impl Stream<Item = Result<RangeResponse, Refusal>> + Send {
-        let Source { node, moment, request } = self;
-        let bytes = node.config().limits.watch.response_bytes as u64;
-        stream::try_unfold(Some(Rest::from(request)), move |rest| {
-            let (node, moment) = (node.clone(), moment.clone());
+        stream::try_unfold(Some(Rest::from(self.request.clone())), move |rest| {
+            let source = self.clone();
             async move {
                 let Some(rest) = rest else { return Ok(None) };
-                read(&node, move |_| moment.piece(rest, bytes)).await.map(Some)
+                source.piece(rest).await?.ok_or(Refusal::Timeout).map(Some)
             }
         })
     }

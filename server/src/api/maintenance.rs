@@ -1,6 +1,7 @@
 //! The Maintenance service: how a member stands, and what an operator does to it.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use futures_util::{Stream, stream};
 use mettle_api::etcdserverpb as pb;
@@ -10,7 +11,7 @@ use mettle_api::etcdserverpb::maintenance_server;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
-use super::answer::{header, header_in, read};
+use super::answer::{header, header_in, read, read_on};
 use crate::command::{Alarm, Corruption};
 use crate::etcd_file::Writer;
 use crate::node::Handle;
@@ -162,15 +163,16 @@ impl maintenance_server::Maintenance for Maintenance {
         _: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         // etcd sends its own state as well, however far behind.
-        let (store, began) = (self.node.store(), self.node.platform().clock.now());
-        let writer = read(&self.node, move |_| Writer::begin(store).map(Ok)).await?;
+        let began = self.node.platform().clock.now();
+        let writer = read(&self.node, |store| Writer::begin(Arc::clone(store)).map(Ok)).await?;
         let whole = (self.node.clone(), writer, began);
         let pieces = stream::try_unfold(whole, async |(node, mut writer, began)| {
-            let (next, writer) = read(&node, move |_| {
+            let (next, writer) = read_on(&node, move || {
                 let next = writer.next_piece()?;
                 Ok(Ok((next, writer)))
             })
-            .await?;
+            .await?
+            .ok_or(Refusal::Timeout)?;
             let Some((blob, remaining_bytes)) = next else {
                 node.metrics().snapshots.took(node.platform().clock.now() - began);
                 return Ok(None);

@@ -73,7 +73,8 @@ impl Begun {
             self.room = Some(Room::wait(&self.node, bytes).await?);
         }
         let rest = self.rest;
-        let (mut found, rest) = read(&self.node, move |store| store.piece(rest, bytes)).await?;
+        let (mut found, rest) =
+            read(&self.node, move |store| store.piece(rest.clone(), bytes)).await?;
         let revision = *self.revision.get_or_insert(found.revision);
         found.count = *self.count.get_or_insert(found.count);
         let mut piece = found.under(header(&self.node, revision));

@@ -1,8 +1,9 @@
-//! Why the store cannot go on. Every one of these stops the member.
+//! Why the store cannot go on. Each of these stops the member, but for a damaged record that is mended.
 
 use std::io::{self, ErrorKind};
 use std::sync::OnceLock;
 
+use super::Revision;
 use crate::command::Rejected;
 use crate::identity::Identity;
 use crate::planted;
@@ -13,6 +14,14 @@ pub enum StoreError {
     /// A checksum does not match its bytes, or two parts of the file contradict each other.
     #[error("the state file is corrupt: {0}")]
     Corrupt(String),
+    /// One record is not what was written. Another member may have it whole.
+    #[error("the state file is corrupt: revision {revision}: {reason}")]
+    Record {
+        /// Which one.
+        revision: Revision,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// The file belongs to somebody else.
     #[error("the state file belongs to {found}, this is {expected}")]
     Identity {
@@ -104,6 +113,7 @@ impl StoreError {
             | StoreError::Snapshot(_)
             | StoreError::Section { .. } => false,
             StoreError::Corrupt(_)
+            | StoreError::Record { .. }
             | StoreError::Identity { .. }
             | StoreError::Cluster { .. }
             | StoreError::Format { .. }
@@ -111,6 +121,17 @@ impl StoreError {
             | StoreError::UnfinishedImport
             | StoreError::Gap { .. }
             | StoreError::Command { .. } => true,
+        }
+    }
+
+    /// What is corrupt in the file, if that is the error.
+    fn corruption(&self) -> Option<String> {
+        match self {
+            StoreError::Corrupt(reason) => Some(reason.clone()),
+            StoreError::Record { revision, reason } => {
+                Some(format!("revision {revision}: {reason}"))
+            }
+            _ => None,
         }
     }
 
@@ -127,8 +148,10 @@ impl StoreError {
 
     /// Why no file was made from a snapshot, as an error of the snapshot: the member has another state.
     pub(crate) fn into_snapshots(self) -> StoreError {
+        if let Some(reason) = self.corruption() {
+            return StoreError::Snapshot(reason);
+        }
         match self {
-            StoreError::Corrupt(reason) => StoreError::Snapshot(reason),
             StoreError::Storage(error)
                 if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
             {
@@ -151,10 +174,7 @@ pub(super) struct Failure {
 
 impl Failure {
     pub(super) fn note(&self, error: &StoreError) {
-        self.corruption.get_or_init(|| match error {
-            StoreError::Corrupt(reason) if !planted!("S39") => Some(reason.clone()),
-            _ => None,
-        });
+        self.corruption.get_or_init(|| error.corruption().filter(|_| !planted!("S39")));
     }
 
     pub(super) fn check(&self) -> Result<(), StoreError> {
@@ -177,5 +197,13 @@ mod tests {
         failure.note(&StoreError::Corrupt("a page".to_owned()));
         failure.note(&StoreError::Failed);
         assert!(matches!(failure.check(), Err(StoreError::Corrupt(reason)) if reason == "a page"));
+    }
+
+    #[test]
+    fn a_store_that_failed_on_a_record_offers_no_repair_of_it() {
+        let (failure, revision) = (Failure::default(), Revision { main: 7, sub: 1 });
+        failure.note(&StoreError::Record { revision, reason: "rot".to_owned() });
+        let heard = failure.check();
+        assert!(matches!(heard, Err(StoreError::Corrupt(reason)) if reason == "revision 7.1: rot"));
     }
 }

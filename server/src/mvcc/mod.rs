@@ -9,7 +9,7 @@
 //! what etcd says of them (create revision, version, lease), or a tombstone. Records are never
 //! changed, only added, and removed by compaction. Every record carries a CRC32C over itself and
 //! its revision, checked at each read: storage is not trusted, and a member stops on
-//! what it cannot trust ([`StoreError::Corrupt`]). Beside the records lie the leases, who the file belongs to, and
+//! what it cannot trust ([`StoreError::Corrupt`]) or mend ([`StoreError::Record`]). Beside the records lie the leases, who the file belongs to, and
 //! the *state*: applied index, current revision, compaction. State and records change in one
 //! batch, so an applied index never speaks for effects that are not there.
 //!

@@ -19,6 +19,16 @@ pub struct Revision {
     pub sub: u32,
 }
 
+impl Revision {
+    /// The highest revision below this one. No change need have it.
+    pub(crate) fn before(self) -> Revision {
+        match self.sub.checked_sub(1) {
+            Some(sub) => Revision { sub, ..self },
+            None => Revision { main: self.main - 1, sub: u32::MAX },
+        }
+    }
+}
+
 impl fmt::Display for Revision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.main, self.sub)
@@ -137,7 +147,7 @@ impl<'a> Outline<'a> {
 }
 
 fn damaged(revision: Revision, reason: &str) -> StoreError {
-    StoreError::Corrupt(format!("revision {revision}: {reason}"))
+    StoreError::Record { revision, reason: reason.to_owned() }
 }
 
 /// The checksum covers the revision too, so that a record in another's place is found out.

@@ -25,7 +25,7 @@ impl Store {
     /// read; none at the end. The records come from the medium, if the backend knows where they lie.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when a record is not what was written.
+    /// [`StoreError::Record`] when a record is not what was written.
     pub fn scrub(
         &self,
         last: Option<Revision>,

@@ -51,7 +51,7 @@ impl Whole {
     /// The next changes of a walk, until they hold so many bytes; none at the end. A deletion has version 0.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when a record is damaged or, at the end, when one is missing.
+    /// [`StoreError::Record`] when a record is damaged. [`StoreError::Corrupt`] at the end, when one is missing.
     pub fn changes(
         &self,
         walk: &mut Walk,

@@ -193,6 +193,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
             shared.metrics.snapshots.took(shared.platform.clock.now() - began);
         }
         tracing::info!(to = format_args!("{to:x}"), ok, "snapshot sent");
+        let read = mended(&shared, read).await;
         let _ = shared.inbox.send(Event::SnapshotSent { to, ok }).await;
         read
     });
@@ -207,8 +208,16 @@ fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tas
             return Ok(());
         }
         probe!("state lent");
-        read.await
+        mended(&shared, read.await).await
     });
+}
+
+/// A snapshot that met a damaged record is broken off. Whoever wants it tries again after the repair.
+async fn mended(shared: &Shared, read: Result<(), Fatal>) -> Result<(), Fatal> {
+    match read {
+        Ok(()) => Ok(()),
+        Err(met) => shared.mended(met).await,
+    }
 }
 
 /// Takes a snapshot beside all other work: until it is whole, the state stays.

@@ -195,7 +195,9 @@ impl Fatal {
             | Fatal::DiskLost { .. }
             | Fatal::Disowned { .. }
             | Fatal::Broken(Broken::LostEntries { .. }) => Some(Loss::Log),
-            Fatal::Store(StoreError::Corrupt(_) | StoreError::UnfinishedImport)
+            Fatal::Store(
+                StoreError::Corrupt(_) | StoreError::Record { .. } | StoreError::UnfinishedImport,
+            )
             | Fatal::StateBehindLog { .. }
             | Fatal::Differs { .. } => Some(Loss::State),
             _ => None,

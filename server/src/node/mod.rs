@@ -22,7 +22,8 @@
 //! # Invariants
 //! - The loop awaits nothing but its inbox and its tick.
 //! - The log is never cut above the applied index of the last durable commit of the state.
-//! - A member stops on what it cannot trust: every error of storage is [`Fatal`].
+//! - A member stops on what it cannot trust: every error of storage is [`Fatal`], but for a damaged record that is
+//!   mended ([`findings`]).
 //! - A member stops when one of its tasks is gone ([`Tasks`]): no part of it lives alone.
 
 mod admissions;
@@ -37,6 +38,7 @@ pub mod declared;
 mod defragment;
 mod entrance;
 mod fatal;
+mod findings;
 mod gathered;
 mod held;
 mod intake;
@@ -66,5 +68,6 @@ pub mod writer;
 pub(crate) use entrance::Entrance;
 pub use event::NodeError;
 pub use fatal::{Fatal, Loss};
+pub(crate) use findings::Findings;
 pub use handle::{Handle, Member, NodeStatus};
 pub(crate) use tasks::Tasks;

@@ -1,5 +1,5 @@
 //! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help. After a
-//! start it reads the state at once.
+//! start it reads the state at once. In every pause it looks after the damaged records that readers have met.
 //!
 //! Damaged records are fetched from the other members ([`mend`]). Where that fails the member ends, and then takes another
 //! member's state. What only a start reads of the state is written anew if it is damaged. A damaged segment of the log is
@@ -9,7 +9,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::mpsc;
+
 use super::event::Event;
+use super::findings::Finding;
 use super::handle::Shared;
 use super::snapshot::STATE_FILE;
 use super::{Fatal, mend};
@@ -31,27 +34,53 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// When the state is damaged, or cannot be read.
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     let Shared { platform, config, .. } = &*shared;
+    let findings = &mut shared.findings.listen();
     if !shared.store().ways().checks_values_at_start {
         // The start has read no value, and the system has none in its cache.
-        state(&shared, FIRST_PAUSE).await?;
+        state(&shared, findings, FIRST_PAUSE).await?;
     }
     loop {
-        platform.clock.sleep(config.limits.scrub_after).await;
+        rest(&shared, findings, config.limits.scrub_after).await?;
         if !shared.store().ways().forgets_in_parts {
             let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
             let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
             file.forget_cached().await.map_err(cannot())?;
         }
-        state(&shared, PAUSE).await?;
-        log(&shared).await?;
+        state(&shared, findings, PAUSE).await?;
+        log(&shared, findings).await?;
     }
 }
 
-async fn state(shared: &Shared, pause: Duration) -> Result<(), Fatal> {
+/// Pauses, and mends meanwhile what readers meet.
+async fn rest(
+    shared: &Shared,
+    findings: &mut mpsc::Receiver<Finding>,
+    pause: Duration,
+) -> Result<(), Fatal> {
+    let clock = &shared.platform.clock;
+    let until = clock.now() + pause;
+    loop {
+        let timer = clock.sleep_until(until);
+        let (revision, reply) = tokio::select! {
+            biased;
+            () = timer => return Ok(()),
+            Some(finding) = findings.recv() => finding,
+        };
+        // One record is read. It may have been mended for another reader, or removed.
+        step(shared, Some(revision.before()), 1).await?;
+        let _ = reply.send(());
+    }
+}
+
+async fn state(
+    shared: &Shared,
+    findings: &mut mpsc::Receiver<Finding>,
+    pause: Duration,
+) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
     let mut last = None;
     loop {
-        let upto = step(shared, last).await?;
+        let upto = step(shared, last, STEP_BYTES).await?;
         let store = shared.store();
         if !reading(disk, move || store.is_file_whole(last, upto)).await? {
             probe!("damaged part of the state written anew");
@@ -63,22 +92,25 @@ async fn state(shared: &Shared, pause: Duration) -> Result<(), Fatal> {
             return Ok(());
         }
         last = upto;
-        shared.platform.clock.sleep(pause).await;
+        rest(shared, findings, pause).await?;
     }
 }
 
-/// Reads the records after one, and reads them again after each repair. Returns the last one; none at the end.
-async fn step(shared: &Shared, last: Option<Revision>) -> Result<Option<Revision>, Fatal> {
+/// Reads so many bytes of records after one, and reads them again after each repair. Returns the last one; none at the end.
+async fn step(
+    shared: &Shared,
+    last: Option<Revision>,
+    bytes: usize,
+) -> Result<Option<Revision>, Fatal> {
     let mut mended = None;
     loop {
         // A snapshot may have taken its place since.
         let store = shared.store();
-        let error =
-            match reading(&shared.platform.disk, move || store.scrub(last, STEP_BYTES)).await {
-                Err(error @ StoreError::Corrupt(_)) => error,
-                read => return Ok(read?),
-            };
-        mended = mend::segment(shared, last, STEP_BYTES, mended).await?;
+        let error = match reading(&shared.platform.disk, move || store.scrub(last, bytes)).await {
+            Err(error @ (StoreError::Corrupt(_) | StoreError::Record { .. })) => error,
+            read => return Ok(read?),
+        };
+        mended = mend::segment(shared, last, bytes, mended).await?;
         if mended.is_none() {
             return Err(error.into());
         }
@@ -107,7 +139,7 @@ async fn is_gone(disk: &dyn Disk, path: &str) -> bool {
         .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
-async fn log(shared: &Shared) -> Result<(), Fatal> {
+async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
     let mut paths = segment_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
     paths.pop();
@@ -127,7 +159,7 @@ async fn log(shared: &Shared) -> Result<(), Fatal> {
             let _ = shared.inbox.send(Event::LogDamaged).await;
             return Ok(());
         }
-        shared.platform.clock.sleep(PAUSE).await;
+        rest(shared, findings, PAUSE).await?;
     }
     Ok(())
 }

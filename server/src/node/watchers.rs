@@ -43,7 +43,11 @@ async fn serve(node: &Handle) -> Result<bool, Fatal> {
         let (disk, from) = (&node.platform().disk, Arc::clone(&store));
         let found;
         (found, missing) = reading(disk, move || (missing.read(&from), missing)).await;
-        node.hub().lock().expect("no holder panics").found(found?);
+        match found {
+            Ok(found) => node.hub().lock().expect("no holder panics").found(found),
+            // These watchers are still behind, and have another turn after the repair.
+            Err(error) => return node.shared().mended(error.into()).await.map(|()| true),
+        }
     }
     Ok(node.hub().lock().expect("no holder panics").needs_sync())
 }

@@ -16,7 +16,9 @@ use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
-use crate::node::{Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer};
+use crate::node::{
+    Findings, Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer,
+};
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Listener, Platform, timeout};
 use crate::transport::{Settings, serve};
@@ -99,6 +101,7 @@ impl Running {
             hub_work: Notify::new(),
             answers: Allowance::new(config.limits.answers_bytes),
             store: RwLock::new(Arc::new(store)),
+            findings: Findings::default(),
             status: RwLock::new(NodeStatus::default()),
             serves: watch::Sender::new(false),
             inbox,

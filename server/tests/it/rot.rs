@@ -7,7 +7,8 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::{PutRequest, RangeRequest};
+use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use mettle_api::etcdserverpb::{DefragmentRequest, PutRequest, RangeRequest};
 
 use super::trio::{ATTEMPTS, Member, PAUSE, declare, start};
 
@@ -44,6 +45,32 @@ async fn is_mended(member: &Member) -> bool {
         member.clock.sleep(PAUSE).await;
     }
     false
+}
+
+#[tokio::test]
+async fn a_range_that_meets_a_rotten_record_waits_for_the_repair() {
+    let mut declared = declare("rot-read");
+    for (_, config) in &mut declared {
+        // Every read goes to the file, and the scrubber rests for ten minutes.
+        config.limits.store.values_bytes = 0;
+    }
+    let files: Vec<_> = declared.iter().map(|(dir, _)| dir.join("state.redb")).collect();
+    let members = start(declared);
+    members[0].serves().await;
+    let mut kv = KvClient::new(members[0].channel());
+    let put = PutRequest { key: "b".into(), value: VALUE.into(), ..PutRequest::default() };
+    kv.put(put).await.unwrap();
+    // So many entries make the state durable.
+    for _ in 0..10 {
+        members[0].serves().await;
+    }
+    let at = place(&members[0], &files[0]).await;
+    // The record is read from the file once the commit is over. A defragmentation takes its turn behind that.
+    MaintenanceClient::new(members[0].channel()).defragment(DefragmentRequest {}).await.unwrap();
+    File::options().write(true).open(&files[0]).unwrap().write_all_at(b"T", at).unwrap();
+    let range = RangeRequest { key: "b".into(), ..RangeRequest::default() };
+    assert_eq!(kv.range(range).await.unwrap().into_inner().kvs[0].value, VALUE);
+    assert!(is_mended(&members[0]).await);
 }
 
 #[tokio::test]

@@ -114,7 +114,7 @@ fn a_value_damaged_while_open_is_found_when_it_is_read() {
         store.flush().unwrap();
         disk.flip_bit_of(&[0x5a; 100]);
         let error = store.range(&read_all()).unwrap_err();
-        assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
+        assert!(matches!(error, StoreError::Record { .. }), "{error}");
         assert!(error.to_string().contains("checksum"), "{error}");
     }
 }

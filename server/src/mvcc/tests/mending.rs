@@ -20,7 +20,7 @@ fn filled(word: &str, limits: StoreLimits) -> (Disk, Store) {
 }
 
 fn damage(store: &Store) -> Damage {
-    assert!(matches!(store.scrub(None, usize::MAX), Err(StoreError::Corrupt(_))));
+    assert!(matches!(store.scrub(None, usize::MAX), Err(StoreError::Record { .. })));
     store.damage(None, usize::MAX).unwrap().unwrap()
 }
 
@@ -58,6 +58,25 @@ fn each_segment_is_mended_durably_from_either_backend() {
             mended.scrub(None, usize::MAX).unwrap();
             assert_eq!(mended.range(&read).unwrap(), lender.range(&read).unwrap());
         }
+    }
+}
+
+#[test]
+fn a_reader_names_a_damaged_record_and_reads_it_after_the_repair() {
+    let read = RangeRequest { range: all(), ..RangeRequest::default() };
+    // The first and the last record of a segment.
+    for (value, main) in [(b"value-3", 5), (b"value-2", 4)] {
+        let (disk, store) = filled("value", UNCACHED);
+        let (_, lender) = filled("value", UNCACHED);
+        disk.flip_bit_of(value);
+        let met = store.range(&read);
+        assert!(matches!(met, Err(StoreError::Record { revision, .. }) if revision == at(main)));
+        let after = Some(at(main).before());
+        store.scrub(after, 1).unwrap_err();
+        let mut damage = store.damage(after, 1).unwrap().unwrap();
+        assert_eq!(borrow(&mut damage, &lender), 1);
+        assert!(store.mend(&damage).unwrap());
+        assert_eq!(store.range(&read).unwrap(), lender.range(&read).unwrap());
     }
 }
 

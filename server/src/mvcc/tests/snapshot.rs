@@ -136,13 +136,13 @@ fn of_a_rotten_record<T: std::fmt::Debug>(
 #[test]
 fn a_record_that_rotted_stops_whoever_exports_it() {
     let error = of_a_rotten_record(exported);
-    assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
+    assert!(matches!(error, StoreError::Record { .. }), "{error}");
 }
 
 #[test]
 fn a_record_that_rotted_shows_in_no_hash() {
     let error = of_a_rotten_record(|store| store.hash_kv(0));
-    assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
+    assert!(matches!(error, StoreError::Record { .. }), "{error}");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::mvcc::Store;
+use crate::node::Findings;
 use crate::node::ballast::Ballast;
 use crate::node::event::Event;
 use crate::node::lessor::Word;
@@ -34,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) traffic: Traffic,
     pub(crate) peers: Peers,
     pub(crate) store: RwLock<Arc<Store>>,
+    /// Damaged records that readers have met.
+    pub(crate) findings: Findings,
     pub(crate) hub: Arc<Mutex<Hub>>,
     pub(crate) hub_work: Notify,
     /// Bytes of answers that clients have not taken yet.

@@ -210,7 +210,7 @@ fn a_damaged_record_is_not_copied() {
     write(&file, [], &[71], true);
     disk.flip_bit_of(&[77; VALUE_BYTES]);
     let copied = file.copy_next(Bound::Unbounded);
-    assert!(matches!(copied, Err(StoreError::Corrupt(why)) if why.contains("revision 77")));
+    assert!(matches!(copied, Err(StoreError::Record { revision, .. }) if revision.main == 77));
 }
 
 #[test]
@@ -220,7 +220,9 @@ fn a_start_reads_no_value() {
     disk.flip_bit_of(&[77; VALUE_BYTES]);
     let view = open(&disk).unwrap().view().unwrap();
     view.outlines(None, usize::MAX, &mut |_| Ok(())).unwrap();
-    assert!(matches!(held(&*view), Err(StoreError::Corrupt(why)) if why.contains("revision 77")));
+    assert!(
+        matches!(held(&*view), Err(StoreError::Record { revision, .. }) if revision.main == 77)
+    );
 }
 
 #[test]
