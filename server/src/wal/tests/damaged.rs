@@ -1,0 +1,161 @@
+//! A start cuts a torn tail off, and refuses all other damage.
+
+use super::*;
+
+/// Every byte that a batch or header occupies, and some of the zeros between.
+fn places(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    let mut used = vec![false; bytes.len()];
+    used[..SEGMENT_HEADER_LEN].fill(true);
+    let mut at = SEGMENT_HEADER_LEN;
+    while at < bytes.len() {
+        match decode_batch(&bytes[at..], Stamp::plain(IDENTITY)) {
+            Some(batch) => {
+                used[at..at + batch.len()].fill(true);
+                at += batch.len();
+            }
+            None => at = next_page(at as u64) as usize,
+        }
+    }
+    (0..bytes.len()).filter(move |at| used[*at] || at % 64 < 2)
+}
+
+#[test]
+fn a_log_cut_at_every_byte_recovers_the_batches_before_the_cut() {
+    let (disk, states) = small_log();
+    let bytes = disk.bytes(FIRST);
+    let ends = batches(&bytes);
+    for len in places(&bytes).chain([bytes.len()]) {
+        let disk = disk.copy();
+        disk.set_bytes(FIRST, bytes[..len].to_vec());
+        let (mut wal, recovered) = open(&disk).unwrap();
+        let whole = ends.iter().filter(|(end, _)| *end <= len).count();
+        let expected = &states[whole.saturating_sub(1)];
+        assert_eq!(recovered.entries, expected.entries, "cut at {len}");
+        assert_eq!(recovered.hard_state, expected.hard_state, "cut at {len}");
+        assert_eq!(recovered.life, expected.life, "cut at {len}");
+        assert_eq!(recovered.is_fresh(), whole < 2, "cut at {len}");
+        // And it goes on from there.
+        let next = entry(recovered.last_index() + 1, 9, "next");
+        now(wal.append(&batch(None, vec![next.clone()]))).unwrap();
+        now(wal.sync()).unwrap();
+        assert_eq!(open(&disk).unwrap().1.entries.last(), Some(&next), "cut at {len}");
+    }
+}
+
+#[test]
+fn every_flipped_byte_is_refused_or_lies_beyond_what_is_known_durable() {
+    let (disk, states) = small_log();
+    let bytes = disk.bytes(FIRST);
+    let ends = batches(&bytes);
+    let proven = ends.iter().map(|(_, durable_to)| *durable_to as usize).max().unwrap();
+    let (mut refused, mut cut) = (0, 0);
+    for at in places(&bytes) {
+        for mask in [0x01, 0x80, 0xff] {
+            let disk = disk.copy();
+            let mut damaged = bytes.clone();
+            damaged[at] ^= mask;
+            let mut scan = Scan::default();
+            scan.read(1, &damaged);
+            let shows_damage = scan.is_damaged(1, &damaged);
+            disk.set_bytes(FIRST, damaged);
+            let opened = open(&disk);
+            let is_seen = opened.is_err() && at >= SEGMENT_HEADER_LEN;
+            assert_eq!(shows_damage, is_seen, "flip at {at}, seen from outside");
+            match opened {
+                Ok((_, recovered)) => {
+                    let whole = ends.iter().filter(|(end, _)| *end <= at).count();
+                    assert!(whole >= proven, "flip at {at} lost a durable batch");
+                    assert_eq!(recovered.entries, states[whole - 1].entries);
+                    assert_eq!(recovered.hard_state, states[whole - 1].hard_state);
+                    cut += 1;
+                }
+                Err(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => refused += 1,
+                Err(other) => panic!("flip at {at}: {other}"),
+            }
+        }
+    }
+    assert!(refused > 3 * SEGMENT_HEADER_LEN && cut > 0, "{refused} refused, {cut} cut");
+}
+
+#[test]
+fn a_sealed_log_refuses_every_flip_in_what_it_says() {
+    let (disk, _) = small_log();
+    let (mut wal, _) = open(&disk).unwrap();
+    let before = batches(&disk.bytes(FIRST)).last().unwrap().0;
+    now(wal.seal()).unwrap();
+    let sealed = disk.bytes(FIRST);
+    now(wal.seal()).unwrap();
+    assert_eq!(disk.bytes(FIRST), sealed, "a sealed log is left alone");
+    for at in places(&sealed[..before]) {
+        let disk = disk.copy();
+        let mut damaged = sealed.clone();
+        damaged[at] ^= 0x10;
+        disk.set_bytes(FIRST, damaged);
+        assert!(open(&disk).is_err(), "flip at {at}");
+    }
+}
+
+#[test]
+fn damage_names_segment_offset_and_remedy() {
+    let (disk, _) = small_log();
+    let mut bytes = disk.bytes(FIRST);
+    let offset = batches(&bytes)[1].0;
+    bytes[offset - 1] ^= 1;
+    disk.set_bytes(FIRST, bytes);
+    let error = open(&disk).err().unwrap();
+    let expected = expect![
+        "log: wal/0000000000000001.wal is corrupt at byte 4096: batch 2 does not verify, and \
+         batch 3 proves that it had been synced"
+    ];
+    expected.assert_eq(&error.to_string());
+}
+
+#[test]
+fn a_missing_segment_is_refused() {
+    let disk = long_log();
+    disk.lose(SECOND);
+    let expected =
+        expect!["log: wal/0000000000000002.wal is corrupt at byte 0: the segment is missing"];
+    expected.assert_eq(&open(&disk).err().unwrap().to_string());
+}
+
+#[test]
+fn a_missing_first_segment_is_refused() {
+    let disk = long_log();
+    disk.lose(FIRST);
+    let error = open(&disk).err().unwrap();
+    assert!(matches!(error, WalError::Corrupt { damage: Damage::Gap { wants: 1, .. }, .. }));
+}
+
+#[test]
+fn damage_in_an_old_segment_is_refused_even_in_its_last_batch() {
+    let disk = long_log();
+    let mut bytes = disk.bytes(SECOND);
+    let end = batches(&bytes).last().unwrap().0;
+    bytes[end - 1] ^= 1;
+    disk.set_bytes(SECOND, bytes.clone());
+    assert!(matches!(open(&disk), Err(WalError::Corrupt { .. })));
+    bytes.truncate(end - 1);
+    disk.set_bytes(SECOND, bytes);
+    assert!(matches!(open(&disk), Err(WalError::Corrupt { .. })));
+}
+
+#[test]
+fn a_segment_torn_while_it_was_created_is_made_again() {
+    let disk = long_log();
+    let last = disk.names().pop().unwrap();
+    let header = disk.bytes(&last);
+    let (_, whole) = open_sized(&disk, 20_000).unwrap();
+    for len in [0, 1, SEGMENT_HEADER_LEN - 1] {
+        let disk = disk.copy();
+        disk.set_bytes(&last, header[..len].to_vec());
+        let (mut wal, recovered) = open_sized(&disk, 20_000).unwrap();
+        let kept = recovered.entries.len();
+        assert!(kept < whole.entries.len() && recovered.entries == whole.entries[..kept]);
+        let index = recovered.last_index() + 1;
+        now(wal.append(&batch(None, vec![entry(index, 2, "again, in a segment made anew")])))
+            .unwrap();
+        now(wal.sync()).unwrap();
+        assert_eq!(open_sized(&disk, 20_000).unwrap().1.last_index(), index);
+    }
+}
