@@ -1,5 +1,5 @@
-//! Files below the data directory: one thread for the log's, one for who applies, one that gives the state's file what
-//! was applied, and some for readers.
+//! Files below the data directory: one thread for the log's bytes, one for names, one for who applies, one that gives the
+//! state's file what was applied, and some for readers.
 
 use std::fs::{self, DirBuilder, OpenOptions, TryLockError};
 use std::io;
@@ -20,6 +20,8 @@ const LOCK: &str = "LOCK";
 pub(super) struct RealDisk {
     root: PathBuf,
     files: Worker,
+    /// Does all that takes a path, in order. A removal takes milliseconds, and no append waits for it.
+    names: Worker,
     applier: Worker,
     store: Worker,
     readers: Worker,
@@ -58,6 +60,7 @@ impl RealDisk {
         Ok(RealDisk {
             root: root.to_owned(),
             files: Worker::start("mettle-files", 1)?,
+            names: Worker::start("mettle-names", 1)?,
             applier: Worker::start("mettle-applier", 1)?,
             store: Worker::start("mettle-store", 1)?,
             readers: Worker::start_behind("mettle-reader", readers())?,
@@ -83,7 +86,7 @@ impl RealDisk {
         work: impl FnOnce(PathBuf) -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'static, io::Result<T>> {
         match self.resolve(path) {
-            Ok(path) => self.files.submit(move || work(path)),
+            Ok(path) => self.names.submit(move || work(path)),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
@@ -110,9 +113,16 @@ impl Disk for RealDisk {
 
     fn open<'a>(&'a self, path: &'a str, mode: Open) -> BoxFuture<'a, io::Result<Arc<dyn File>>> {
         let (files, syncs) = (self.files.clone(), self.syncs);
-        self.on(path, move |path| {
-            let file = Arc::new(open(&path, mode)?);
-            Ok(Arc::new(RealFile { file, files, syncs }) as Arc<dyn File>)
+        Box::pin(async move {
+            if mode == Open::Truncate {
+                // A write that nobody waits for any more must not land in the emptied file.
+                files.submit(|| ()).await;
+            }
+            let opened = self.on(path, move |path| {
+                let file = Arc::new(open(&path, mode)?);
+                Ok(Arc::new(RealFile { file, files, syncs }) as Arc<dyn File>)
+            });
+            opened.await
         })
     }
 
