@@ -61,6 +61,7 @@ pub mod scrub;
 pub mod snapshot;
 mod stopping;
 mod storing;
+mod sweeper;
 mod tasks;
 pub mod watchers;
 pub mod writer;

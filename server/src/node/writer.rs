@@ -2,7 +2,10 @@
 //!
 //! A group of appends is what waits when the writer comes back for more. What arrives while the group
 //! is written belongs to the next one: a disk that is slower than its load would otherwise write for
-//! ever and acknowledge nothing. Old segments are removed between two groups, a few at a time.
+//! ever and acknowledge nothing.
+//!
+//! No append waits for a cut: the cut becomes durable with the next group, or with the seal. The [`Sweeper`] takes old
+//! segments away meanwhile. A segment that is nearly full is closed after a group, if nobody waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +17,7 @@ use super::ballast::Ballast;
 use super::event::Event;
 use super::gathered::Gathered;
 use super::metrics::Metrics;
+use super::sweeper::Sweeper;
 use crate::consensus::types::{AppendBatch, AppendToken, SnapshotMark};
 use crate::platform::Platform;
 use crate::wal::Wal;
@@ -47,9 +51,19 @@ pub async fn run(
     let (is_one_by_one, is_endless) = (planted!("S23"), planted!("S15"));
     let bytes_max = if is_one_by_one || is_endless { 0 } else { wal.options().batch_bytes };
     let gathered = Gathered::new(bytes_max);
-    Writer { wal, platform, ballast, metrics, jobs, inbox, gathered, sealed: true, begun: 0 }
-        .work()
-        .await
+    let (sweeper, sweeping) = Sweeper::new();
+    let mut writer =
+        Writer { wal, platform, ballast, metrics, jobs, inbox, gathered, sweeper, sealed: true };
+    tokio::select! {
+        biased;
+        ended = writer.work() => ended,
+        () = sweeping => unreachable!("the writer holds the sweeper"),
+    }
+}
+
+/// How long the writer waits for a job before it does something by itself.
+fn pause(has_space: bool) -> Duration {
+    if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER }
 }
 
 struct Writer {
@@ -60,10 +74,9 @@ struct Writer {
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
     gathered: Gathered,
-    /// Nothing was appended since the log sealed itself.
+    sweeper: Sweeper,
+    /// Nothing was appended or cut since the log sealed itself.
     sealed: bool,
-    /// Segments that the last group has begun.
-    begun: usize,
 }
 
 impl Writer {
@@ -73,6 +86,7 @@ impl Writer {
             // Nobody waits for a cut: what is durable was said first.
             if let Some(mark) = self.write(first).await? {
                 self.wal.cut(&mark).await?;
+                self.sealed = false;
             }
         }
         Ok(())
@@ -86,12 +100,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Whether there is space; takes the ballast's again if it was given up. A full disk keeps no spares.
+    /// Whether there is space; takes the ballast's again if it was given up.
     async fn finds_space(&mut self) -> Result<bool, Fatal> {
         if self.ballast.is_held() {
             return Ok(true);
         }
-        self.wal.remove_spares().await?;
+        self.give_space_back().await?;
         let is_found = self.ballast.hold(&self.platform.disk).await;
         if is_found {
             probe!("disk has space again");
@@ -100,23 +114,33 @@ impl Writer {
         Ok(is_found)
     }
 
+    /// A full disk keeps no spares and no old segments, and a cut waits for no append there.
+    async fn give_space_back(&mut self) -> Result<(), Fatal> {
+        self.sweeper.finish(&mut self.wal).await?;
+        self.wal.remove_spares().await?;
+        self.wal.sync().await?;
+        while self.wal.remove_oldest(false).await? {}
+        Ok(())
+    }
+
     /// The next job. When none comes for a while the log seals itself. While the disk is full, puts are
     /// refused and may bring none: then the writer looks for space by itself.
     async fn next(&mut self) -> Result<Option<Job>, Fatal> {
-        self.remove_old().await?;
         let looks = !planted!("S20");
         let mut has_space = if looks { self.finds_space().await? } else { self.ballast.is_held() };
+        let clock = self.platform.clock.clone();
+        let mut timer = clock.sleep(pause(has_space));
         loop {
-            let pause = if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER };
-            let timer = self.platform.clock.sleep(pause);
+            self.sweeper.go_on(&mut self.wal, self.ballast.is_held()).await?;
+            let is_sweeping = self.wal.is_sweeping();
             tokio::select! {
                 biased;
                 job = self.jobs.recv() => return Ok(job),
                 () = self.ballast.given_up() => {
                     has_space = false;
-                    self.wal.remove_spares().await?;
+                    self.give_space_back().await?;
                 }
-                () = timer, if !has_space || !self.sealed => {
+                () = &mut timer, if !has_space || !self.sealed => {
                     if has_space {
                         self.wal.seal().await?;
                         self.sealed = true;
@@ -124,19 +148,14 @@ impl Writer {
                         has_space = self.finds_space().await?;
                     }
                 }
+                ended = self.sweeper.finish(&mut self.wal), if is_sweeping => {
+                    ended?;
+                    // The timer runs on: many sweeps must not put the seal off.
+                    continue;
+                }
             }
+            timer = clock.sleep(pause(has_space));
         }
-    }
-
-    /// Removes old segments: more than the last group has begun, and all while nobody waits.
-    async fn remove_old(&mut self) -> Result<(), Fatal> {
-        let mut least = std::mem::take(&mut self.begun) + 1;
-        while (least > 0 || self.jobs.is_empty())
-            && self.wal.remove_oldest(self.ballast.is_held()).await?
-        {
-            least = least.saturating_sub(1);
-        }
-        Ok(())
     }
 
     /// Writes all that waits now, and tells the loop as soon as something is durable: after one sync,
@@ -163,6 +182,9 @@ impl Writer {
             self.wal.sync().await?;
             self.metrics.log_syncs.took(self.platform.clock.now() - began);
             self.tell(last).await;
+            if self.jobs.is_empty() && self.ballast.is_held() {
+                self.wal.roll_ahead().await?;
+            }
         }
         Ok(cut)
     }
@@ -176,7 +198,6 @@ impl Writer {
         self.wal.append(batch).await?;
         let before = last.replace(batch.token);
         if before.is_some() && self.wal.unsynced() == 1 && !planted!("S15") {
-            self.begun += 1;
             self.tell(before).await;
         }
         Ok(())

@@ -1,14 +1,17 @@
 //! The open log: append, sync, seal.
 
+mod directory;
 mod open;
 mod pages;
 mod read_back;
 mod segments;
 mod spares;
+mod sweep;
 
 use std::io;
 use std::sync::Arc;
 
+pub use self::sweep::{Sweep, Swept};
 use super::error::{WalError, io_error};
 use super::layout::{BATCH_HEADER_LEN, BatchHeader, Stamp, encode_batch, next_page};
 use super::record::RecordRef;
@@ -50,12 +53,14 @@ impl Default for Options {
 pub struct Wal {
     disk: Arc<dyn Disk>,
     dir: String,
+    directory: directory::Directory,
     identity: Identity,
     options: Options,
     /// Ascending and never empty; the last one is written to.
     segments: Vec<Segment>,
     /// Files for the next segments.
     spares: Vec<spares::Spare>,
+    sweeps: sweep::Sweeps,
     file: Arc<dyn File>,
     /// Of the last segment.
     stamp: Stamp,
@@ -67,6 +72,10 @@ pub struct Wal {
     old_end: u64,
     /// Batches that come after it.
     buffer: Vec<u8>,
+    /// Bytes of the batches that are not durable yet.
+    unsynced_bytes: u64,
+    /// Bytes of the batches of the last sync.
+    synced_bytes: u64,
     /// Sequence of the last batch, buffered ones included.
     sequence: u64,
     /// Its CRC.
@@ -84,6 +93,8 @@ pub struct Wal {
     start: SnapshotMark,
     /// Durably cut after this entry, by this process.
     cut: Index,
+    /// What `cut` is after the next sync.
+    next_cut: Index,
     last_index: Index,
     poisoned: bool,
 }
@@ -195,6 +206,8 @@ impl Wal {
         assert!(self.buffer.is_empty(), "{} bytes not written are synced", self.buffer.len());
         self.read_back().await?;
         self.durable = self.sequence;
+        self.cut = self.next_cut;
+        self.synced_bytes = std::mem::take(&mut self.unsynced_bytes);
         probe!("wal synced");
         Ok(())
     }
@@ -240,6 +253,7 @@ impl Wal {
         self.buffer.reserve(next_page((len + BATCH_HEADER_LEN + body.len()) as u64) as usize - len);
         self.crc = encode_batch(&mut self.buffer, self.stamp, header, body);
         self.sequence += 1;
+        self.unsynced_bytes += (BATCH_HEADER_LEN + body.len()) as u64;
     }
 
     fn active(&self) -> Segment {

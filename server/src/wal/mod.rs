@@ -18,6 +18,10 @@
 //! snapshot mark and life, so [`Wal::cut`] may remove whole old segments and loses none of them.
 //! A sync that holds a new term or vote is read back from the medium before it returns.
 //!
+//! # Cutting
+//! A cut is a batch that becomes durable with the next sync. From then on each [`Sweep`] takes the oldest segment away,
+//! beside the appends. [`Wal::roll_ahead`] begins the next segment before an append needs it.
+//!
 //! # Recycling
 //! A segment that was cut off may stay as a spare, `<16 hex digits>.wal.spare`, and a new segment is written over it.
 //! Such a segment has format version 3, and its batches have a magic that the old bytes cannot know. Zeros are written
@@ -54,7 +58,7 @@ mod segment;
 mod tests;
 
 pub use error::{Damage, WalError};
-pub use log::{Options, Wal};
+pub use log::{Options, Sweep, Swept, Wal};
 pub use recover::Recovered;
 pub use scan::{Scan, damage_in};
 pub use segment::{own_paths, owner, segment_paths};

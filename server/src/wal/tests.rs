@@ -11,6 +11,7 @@ mod real_disk;
 mod recycled;
 mod scanned;
 mod segments;
+mod sweeps;
 mod versions;
 
 use std::future::Future;
@@ -121,6 +122,7 @@ fn batches(bytes: &[u8]) -> Vec<(usize, u64)> {
 /// Cuts the log and removes what that leaves over; answers how many segments.
 fn cut(wal: &mut Wal, mark: &SnapshotMark) -> usize {
     now(wal.cut(mark)).unwrap();
+    now(wal.sync()).unwrap();
     std::iter::from_fn(|| now(wal.remove_oldest(true)).unwrap().then_some(())).count()
 }
 

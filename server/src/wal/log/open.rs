@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use super::directory::Directory;
+use super::sweep::Sweeps;
 use super::{Options, Wal};
 use crate::identity::Identity;
 use crate::platform::{Disk, Open};
@@ -51,18 +53,22 @@ impl Wal {
             file.map_err(|source| io_error("create", &path, source))?
         };
         let mut wal = Wal {
+            directory: Directory::new(disk.clone(), dir),
             disk,
             dir: dir.to_owned(),
             identity,
             options,
             segments: end.segments,
             spares: Vec::new(),
+            sweeps: Sweeps::default(),
             file,
             stamp: end.stamp,
             written: end.at,
             filled: next_page(end.at),
             old_end: 0,
             buffer: Vec::new(),
+            unsynced_bytes: 0,
+            synced_bytes: 0,
             sequence,
             crc,
             durable: sequence,
@@ -73,6 +79,7 @@ impl Wal {
             life,
             start: recovered.snapshot.clone(),
             cut: 0,
+            next_cut: 0,
             last_index: recovered.last_index(),
             poisoned: false,
         };

@@ -1,4 +1,4 @@
-//! Begins a segment when the last one is full, and removes old segments after the log was cut.
+//! Cuts the log, and begins a segment when the last one is full or nearly so.
 
 use super::Wal;
 use crate::consensus::types::SnapshotMark;
@@ -9,9 +9,12 @@ use crate::wal::record::RecordRef;
 use crate::wal::segment::{Segment, segment_path};
 use crate::{planted, probe};
 
+/// A roll ahead leaves at most this part of a segment unused.
+const UNUSED: u64 = 8;
+
 impl Wal {
-    /// Lets the log begin after `mark`, which the state machine's durable state must cover. What that
-    /// leaves over goes with [`Wal::remove_oldest`].
+    /// Lets the log begin after `mark`, which the state machine's durable state must cover. The cut counts from the next
+    /// [`Wal::sync`] on. What it leaves over goes with [`Wal::sweep`].
     pub async fn cut(&mut self, mark: &SnapshotMark) -> Result<(), WalError> {
         self.refuse_poisoned()?;
         if mark.index <= self.start.index {
@@ -28,46 +31,38 @@ impl Wal {
         self.start = mark.clone();
         self.unsealed = true;
         self.encode(&body);
-        self.sync().await?;
-        self.cut = mark.index + u64::from(planted!("M08"));
+        self.next_cut = mark.index + u64::from(planted!("M08"));
         Ok(())
     }
 
-    /// Removes the oldest segment if the log was cut after all of it. Answers whether there was one.
-    ///
-    /// One by one: a crash must not leave a gap between two segments, and appends may come between. The file may become a
-    /// spare if the disk `has_space`.
-    pub async fn remove_oldest(&mut self, has_space: bool) -> Result<bool, WalError> {
+    /// Begins a new segment if this one has no room for two more syncs like the last. The caller has time for that now,
+    /// and the next append may have none.
+    pub async fn roll_ahead(&mut self) -> Result<(), WalError> {
         self.refuse_poisoned()?;
-        if self.segments.len() < 2 || self.segments[0].highest > self.cut {
-            return Ok(false);
+        let size = self.options.segment_bytes;
+        let rest = size.saturating_sub(next_page(self.written));
+        if rest < (2 * next_page(self.synced_bytes)).min(size / UNUSED) {
+            self.roll().await?;
         }
-        let path = segment_path(&self.dir, self.segments[0].number);
-        if !(has_space && self.keep_as_spare(&path).await?) {
-            let done = self.disk.remove(&path).await;
-            self.checked("remove", &path, done)?;
-        }
-        let done = self.disk.sync_dir(&self.dir).await;
-        self.checked("sync", &path, done)?;
-        self.segments.remove(0);
-        for pair in self.segments.windows(2) {
-            let (one, next) = (pair[0].number, pair[1].number);
-            assert_eq!(next, one + 1, "a segment follows segment {one}");
-        }
-        probe!("wal segments removed");
-        Ok(true)
+        Ok(())
     }
 
     /// Begins a new segment when this one has no room for a body of `len` bytes.
     pub(super) async fn make_room(&mut self, len: usize) -> Result<(), WalError> {
         let grown = next_page(self.written) + (self.buffer.len() + BATCH_HEADER_LEN + len) as u64;
         if grown > self.options.segment_bytes {
-            self.sync().await?;
-            self.clear_old_bytes().await?;
-            let number = self.active().number + 1;
-            self.begin_segment(number).await?;
-            probe!("wal segment rolled");
+            self.roll().await?;
         }
+        Ok(())
+    }
+
+    async fn roll(&mut self) -> Result<(), WalError> {
+        self.sync().await?;
+        self.clear_old_bytes().await?;
+        let number = self.active().number + 1;
+        self.begin_segment(number).await?;
+        self.sweeps.behind += 1;
+        probe!("wal segment rolled");
         Ok(())
     }
 
@@ -116,7 +111,7 @@ impl Wal {
         if planted!("M09") {
             return Ok(());
         }
-        let done = self.disk.sync_dir(&self.dir).await;
+        let done = self.directory.sync().await;
         self.checked("sync", &path, done)
     }
 }

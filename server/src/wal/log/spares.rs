@@ -7,10 +7,8 @@ use bytes::Bytes;
 
 use super::Wal;
 use crate::planted;
-use crate::platform::Open;
 use crate::wal::error::WalError;
 use crate::wal::layout::next_page;
-use crate::wal::segment::SPARE_SUFFIX;
 
 /// A file that waits for a new segment.
 #[derive(Debug)]
@@ -21,6 +19,8 @@ pub(super) struct Spare {
 
 impl Wal {
     /// Gives the space of all spares back. A spare that a power loss brings back goes at the next start.
+    ///
+    /// A sweep that is under way may bring another one, so the caller ends that first.
     pub async fn remove_spares(&mut self) -> Result<(), WalError> {
         self.refuse_poisoned()?;
         while let Some(Spare { path, .. }) = self.spares.pop() {
@@ -30,31 +30,10 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes a spare of the segment at `path`, unless there are enough or it is too long. Answers whether it did.
-    ///
-    /// The caller syncs the directory before the spare is written to.
-    pub(super) async fn keep_as_spare(&mut self, path: &str) -> Result<bool, WalError> {
-        if self.spares.len() >= self.options.spare_segments {
-            return Ok(false);
-        }
-        let file = self.disk.open(path, Open::Existing).await;
-        let file = self.checked("open", path, file)?;
-        let len = file.len().await;
-        let len = self.checked("measure", path, len)?;
-        if len > next_page(self.options.segment_bytes) {
-            return Ok(false);
-        }
-        let spare = Spare { path: format!("{path}{SPARE_SUFFIX}"), len };
-        let done = self.disk.rename(path, &spare.path).await;
-        self.checked("rename", path, done)?;
-        self.spares.push(spare);
-        Ok(true)
-    }
-
     /// Writes zeros over the old bytes behind the last batch of a full segment, durably. Then a reader takes any other
     /// byte there for damage, as in every segment that another one follows.
     ///
-    /// They are fewer than the batch that found no room, and a page.
+    /// They are fewer than the batch that found no room, and a page; or than what a roll ahead leaves unused.
     pub(super) async fn clear_old_bytes(&mut self) -> Result<(), WalError> {
         let offset = next_page(self.written);
         if offset >= self.old_end || planted!("M65") {

@@ -10,6 +10,8 @@ enum Step {
     Sync,
     Seal,
     Cut { keep: u64 },
+    Sweep,
+    RollAhead,
     Snapshot { ahead: u64 },
     Recycle,
     Kill,
@@ -25,7 +27,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Seal),
         1 => (0..6u64).prop_map(|keep| Step::Cut { keep }),
         1 => (1..20u64).prop_map(|ahead| Step::Snapshot { ahead }),
-        1 => Just(Step::Recycle),
+        2 => prop_oneof![Just(Step::Recycle), Just(Step::Sweep), Just(Step::RollAhead)],
         1 => Just(Step::Kill),
         1 => Just(Step::FailSync),
         3 => (any::<u64>(), any::<bool>())
@@ -108,11 +110,13 @@ impl Trial {
                 let mut state = self.last();
                 let Some(at) = state.entries.len().checked_sub(1 + keep as usize) else { return };
                 let mark = mark(state.entries[at].index, state.entries[at].term);
-                cut(&mut self.wal, &mark);
+                now(self.wal.cut(&mark)).unwrap();
                 state.entries.drain(..=at);
                 state.snapshot = mark;
-                self.states = vec![state];
+                self.states.push(state);
             }
+            Step::Sweep => while now(self.wal.remove_oldest(true)).unwrap() {},
+            Step::RollAhead => now(self.wal.roll_ahead()).unwrap(),
             Step::Snapshot { ahead } => {
                 self.term += 1;
                 let index = self.last().last_index() + ahead;
@@ -124,6 +128,7 @@ impl Trial {
                 for round in 0..12 {
                     self.take(Step::Append { back: 0, count: 1, size: 700 * round, vote: false });
                     self.take(if round == 8 { Step::Cut { keep: 0 } } else { Step::Sync });
+                    self.take(Step::Sweep);
                 }
             }
             Step::Kill => self.reopen(),

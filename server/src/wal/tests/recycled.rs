@@ -161,6 +161,7 @@ fn spares_are_few_and_small_and_go_at_a_start_or_on_a_full_disk() {
             put(&mut wal, len).unwrap();
         }
         now(wal.cut(&mark(5, 1))).unwrap();
+        now(wal.sync()).unwrap();
         while now(wal.remove_oldest(has_space)).unwrap() {}
         // Among segments that are too long, the first holds only its head.
         assert_eq!(spares(&disk), kept, "entries of {len} bytes");

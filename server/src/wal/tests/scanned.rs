@@ -17,6 +17,7 @@ fn whoever_reads_a_log_sees_whether_it_is_sealed() {
     now(wal.seal()).unwrap();
     assert!(is_sealed());
     now(wal.cut(&mark(3, 2))).unwrap();
+    now(wal.sync()).unwrap();
     assert!(is_sealed(), "the state covers what is cut");
 }
 
