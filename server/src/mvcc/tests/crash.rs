@@ -114,7 +114,9 @@ fn a_value_damaged_while_open_is_found_when_it_is_read() {
         store.flush().unwrap();
         disk.flip_bit_of(&[0x5a; 100]);
         let error = store.range(&read_all()).unwrap_err();
-        assert!(matches!(error, StoreError::Record { .. }), "{error}");
+        // Below redb a whole block fails its check, before any record is known.
+        let names_the_record = matches!(error, StoreError::Record { .. });
+        assert!(error.is_corruption() && names_the_record != is_redb, "{error}");
         assert!(error.to_string().contains("checksum"), "{error}");
     }
 }
