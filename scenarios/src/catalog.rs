@@ -100,12 +100,13 @@ mod tests {
     use crate::{Scenario, load};
 
     /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
-    const PROBES: [&str; 12] = [
+    const PROBES: [&str; 13] = [
         "compaction applied",
         "consensus follower needs a snapshot",
         "consensus vote given",
         "damaged record mended for a reader",
         "damaged records mended",
+        "damaged records mended at a start",
         "log cut",
         "snapshot goes on over another connection",
         "snapshot in place",

@@ -60,6 +60,7 @@ pub const NAMES: &[&str] = &[
     "damaged part of the state written anew",
     "damaged record mended for a reader",
     "damaged records mended",
+    "damaged records mended at a start",
     "damaged segment left behind",
     "defragmentation refused while the file is busy",
     "disk full, ballast given up",

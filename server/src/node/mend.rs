@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
+use tonic::Status;
 
 use super::Fatal;
 use super::handle::Shared;
@@ -47,10 +48,10 @@ pub(super) async fn segment(
     let Some(mut damage) = damage?.filter(|damage| mended < Some(damage.first)) else {
         return Ok(None);
     };
-    let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
+    let (first, last) = (damage.first, damage.last);
     metrics.repairs.found(Means::RecordsFromPeer, clock.now());
-    tracing::warn!(records, %first, %last, "records of the state are damaged: peers are asked for them");
-    while !damage.has_all() && borrow(shared, &peers, &mut damage).await {}
+    fetch(&mut damage, &peers, &|to, names, bytes| shared.peers.ask_records(to, names, bytes))
+        .await;
     let lacking = damage.lacking().len();
     if !storing(disk, move || store.mend(&damage)).await? {
         tracing::warn!(
@@ -67,32 +68,41 @@ pub(super) async fn segment(
     Ok(Some(last))
 }
 
-/// Asks all peers at once: a reader may wait, and a silent peer is not to hold it up. True if a lacking record came.
-async fn borrow(shared: &Shared, peers: &[NodeId], damage: &mut Damage) -> bool {
-    let (mut names, mut bytes) = (Vec::new(), 0);
-    for (Revision { main, sub }, len) in damage.lacking().take(RECORDS_MAX) {
-        names.push((main, sub));
-        bytes += len as usize;
-    }
-    let mut answers = FuturesUnordered::new();
-    for peer in peers {
-        answers.push(ask(shared, *peer, names.clone(), bytes));
-    }
-    let mut has_taken = false;
-    while !has_taken && let Some(lent) = answers.next().await {
-        for ((main, sub), sealed) in lent {
-            has_taken |= damage.take(Revision { main, sub }, sealed);
+/// Asks the peers for the damaged records, until all have come or no peer has another one.
+///
+/// `ask` asks one peer for records that have so many bytes together. All peers are asked at once: a reader may wait, and a
+/// silent peer is not to hold it up.
+pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
+    damage: &mut Damage,
+    peers: &[NodeId],
+    ask: &impl Fn(NodeId, Vec<RecordName>, usize) -> Asked,
+) {
+    let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
+    tracing::warn!(records, %first, %last, "records of the state are damaged: peers are asked for them");
+    let mut has_taken = true;
+    while has_taken && !damage.has_all() {
+        let (mut names, mut bytes) = (Vec::new(), 0);
+        for (Revision { main, sub }, len) in damage.lacking().take(RECORDS_MAX) {
+            names.push((main, sub));
+            bytes += len as usize;
+        }
+        let mut answers = FuturesUnordered::new();
+        for &peer in peers {
+            let asked = ask(peer, names.clone(), bytes);
+            answers.push(async move { (peer, asked.await) });
+        }
+        has_taken = false;
+        while !has_taken && let Some((peer, lent)) = answers.next().await {
+            let lent = lent.unwrap_or_else(|status| {
+                let (from, why) = (format!("{peer:x}"), status.message());
+                tracing::warn!(from, why, "no records came");
+                Vec::new()
+            });
+            for ((main, sub), sealed) in lent {
+                has_taken |= damage.take(Revision { main, sub }, sealed);
+            }
         }
     }
-    has_taken
-}
-
-/// What one peer has of these records.
-async fn ask(shared: &Shared, peer: NodeId, names: Vec<RecordName>, bytes: usize) -> Lent {
-    shared.peers.ask_records(peer, names, bytes).await.unwrap_or_else(|status| {
-        tracing::warn!(from = format_args!("{peer:x}"), why = status.message(), "no records came");
-        Vec::new()
-    })
 }
 
 /// Reads records for another member.

@@ -42,7 +42,7 @@ mod findings;
 mod gathered;
 mod held;
 mod intake;
-mod mend;
+pub(crate) mod mend;
 
 pub mod event;
 

@@ -15,7 +15,7 @@ pub enum Means {
     StateKept,
     /// The state's file is written anew while the member runs.
     StateFromMemory,
-    /// Other members have sent single records, while the member runs.
+    /// Other members have sent single records.
     RecordsFromPeer,
     /// The cluster has taken the member in anew, and a new log begins behind the state of a peer.
     LogFromPeer,

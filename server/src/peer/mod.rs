@@ -56,7 +56,7 @@ pub use lease::LeaseTime;
 pub use links::Spawn;
 pub use members::{Roster, ask as ask_members};
 pub use received::{Closed, Inbox, Received, Snapshot};
-pub use records::{Lent, RECORDS_MAX, RecordName};
+pub use records::{Lent, RECORDS_MAX, RecordName, ask as ask_records};
 pub use refusal::Disowned;
 pub use register::{Beginning, Register, Stranger};
 pub use standing::{Standing, ask as ask_standing};

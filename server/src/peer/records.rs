@@ -1,5 +1,6 @@
 //! The question of a member with damaged records: give me yours of these revisions.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -7,11 +8,11 @@ use mettle_api::peer::{RecordsRequest, RecordsResponse, peer_client::PeerClient}
 use tonic::{Request, Status};
 
 use super::Peers;
-use super::head::introduction;
+use super::head::{Speaker, introduction};
 use super::outbound::channel;
 use super::seal::{open, seal};
 use crate::consensus::types::NodeId;
-use crate::platform::{Elapsed, timeout};
+use crate::platform::{Elapsed, Platform, timeout};
 
 /// Most records of one question.
 pub const RECORDS_MAX: usize = 1024;
@@ -26,10 +27,10 @@ pub type RecordName = (i64, u32);
 pub type Lent = Vec<(RecordName, Bytes)>;
 
 impl Peers {
-    /// Asks a peer for records that have so many bytes together, on a connection of its own. The caller checks them.
+    /// [`ask`], of a peer where it is now.
     ///
     /// # Errors
-    /// When the peer does not answer, or does not know the question.
+    /// As [`ask`], and when there is no such peer.
     pub async fn ask_records(
         &self,
         to: NodeId,
@@ -38,14 +39,29 @@ impl Peers {
     ) -> Result<Lent, Status> {
         let addr = self.0.links.get(to).map(|link| link.place.now());
         let addr = addr.ok_or_else(|| Status::not_found("no such member"))?;
-        let mut client = PeerClient::new(channel(&self.0.platform, addr))
-            .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
-        let head = Some(introduction(self.0.own, to));
-        let request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
-        let answer = timeout(&*self.0.platform.clock, ANSWER_WITHIN, client.records(request)).await;
-        let silent = |Elapsed| Err(Status::deadline_exceeded("the peer sends no records"));
-        open(&answer.unwrap_or_else(silent)?.into_inner().records)
+        ask(&self.0.platform, self.0.own, to, addr, names, bytes).await
     }
+}
+
+/// Asks a peer for records that have so many bytes together, on a connection of its own. The caller checks them.
+///
+/// # Errors
+/// When the peer does not answer, or does not know the question.
+pub async fn ask(
+    platform: &Platform,
+    own: Speaker,
+    to: NodeId,
+    addr: SocketAddr,
+    names: Vec<RecordName>,
+    bytes: usize,
+) -> Result<Lent, Status> {
+    let mut client = PeerClient::new(channel(platform, addr))
+        .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
+    let head = Some(introduction(own, to));
+    let request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
+    let answer = timeout(&*platform.clock, ANSWER_WITHIN, client.records(request)).await;
+    let silent = |Elapsed| Err(Status::deadline_exceeded("the peer sends no records"));
+    open(&answer.unwrap_or_else(silent)?.into_inner().records)
 }
 
 /// The records that a question names.

@@ -3,8 +3,8 @@
 //! Whoever finds a log or a state damaged ends, and leaves word in the data directory. The next process of
 //! the member mends before it does anything else.
 //!
-//! **The state** grows from the log: it is made anew from a log that begins at the first entry, and else
-//! taken from another member.
+//! **The state** grows from the log: it is made anew from a log that begins at the first entry. Else its damaged
+//! records are fetched from the others, and where that is not enough it is taken from another member.
 //!
 //! **The log** held what the member promised: entries that it acknowledged, and votes. A member without it
 //! asks the others to take it in anew, in a later life. They say so through the log ([`Rejoin`]), and
@@ -15,6 +15,8 @@
 //! A cluster of two cannot commit without both: there a lost log stays lost.
 //!
 //! [`Rejoin`]: crate::command::Rejoin
+
+mod own_state;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -149,6 +151,10 @@ impl Repair<'_> {
             let is_whole = may_do && self.own_state_does(start).await?;
             return if is_whole { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) };
         }
+        if may_do && self.mends_records(start).await? {
+            probe!("damaged records mended at a start");
+            return Ok(Means::RecordsFromPeer);
+        }
         let own = self.speaker(Life::default());
         for question in 0.. {
             self.say(question, "the state is damaged: waiting for another member to send its own");
@@ -166,26 +172,6 @@ impl Repair<'_> {
             self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
         }
         unreachable!("there is always another question")
-    }
-
-    /// Whether the member's own state is whole after all, and the log goes on from it.
-    async fn own_state_does(&self, start: u64) -> Result<bool, Fatal> {
-        let Repair { config, platform, identity, .. } = self;
-        let store = match snapshot::open_state(platform, *identity, config.limits.store).await {
-            Err(error) if error.is_corruption() => return Ok(false),
-            opened => opened?,
-        };
-        let index = store.applied().index;
-        // A start from segments reads no value, and the damage may lie in one.
-        match blocking(&platform.disk, move || store.scrub(None, usize::MAX)).await {
-            Err(error) if error.is_corruption() => return Ok(false),
-            checked => checked?,
-        };
-        if index >= start {
-            probe!("state whole after all");
-            tracing::warn!(index, "the member's own state is whole after all, and stays");
-        }
-        Ok(index >= start)
     }
 
     /// Asks to be taken in anew, until the log has done so and a state came that includes that entry.
