@@ -127,6 +127,7 @@ pub const NAMES: &[&str] = &[
     "snapshot in place",
     "snapshot not wanted",
     "snapshot overtaken by the log",
+    "snapshot overtaken while it comes",
     "snapshot refused",
     "snapshot sent",
     "snapshot stream broke",

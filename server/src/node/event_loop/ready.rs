@@ -32,6 +32,7 @@ impl EventLoop {
             self.process_ready(ready);
         }
         self.end_first_repair();
+        self.give_up_overtaken();
         self.reads.release(self.applied);
         self.publish();
         self.ending.take().map_or(Ok(()), Err)

@@ -66,6 +66,15 @@ impl EventLoop {
         message.term >= term && mark.index > commit
     }
 
+    /// Gives up a snapshot that the log or a later term has overtaken. Its sender may be gone, and say nothing more.
+    pub(super) fn give_up_overtaken(&mut self) {
+        let Some((coming, _)) = &self.beside.coming else { return };
+        if !self.wants(coming) && !planted!("S44") && !planted!("S8") {
+            probe!("snapshot overtaken while it comes");
+            self.beside.coming = None;
+        }
+    }
+
     pub(super) fn on_written(&mut self, written: Box<Written>) {
         if self.wants(&written.message) {
             self.beside.coming = None;
