@@ -102,17 +102,21 @@ async fn step(
     last: Option<Revision>,
     bytes: usize,
 ) -> Result<Option<Revision>, Fatal> {
-    let mut mended = None;
-    loop {
+    let read = || {
         // A snapshot may have taken its place since.
         let store = shared.store();
-        let error = match reading(&shared.platform.disk, move || store.scrub(last, bytes)).await {
+        reading(&shared.platform.disk, move || store.scrub(last, bytes))
+    };
+    let mut mended = None;
+    loop {
+        let error = match read().await {
             Err(error @ (StoreError::Corrupt(_) | StoreError::Record { .. })) => error,
             read => return Ok(read?),
         };
         mended = mend::segment(shared, last, bytes, mended).await?;
         if mended.is_none() {
-            return Err(error.into());
+            // A compaction or a snapshot may have taken the damaged record away meanwhile.
+            return read().await.map_err(|_| error.into());
         }
     }
 }
