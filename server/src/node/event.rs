@@ -123,6 +123,8 @@ pub enum Event {
     StateDamaged,
     /// A segment of the log is damaged, though nobody has read it yet.
     LogDamaged,
+    /// The log is durably cut behind the state, and its old segments are gone.
+    LogMended,
     /// The member is asked to stop.
     Stop,
     /// The applier has flushed the state and is gone.

@@ -226,6 +226,7 @@ impl EventLoop {
             Event::Defragmented => self.free_file(),
             Event::StateDamaged => self.on_damaged(Means::StateFromMemory),
             Event::LogDamaged => self.on_damaged(Means::LogCut),
+            Event::LogMended => self.tell_whole(Means::LogCut),
             Event::Transfer { to, reply } => {
                 let _ = reply.send(self.core.transfer(to));
             }

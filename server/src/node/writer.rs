@@ -34,6 +34,8 @@ pub enum Job {
     Append(AppendBatch),
     /// Entries up to here are not needed any more.
     Cut(SnapshotMark),
+    /// The same, and a start would refuse a damaged segment before here. So the old segments go before the next append.
+    CutDamage(SnapshotMark),
 }
 
 /// Works until the loop is gone.
@@ -66,6 +68,22 @@ fn pause(has_space: bool) -> Duration {
     if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER }
 }
 
+/// The cuts that came with a group.
+#[derive(Default)]
+struct Cuts {
+    /// The one that cuts most.
+    last: Option<SnapshotMark>,
+    has_damage: bool,
+}
+
+impl Cuts {
+    fn add(&mut self, mark: SnapshotMark) {
+        if self.last.as_ref().is_none_or(|last| last.index < mark.index) {
+            self.last = Some(mark);
+        }
+    }
+}
+
 struct Writer {
     wal: Wal,
     platform: Platform,
@@ -84,9 +102,14 @@ impl Writer {
         while let Some(first) = self.next().await? {
             self.wait_for_space().await?;
             // Nobody waits for a cut: what is durable was said first.
-            if let Some(mark) = self.write(first).await? {
+            let Cuts { last, has_damage } = self.write(first).await?;
+            if let Some(mark) = last {
                 self.wal.cut(&mark).await?;
                 self.sealed = false;
+            }
+            if has_damage {
+                self.clear_out().await?;
+                let _ = self.inbox.send(Event::LogMended).await;
             }
         }
         Ok(())
@@ -105,7 +128,7 @@ impl Writer {
         if self.ballast.is_held() {
             return Ok(true);
         }
-        self.give_space_back().await?;
+        self.clear_out().await?;
         let is_found = self.ballast.hold(&self.platform.disk).await;
         if is_found {
             probe!("disk has space again");
@@ -114,8 +137,8 @@ impl Writer {
         Ok(is_found)
     }
 
-    /// A full disk keeps no spares and no old segments, and a cut waits for no append there.
-    async fn give_space_back(&mut self) -> Result<(), Fatal> {
+    /// Makes a cut durable now, and removes all old segments and spares: the disk is full, or one of them is damaged.
+    async fn clear_out(&mut self) -> Result<(), Fatal> {
         self.sweeper.finish(&mut self.wal).await?;
         self.wal.remove_spares().await?;
         self.wal.sync().await?;
@@ -138,7 +161,7 @@ impl Writer {
                 job = self.jobs.recv() => return Ok(job),
                 () = self.ballast.given_up() => {
                     has_space = false;
-                    self.give_space_back().await?;
+                    self.clear_out().await?;
                 }
                 () = &mut timer, if !has_space || !self.sealed => {
                     if has_space {
@@ -160,8 +183,8 @@ impl Writer {
 
     /// Writes all that waits now, and tells the loop as soon as something is durable: after one sync,
     /// or earlier where the log began a new segment. Answers where to cut.
-    async fn write(&mut self, first: Job) -> Result<Option<SnapshotMark>, Fatal> {
-        let (mut last, mut cut) = (None, None);
+    async fn write(&mut self, first: Job) -> Result<Cuts, Fatal> {
+        let (mut last, mut cuts) = (None, Cuts::default());
         let mut waiting = if planted!("S15") { usize::MAX } else { self.jobs.len() };
         let mut next = Some(first);
         while let Some(job) = next {
@@ -171,7 +194,11 @@ impl Writer {
                         self.append(&batch, &mut last).await?;
                     }
                 }
-                Job::Cut(mark) => cut = Some(mark),
+                Job::Cut(mark) => cuts.add(mark),
+                Job::CutDamage(mark) => {
+                    cuts.add(mark);
+                    cuts.has_damage = true;
+                }
             }
             next = if waiting > 0 { self.jobs.try_recv().ok() } else { None };
             waiting = waiting.saturating_sub(1);
@@ -186,7 +213,7 @@ impl Writer {
                 self.wal.roll_ahead().await?;
             }
         }
-        Ok(cut)
+        Ok(cuts)
     }
 
     /// Appends a batch. Where that began a segment, `last`, the batch before, became durable.

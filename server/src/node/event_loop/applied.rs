@@ -90,8 +90,7 @@ impl EventLoop {
             && let Some(term) = self.core.term_at(index)
         {
             let mark = SnapshotMark { index, term, ..SnapshotMark::default() };
-            let _ = self.writer.send(writer::Job::Cut(mark));
-            self.tell_whole(Means::LogCut);
+            let _ = self.writer.send(writer::Job::CutDamage(mark));
         }
         self.tell_whole(Means::StateFromMemory);
         self.cutting.done(self.core.log_bytes());
