@@ -69,7 +69,9 @@ impl EventLoop {
     /// Gives up a snapshot that the log or a later term has overtaken. Its sender may be gone, and say nothing more.
     pub(super) fn give_up_overtaken(&mut self) {
         let Some((coming, _)) = &self.beside.coming else { return };
-        if !self.wants(coming) && !planted!("S44") && !planted!("S8") {
+        // Each of these bugs is a way of not minding a snapshot that is in the way.
+        let is_kept = [planted!("S44"), planted!("S8"), planted!("R11")].contains(&true);
+        if !self.wants(coming) && !is_kept {
             probe!("snapshot overtaken while it comes");
             self.beside.coming = None;
         }
