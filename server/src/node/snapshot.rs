@@ -14,18 +14,20 @@ use crate::consensus::types::SnapshotMark;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::{Contents, Import, Opened, Portion, Reader, Store, StoreError};
-use crate::platform::{Disk, Open, Platform, blocking, reading};
+use crate::platform::{Disk, File, Open, Platform, blocking, reading};
 use crate::{planted, probe};
 
 /// The state's file.
 pub const STATE_FILE: &str = "state.redb";
-/// A snapshot being written; whatever is there at boot is worth nothing.
+/// A state that is being made, empty or from a snapshot; whatever is there at boot is worth nothing.
 pub const STATE_FILE_NEW: &str = "state.new";
 
 /// Chunks of a snapshot that are read before the peer takes them.
 const CHUNKS_AHEAD: usize = 4;
 
-/// Opens the state at boot.
+/// Opens the state at boot, or makes an empty one.
+///
+/// A new file takes several writes, and is no state before the last. So it gets the state's name only after them.
 pub async fn open_state(
     platform: &Platform,
     identity: Identity,
@@ -33,15 +35,31 @@ pub async fn open_state(
 ) -> Result<Store, Fatal> {
     let disk = &platform.disk;
     remove_if_there(disk, STATE_FILE_NEW).await?;
-    if !planted!("S11") {
-        show_durable(disk).await?;
-    }
-    let file = disk.state_file(STATE_FILE).map_err(Fatal::io(format!("open {STATE_FILE}")))?;
+    let name = match disk.open(STATE_FILE, Open::Existing).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            if planted!("S41") {
+                STATE_FILE
+            } else {
+                STATE_FILE_NEW
+            }
+        }
+        opened => {
+            let file = opened.map_err(Fatal::io(format!("open {STATE_FILE}")))?;
+            if !planted!("S11") {
+                show_durable(&*file).await?;
+            }
+            STATE_FILE
+        }
+    };
+    let file = disk.state_file(name).map_err(Fatal::io(format!("open {name}")))?;
     let opened = blocking(disk, move || Opened::open(file, identity, limits)).await;
     let (opened, reader, contents) = opened?;
     let contents = read_contents(disk, reader, contents).await;
     // Without the contents the file is closed, which writes.
     let store = blocking(disk, move || opened.finish(contents?)).await?;
+    if name != STATE_FILE {
+        disk.rename(name, STATE_FILE).await.map_err(Fatal::io(format!("rename {name}")))?;
+    }
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
     Ok(store)
 }
@@ -170,11 +188,7 @@ pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>,
 /// It may show what only the page cache has. The process was killed before its `fdatasync`: then one now makes
 /// the pages durable. Or an `fdatasync` failed, which leaves the pages clean but not durable: then the cache has
 /// to forget them. Nothing is written in place: a power loss meanwhile could damage what was whole.
-async fn show_durable(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
-    let file = match disk.open(STATE_FILE, Open::Existing).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        opened => opened.map_err(Fatal::io(format!("open {STATE_FILE}")))?,
-    };
+async fn show_durable(file: &dyn File) -> Result<(), Fatal> {
     if planted!("S18") {
         let written_back = async {
             let bytes = file.read_at(0, file.len().await? as usize).await?;

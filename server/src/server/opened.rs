@@ -13,8 +13,7 @@ use crate::consensus::types::{
 use crate::consensus::{self, Core};
 use crate::identity::{Identity, Life};
 use crate::mvcc::{Cluster, Store};
-use crate::node::members_file::Kept;
-use crate::node::{Fatal, Loss, snapshot};
+use crate::node::{Fatal, snapshot};
 use crate::peer::{Beginning, Register};
 use crate::planted;
 use crate::platform::Platform;
@@ -57,12 +56,7 @@ impl Opened {
         };
         let (mut wal, recovered) = log?;
         tell(&recovered);
-        let store = match store {
-            Err(fatal) if recovered.is_fresh() && !planted!("S41") => {
-                Box::pin(make_state_again(fatal, config, platform, identity)).await?
-            }
-            store => store?,
-        };
+        let store = store?;
         store.tell_standing();
         let before = recovered.life;
         let is_fresh = recovered.is_fresh();
@@ -148,24 +142,6 @@ impl Opened {
         tracing::info!(%life, term = beginning.term, last_index, "the member begins");
         Ok(Storage { wal, store, core: Core::new(core, stored), beginning })
     }
-}
-
-/// Makes the state again that a first start left half made; hands any other end back. The log has no life.
-///
-/// A new state's file takes several writes, and is no state before the last. A member writes its list of members
-/// and its first life only after that. Where both are missing, the file never held anything.
-async fn make_state_again(
-    fatal: Fatal,
-    config: &Config,
-    platform: &Platform,
-    identity: Identity,
-) -> Result<Store, Fatal> {
-    if fatal.loss() != Some(Loss::State) || Kept::read(&*platform.disk).await.is_some() {
-        return Err(fatal);
-    }
-    tracing::warn!(%fatal, "the first start was cut short: the state is made again");
-    snapshot::remove_if_there(&platform.disk, snapshot::STATE_FILE).await?;
-    snapshot::open_state(platform, identity, config.limits.store).await
 }
 
 /// Opens the log, or begins one.

@@ -90,14 +90,14 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
 
 /// Either backend gives its file a length first, and its magic number last.
 #[tokio::test]
-async fn a_half_made_state_is_damage_only_where_a_member_has_begun() {
+async fn a_half_made_state_is_damage_only_under_the_name_of_the_state() {
     let mut config = config(free_addr(), free_addr());
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
     let [first, later] = ["half-made", "half-made-later"].map(folder);
-    for dir in [&first, &later] {
+    for (dir, name) in [(&first, "state.new"), (&later, "state.redb")] {
         std::fs::create_dir_all(dir).unwrap();
-        std::fs::write(dir.join("state.redb"), vec![0; 73_728]).unwrap();
+        std::fs::write(dir.join(name), vec![0; 73_728]).unwrap();
     }
     let platform = real::platform(&first).unwrap();
     let (clock, members) = (platform.clock.clone(), first.join("members"));
