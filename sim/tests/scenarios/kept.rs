@@ -9,9 +9,14 @@ use std::path::Path;
 use std::process::Command;
 
 use libtest_mimic::Failed;
+use mettle_scenarios::Plan;
 use mettle_scenarios::planted::Bug;
+use mettle_server::probe::NAMES;
 
 use super::simulated::{output, root, simulator, succeeds, told};
+
+/// With so many seeds a plan may look for its bug, its own first: as many as `planted --kept` tries.
+const SEEDS: u64 = 64;
 
 /// Runs a plan that was kept because it once failed; and once more with its bug awake.
 pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
@@ -21,13 +26,19 @@ pub(super) fn plan(plan: &Path) -> Result<(), Failed> {
         // This is the bug's kept plan, and `of_planted_bugs` wakes the bug in it.
         return Ok(());
     }
-    let mut run = Command::new(simulator()?);
-    let ended = output(run.arg("run").arg(plan).args(["--plant", bug.name()]))?;
-    if ended.status.code() == Some(1) {
-        return Ok(());
+    let kept = Plan::parse(&plan.to_string_lossy(), &std::fs::read_to_string(plan)?, NAMES)?;
+    let moved = Path::new(env!("CARGO_TARGET_TMPDIR")).join(plan.file_name().unwrap_or_default());
+    for seed in (0..SEEDS).map(|further| kept.seed.wrapping_add(further)) {
+        std::fs::write(&moved, Plan { seed, ..kept.clone() }.print())?;
+        let mut run = Command::new(simulator()?);
+        let ended = output(run.arg("run").arg(&moved).args(["--plant", bug.name()]))?;
+        if ended.status.code() == Some(1) {
+            // The bug is the cause only if the server passes this seed without it.
+            return succeeds(Command::new(simulator()?).arg("run").arg(&moved));
+        }
     }
     let remedy = "remedy: renew the plan, as the end of scenarios/regressions/README.md says";
-    Err(format!("the plan no longer catches {bug}\n{remedy}\n{}", told(&run, &ended)).into())
+    Err(format!("the plan no longer catches {bug}, with any of {SEEDS} seeds\n{remedy}").into())
 }
 
 /// Every planted bug has a small plan that fails with the bug, and passes without.
