@@ -137,6 +137,13 @@ impl Ledger {
         self.state().strikes.push((usize::MAX, span));
     }
 
+    /// The tail of its disk's latency held a member up for so long that no server could have answered in time.
+    #[cfg(madsim)]
+    pub fn stalled(&self, member: Member, from_ns: u64, to_ns: u64) {
+        let span = service::FaultSpan { end_ns: to_ns, ..strike::stalled(member, from_ns) };
+        self.state().strikes.push((usize::MAX, span));
+    }
+
     /// A member is part of the cluster from now on, and does not vote yet.
     #[cfg(madsim)]
     pub fn learns(&self, member: Member, from_ns: u64) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
+use std::ops::Range;
 use std::task::Waker;
 
 use mettle_checker::words;
@@ -17,6 +18,10 @@ use super::speed::{Due, Faster};
 use crate::member::Member;
 use crate::stream::{Dice, FaultId, Streams};
 use crate::trace::{Event, Kind, Topic, Trace};
+
+/// An operation that draws so long a time holds its member up as a fault of the disk does (ns). It takes half of the
+/// time that a write may wait after an election. The usual disks draw less than a fifth of it.
+const STALL_NS: u64 = 500_000_000;
 
 /// A sync under way.
 #[derive(Debug)]
@@ -77,6 +82,8 @@ pub struct Volume {
     pub(super) steps: u64,
     /// Counts what may have changed the durable bytes or names.
     pub(super) changes: u64,
+    /// When an operation drew [`STALL_NS`] or more, without any fault (ns).
+    stalls: Vec<Range<u64>>,
     /// Reads of the log that went past the cache.
     pub(super) reads_back: u64,
     /// What this process has opened for storage jobs, and whether the cache was ahead of the medium then.
@@ -114,6 +121,7 @@ impl Volume {
             ahead_ns: 0,
             steps: 0,
             changes: 0,
+            stalls: Vec::new(),
             reads_back: 0,
             opened_ahead: BTreeMap::new(),
         }
@@ -295,7 +303,15 @@ impl Volume {
         if mode == IoMode::Metered {
             self.ahead_ns += taken_ns;
         }
+        if drawn_ns >= STALL_NS {
+            self.stalls.push(now_ns..now_ns + drawn_ns);
+        }
         due_ns
+    }
+
+    /// When the tail of the disk's own latency held the member up (ns).
+    pub fn stalls(&self) -> &[Range<u64>] {
+        &self.stalls
     }
 
     pub(super) fn note(&self, now_ns: u64, verb: &'static str, numbers: [u64; 3], bytes: &[u8]) {

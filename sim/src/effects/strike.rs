@@ -40,6 +40,13 @@ pub(super) fn frozen(members: &[Member], start_ns: u64) -> FaultSpan {
     span("freeze of the rest", Strike { group: members.to_vec(), ..Strike::default() }, start_ns)
 }
 
+/// A member waits for its disk, which no fault has struck.
+#[cfg(madsim)]
+pub(super) fn stalled(member: Member, start_ns: u64) -> FaultSpan {
+    let struck = Strike { group: vec![member], degrades: true, ..Strike::default() };
+    span(&format!("long wait of {member} for its disk"), struck, start_ns)
+}
+
 /// The run itself asks something of a member after which another may lead.
 pub(super) fn asked(what: &str, member: Member, start_ns: u64) -> FaultSpan {
     span(&format!("{what} of {member}"), hands_over(member), start_ns)
