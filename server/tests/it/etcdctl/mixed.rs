@@ -77,6 +77,10 @@ fn a_cluster_is_upgraded_one_member_at_a_time() {
             all_agree(&cluster, keys);
         }
     }
-    let repairs = |n: usize| cluster.log(n).matches("the member is whole again").count();
+    // Both programs say these words, and each repair says one of them.
+    let repairs = |n: usize| {
+        let said = ["state taken from another member", "the state was damaged"];
+        said.iter().map(|words| cluster.log(n).matches(words).count()).sum::<usize>()
+    };
     assert_eq!([0, 1, 2].map(repairs), [1, 0, 1], "only the wiped members needed a repair");
 }
