@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::indeterminate::IndeterminateWrites;
 use super::key_timeline::{KeyTimeline, ObservedVersion};
 use super::observations::{self, Observation, Source};
+use super::omissions;
 use super::ops::Ops;
 use crate::history::{
     Blob, DeleteRangeRequest, KeyValue, Op, Operand, PlainOp, Request, SortTarget, TxnPart,
@@ -80,6 +81,9 @@ impl<'a> Keys<'a> {
         answers.each(ops, |source, observation| {
             keys.enter_observation(indeterminate, source, observation);
         });
+        let locals = observations::locals(ops).filter(|_| answers == Answers::All);
+        let listings = omissions::listings(ops, observations::observers(ops).chain(locals));
+        omissions::enter(ops, &listings, &keys.index, &mut keys.known);
         for source in observations::made(ops) {
             keys.deletions(&ops.record(source.place).request, source.revision);
         }

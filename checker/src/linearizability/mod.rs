@@ -64,6 +64,7 @@ mod key_fit;
 mod key_timeline;
 mod neighbours;
 pub(crate) mod observations;
+mod omissions;
 pub(crate) mod ops;
 mod order;
 pub(crate) mod real_time;

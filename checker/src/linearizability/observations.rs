@@ -38,9 +38,12 @@ pub(crate) fn made<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'
 
 /// Calls `with` for every observation in the answers of the quorum.
 pub(crate) fn each<'a>(ops: &Ops<'a>, with: impl FnMut(Source, Observation<'a>)) {
-    let seen = ops.observers.all().iter();
-    let seen = seen.map(|&(revision, place)| Source { place, revision, mutator: false });
-    each_of(ops, made(ops).chain(seen), with);
+    each_of(ops, made(ops).chain(observers(ops)), with);
+}
+
+/// The answers of the quorum that changed nothing.
+pub(super) fn observers<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'b> {
+    ops.observers.all().iter().map(|&(revision, place)| Source { place, revision, mutator: false })
 }
 
 /// The answers from one member's own store.

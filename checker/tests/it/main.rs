@@ -11,6 +11,7 @@ mod initial_store;
 mod legal_histories;
 mod many_lost_puts;
 mod minimal_evidence;
+mod omitted_keys;
 mod one_wrong_watcher;
 mod soak;
 mod world;

@@ -1,0 +1,124 @@
+//! Leases expire unwatched among lost puts, and only a read of a range shows which keys are gone.
+
+use mettle_checker::history::{
+    ErrorAnswer, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, Origin,
+    PutRequest, PutResponse, RangeRequest, Record, Request, Response, SortOrder,
+};
+use mettle_checker::model::Store;
+use mettle_checker::{Options, Verdict, check};
+
+const LEASES: i64 = 6;
+const LOST: i64 = 12;
+const SECOND: u64 = 1_000_000_000;
+
+fn header(revision: i64) -> Header {
+    Header { revision, ..Header::default() }
+}
+
+fn put(key: &str, lease: i64) -> Request {
+    Request::Put(PutRequest { key: key.into(), value: "v".into(), lease, ..Default::default() })
+}
+
+fn all() -> RangeRequest {
+    RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
+}
+
+/// A history with a request each second, and the store that answers.
+#[derive(Default)]
+struct Recording {
+    records: Vec<Record>,
+    store: Store,
+}
+
+impl Recording {
+    fn call(&self, request: Request) -> Record {
+        let id = self.records.len() as u64 + 1;
+        Record::called(id, id, 1, id * SECOND, request)
+    }
+
+    fn answer(&mut self, request: Request, response: Response) {
+        let record = self.call(request);
+        let return_ns = record.call_ns + 1;
+        self.records.push(record.ok(return_ns, response));
+    }
+
+    fn put(&mut self, key: &str, lease: i64) {
+        self.store.execute(&put(key, lease)).expect("a put");
+        let answer = PutResponse { header: Some(header(self.store.revision())), prev_kv: None };
+        self.answer(put(key, lease), Response::Put(answer));
+    }
+
+    fn lose(&mut self, request: Request) {
+        let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        self.records.push(self.call(request).unknown(lost));
+    }
+
+    /// Ends with a read, whose header names a revision that is too low by `short`.
+    fn verdict(mut self, read: RangeRequest, short: i64) -> Verdict {
+        let mut answer = self.store.now().range(&read);
+        answer.header = Some(header(self.store.revision() - short));
+        self.answer(Request::Range(read), Response::Range(answer));
+        let origin = Origin { start_revision: Some(1), ..Origin::default() };
+        let options = Options { steps: 100_000, ..Options::default() };
+        check(&History { origin, records: self.records }, &options).verdict
+    }
+}
+
+/// Each lease had one key and has expired. No lost put was made. The keys `y` and `z` remain.
+fn expired() -> Recording {
+    let mut recording = Recording::default();
+    recording.put("y", 0);
+    recording.put("z", 0);
+    for id in 1..=LEASES {
+        let header = Some(header(recording.store.revision()));
+        recording.answer(
+            Request::LeaseGrant(LeaseGrantRequest { id, ttl: 5 }),
+            Response::LeaseGrant(LeaseGrantResponse { header, id, ttl: 5 }),
+        );
+        recording.put(&format!("leased{id}"), id);
+    }
+    for number in 0..LOST {
+        recording.lose(put(&format!("lost{number}"), 0));
+    }
+    for id in 1..=LEASES {
+        recording.store.execute(&Request::LeaseRevoke(LeaseRequest { id })).expect("an expiry");
+    }
+    recording
+}
+
+#[test]
+fn keys_that_a_range_leaves_out_lead_the_search() {
+    assert_eq!(expired().verdict(all(), 0), Verdict::Legal);
+}
+
+#[test]
+fn keys_that_a_page_leaves_out_lead_the_search() {
+    assert_eq!(expired().verdict(RangeRequest { limit: 1, ..all() }, 0), Verdict::Legal);
+}
+
+#[test]
+fn more_expiries_than_revisions_are_refuted() {
+    let verdict = expired().verdict(all(), 1);
+    assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
+}
+
+#[test]
+fn a_key_that_a_read_need_not_show_may_exist() {
+    let reads = [
+        RangeRequest { limit: 1, ..all() },
+        RangeRequest { limit: 2, sort_order: SortOrder::Descend, ..all() },
+        RangeRequest { count_only: true, ..all() },
+        RangeRequest { max_mod_revision: 4, ..all() },
+        RangeRequest { max_create_revision: 4, ..all() },
+        RangeRequest { range_end: "m".into(), ..all() },
+    ];
+    for read in reads {
+        let mut recording = Recording::default();
+        for key in ["a", "y", "z"] {
+            recording.put(key, 0);
+        }
+        recording.store.execute(&put("m", 0)).expect("a put");
+        recording.lose(put("m", 0));
+        assert_eq!(recording.verdict(read.clone(), 0), Verdict::Legal, "{read:?}");
+    }
+}
