@@ -47,6 +47,9 @@ pub struct Limits {
     /// Connections of clients at once, on all addresses together. `mettled` takes no more than it has descriptors, but
     /// for those that log and state need.
     pub client_connections: usize,
+    /// Seconds in which a client opens its connection, and sends the next piece of a request that is no stream. With 0 it
+    /// may take for ever.
+    pub slow_client_seconds: usize,
     /// Streams that a client has at once on one connection, and requests of JSON at once on one address.
     pub client_streams: u32,
     /// Bytes of answers to ranges that clients have not taken yet, those of all clients together.
@@ -90,6 +93,7 @@ impl Default for Limits {
             outbox_messages: 1024,
             outbox_bytes: 32 << 20,
             client_connections: usize::MAX,
+            slow_client_seconds: 30,
             client_streams: u32::MAX,
             answers_bytes: 256 << 20,
             ballast_bytes: 16 << 20,

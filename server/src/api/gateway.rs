@@ -205,4 +205,20 @@ mod tests {
             assert_eq!(Call::of(service, method).path(), path);
         }
     }
+
+    #[test]
+    fn every_stream_of_requests_may_be_silent() {
+        let mut streams = Vec::new();
+        for service in descriptors().services().filter(|it| it.package_name() == "etcdserverpb") {
+            let methods = service.methods().filter(MethodDescriptor::is_client_streaming);
+            streams.extend(methods.map(|method| path(&method)));
+        }
+        for (path, service, method) in PATHS {
+            if Call::of(service, method).asked.is_client_streaming() {
+                streams.extend([format!("/v3/{path}"), format!("/v3beta/{path}")]);
+            }
+        }
+        streams.sort_unstable();
+        assert_eq!(streams, crate::api::STREAMS);
+    }
 }

@@ -65,6 +65,16 @@ pub use status::Refusal;
 /// [`Config::max_request_bytes`]: crate::config::Config::max_request_bytes
 const OVERHEAD_BYTES: usize = 512 << 10;
 
+/// The paths whose requests are streams: a client may be silent on them for as long as it likes.
+pub(crate) const STREAMS: &[&str] = &[
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    "/etcdserverpb.Watch/Watch",
+    "/v3/lease/keepalive",
+    "/v3/watch",
+    "/v3beta/lease/keepalive",
+    "/v3beta/watch",
+];
+
 /// All services of a member, each call counted, and held to its deadline and to a size.
 pub fn routes(
     node: &Handle,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, RwLock};
+use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -21,7 +22,7 @@ use crate::node::{
 };
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Listener, Platform, timeout};
-use crate::transport::{Settings, serve};
+use crate::transport::{Settings, SlowClients, serve};
 use crate::watch::Hub;
 
 /// Questions about leases that wait for an answer.
@@ -130,10 +131,13 @@ impl Running {
     ) {
         let clock = &self.handle.platform().clock;
         let limits = &self.handle.config().limits;
+        let patience = Duration::from_secs(limits.slow_client_seconds as u64);
+        let slow = SlowClients { patience, streams: crate::api::STREAMS };
         let settings = Settings {
             // Each address has its share.
             max_connections: limits.client_connections / (listeners.len() + metrics.len()).max(1),
             max_concurrent_streams: limits.client_streams,
+            slow_clients: (!patience.is_zero()).then_some(slow),
             ..Settings::client_api()
         };
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));

@@ -14,6 +14,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
+use super::slow::Opening;
 use crate::Stream;
 
 mod block;
@@ -36,11 +37,17 @@ pub(super) struct AnyAuthority {
     stream: Box<dyn Stream>,
     /// None as soon as nothing is left to look for: then the bytes go straight to h2.
     arrived: Option<Arrived>,
+    /// Is told when the preface has come.
+    opening: Opening,
 }
 
 impl AnyAuthority {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
-        AnyAuthority { stream, arrived: Some(Arrived::default()) }
+        AnyAuthority { stream, arrived: Some(Arrived::default()), opening: Opening::default() }
+    }
+
+    pub(super) fn opening(&self) -> Opening {
+        self.opening.clone()
     }
 }
 
@@ -111,7 +118,7 @@ impl AsyncRead for AnyAuthority {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let AnyAuthority { stream, arrived: state } = self.get_mut();
+        let AnyAuthority { stream, arrived: state, opening } = self.get_mut();
         while let Some(arrived) = state {
             if arrived.ready > 0 {
                 let count = arrived.ready.min(buffer.remaining());
@@ -129,6 +136,9 @@ impl AsyncRead for AnyAuthority {
                 arrived.stage = Stage::Over;
             }
             arrived.look();
+            if matches!(arrived.stage, Stage::FirstRequest | Stage::EveryRequest) {
+                opening.finish();
+            }
         }
         Pin::new(stream).poll_read(cx, buffer)
     }

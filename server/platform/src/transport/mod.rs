@@ -10,6 +10,7 @@
 //!   when the connection is gone, and has one dial under way at a time.
 //! - [`DeadlineLayer`] holds a whole RPC, response body included, to its `grpc-timeout`.
 //! - [`Patience`] has a client take its large answer, or lose its connection.
+//! - [`SlowClients`] has a client open its connection and send its requests in time.
 //! - [`LimitLayer`] refuses messages that are too large, in the words of grpc-go.
 //!
 //! # What was sent
@@ -28,6 +29,7 @@ mod limit;
 mod rt;
 mod serve;
 mod settings;
+mod slow;
 mod taken;
 
 pub use channel::{Channel, Dial};
@@ -37,6 +39,7 @@ pub use limit::{Limit, LimitLayer};
 pub use rt::{Executor, Timer};
 pub use serve::serve;
 pub use settings::Settings;
+pub use slow::SlowClients;
 pub use taken::Patience;
 
 /// A gRPC message begins with a byte for its compression and four for its length.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::Shared;
 use http::{Request, Response};
-use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
@@ -21,6 +20,7 @@ use tower_service::Service;
 
 use super::authority::AnyAuthority;
 use super::gather::{Running, gathered};
+use super::slow::{SlowClients, awaited};
 use super::taken::Takes;
 use super::{Executor, Settings, Timer, error};
 use crate::{Clock, Listener, Stream};
@@ -64,7 +64,11 @@ pub async fn serve<S>(
         match listener.accept().await {
             Ok((stream, _)) => {
                 pause = ACCEPT_PAUSE_MIN;
-                let service = FromWire(service.clone());
+                let service = FromWire {
+                    inner: service.clone(),
+                    clock: clock.clone(),
+                    slow: settings.slow_clients,
+                };
                 let connection =
                     one(stream, service, clock.clone(), settings.clone(), stopped.clone());
                 tokio::spawn(async move {
@@ -106,10 +110,13 @@ async fn one<S>(
         .initial_stream_window_size(settings.stream_window_bytes)
         .initial_connection_window_size(settings.connection_window_bytes);
     let (running, takes) = (Running::default(), Takes::new(clock.clone()));
+    let stream = AnyAuthority::new(stream);
+    let opening = stream.opening();
     let service = {
         let (service, running) = (TowerToHyperService::new(service), running.clone());
-        let takes = takes.clone();
+        let (takes, opening) = (takes.clone(), opening.clone());
         service_fn(move |request| {
+            opening.finish();
             let (call, one) = (service.call(request), running.another());
             let takes = takes.clone();
             async move {
@@ -119,13 +126,17 @@ async fn one<S>(
             }
         })
     };
-    let connection = builder.serve_connection(TokioIo::new(AnyAuthority::new(stream)), service);
+    let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
     let ended = tokio::select! {
         biased;
         ended = gathered(&mut connection, running) => ended,
         () = takes.end() => {
             tracing::warn!("a client takes nothing of its answer: its connection ends");
+            return;
+        }
+        () = opening.missed(&*clock, settings.slow_clients) => {
+            tracing::debug!("a client does not begin to speak in time: its connection ends");
             return;
         }
         _ = stopped => {
@@ -145,7 +156,11 @@ async fn one<S>(
 
 /// Gives a service the body of a request as tonic knows it, its errors as statuses.
 #[derive(Clone)]
-struct FromWire<S>(S);
+struct FromWire<S> {
+    inner: S,
+    clock: Arc<dyn Clock>,
+    slow: Option<SlowClients>,
+}
 
 impl<S: Service<Request<Body>>> Service<Request<Incoming>> for FromWire<S> {
     type Response = S::Response;
@@ -153,10 +168,10 @@ impl<S: Service<Request<Body>>> Service<Request<Incoming>> for FromWire<S> {
     type Future = S::Future;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(cx)
+        self.inner.poll_ready(cx)
     }
 
     fn call(&mut self, request: Request<Incoming>) -> S::Future {
-        self.0.call(request.map(|body| Body::new(body.map_err(|e| error::status(&e)))))
+        self.inner.call(awaited(request, &self.clock, self.slow))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::SlowClients;
+
 /// How a connection is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -21,6 +23,8 @@ pub struct Settings {
     pub connect_timeout: Duration,
     /// How long a server that stops lets running calls finish.
     pub drain_timeout: Duration,
+    /// How long a server waits for what clients have to send; `None` waits for ever, and sets no timer.
+    pub slow_clients: Option<SlowClients>,
 }
 
 impl Settings {
@@ -35,6 +39,7 @@ impl Settings {
             connection_window_bytes: 2 << 20,
             connect_timeout: Duration::from_secs(5),
             drain_timeout: Duration::from_secs(1),
+            slow_clients: None,
         }
     }
 

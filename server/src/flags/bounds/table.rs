@@ -40,6 +40,13 @@ pub(super) static BOUNDS: &[Bound] = &[
         beyond: "wait",
     },
     Bound {
+        flag: "bound-slow-client-seconds",
+        what: "seconds for a client's handshake with its preface or first head, and for each 64 KiB of a request that is no stream; 0 for any",
+        takes: 0..=3600,
+        field: |limits| &mut limits.slow_client_seconds,
+        beyond: "the connection ends; the request is refused with `DeadlineExceeded`",
+    },
+    Bound {
         flag: "bound-answers-bytes",
         what: "bytes of answers to ranges that clients have not taken; answers of up to 64 KiB do not count",
         takes: 1..=3 * GIB,

@@ -22,6 +22,7 @@ mod script;
 mod services;
 mod side_by_side;
 mod size;
+mod slow_clients;
 mod sockets;
 mod tls;
 

@@ -46,7 +46,7 @@ impl World {
     }
 
     /// A client, and the end of its connection.
-    async fn client(&self) -> (SendRequest<Bytes>, JoinHandle<()>) {
+    pub(super) async fn client(&self) -> (SendRequest<Bytes>, JoinHandle<()>) {
         let (near, far): (DuplexStream, _) = tokio::io::duplex(64 << 10);
         assert!(self.pipes.listeners.lock().unwrap()[&server()].send(far).is_ok());
         let (client, connection) = h2::client::handshake(near).await.unwrap();
