@@ -238,6 +238,18 @@ mod tests {
     }
 
     #[test]
+    fn both_kinds_of_tokens_are_taken() {
+        assert!(started(&["--auth-token", "simple"], &[]).unwrap().warnings.is_empty());
+        let jwt = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1s";
+        let Started { flags, warnings } = started(&["--auth-token", jwt, "--name=a"], &[]).unwrap();
+        assert_eq!(flags.name, "a");
+        assert_eq!(
+            warnings,
+            [format!("--auth-token {jwt}: users and passwords are not built yet")]
+        );
+    }
+
+    #[test]
     fn flags_that_came_with_later_versions_are_taken() {
         let args = [
             "--raft-read-timeout=5s",

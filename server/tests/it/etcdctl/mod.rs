@@ -18,6 +18,7 @@ mod members;
 mod mixed;
 mod moves;
 mod pressure;
+mod quota;
 mod script;
 mod services;
 mod side_by_side;

@@ -1,0 +1,21 @@
+//! The smallest quota that anybody is known to set.
+
+use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
+
+/// etcd's end-to-end test of alarms gives a member 13 pages.
+#[test]
+fn an_empty_state_fits_into_a_quota_of_53248_bytes() {
+    if etcdctl_missing() {
+        return;
+    }
+    let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
+    cluster.start_member_with(0, &["--quota-backend-bytes=53248"]);
+    cluster.wait_until_serving();
+    for key in ["a", "b"] {
+        assert_eq!(cluster.etcdctl(&["put", key, "small"], ""), "OK\n");
+    }
+    assert_eq!(cluster.etcdctl(&["alarm", "list"], ""), "");
+    let large = "v".repeat(16 << 10);
+    let is_full = || cluster.etcdctl(&["put", "c", &large], "").contains("database space exceeded");
+    wait_until(is_full).expect("the quota is in force");
+}
