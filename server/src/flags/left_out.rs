@@ -4,6 +4,9 @@
 //! `etcd --help` of 3.4; `embed/config.go`, `AddFlags`, of 3.6 and 3.7 for what came later. In 3.6 many names lost the prefix
 //! `experimental-`; both spellings are known.
 
+#[cfg(test)]
+mod section;
+
 /// A flag that is not acted on.
 pub(super) struct LeftOut {
     pub(super) name: &'static str,
@@ -182,34 +185,15 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
 
 #[cfg(test)]
 mod tests {
-    use std::fmt::Write as _;
-
     use super::*;
 
     /// Write the page anew with `UPDATE_EXPECT=1`.
     #[test]
     fn the_page_lists_every_flag_that_is_not_acted_on() {
         let mut page = "# What `mettled` does not do as etcd does\n\n\
-            Written from `src/flags/left_out.rs` by a test.\n\n\
-            ## Flags\n\n\
-            These flags are taken, with and without `experimental-`, and not acted on. With the value in the second \
-            column nothing is said. Any other value is answered by a warning, or refused where it would do harm to \
-            pass it over.\n\n\
-            | flag | says nothing with | else |\n|---|---|---|\n"
+            Written from `src/flags/left_out.rs` by a test.\n\n"
             .to_owned();
-        for flag in LEFT_OUT {
-            let LeftOut { name, harmless, otherwise, .. } = flag;
-            let quiet = match *harmless {
-                "*" => "any value".to_owned(),
-                "" => "nothing".to_owned(),
-                value => format!("`{value}`"),
-            };
-            let told = match otherwise {
-                Warn(why) => format!("warning: {why}"),
-                Refuse(why) => format!("refused: {why}"),
-            };
-            writeln!(page, "| `--{name}` | {quiet} | {told} |").expect("a text takes all");
-        }
+        page += &section::flags();
         page += "\n## Clients\n\n\
             The services `v3lockpb.Lock` and `v3electionpb.Election` are not built. `etcdctl lock` and `etcdctl elect` need none of them: they use keys and leases.\n\n\
             There is no gRPC reflection, and messages are not compressed: etcd 3.4 has neither, and no client of etcd \
