@@ -52,7 +52,7 @@ enum Verb {
     Compare(compare::CompareArgs),
     /// Takes `mettled` to many keys, a large store, many watchers and long values, and writes server/SCALE.md
     Scale {
-        /// Parts among keys, scrambled, large, watchers, values, absence and leases; the rest of the page stays
+        /// Parts among keys, scrambled, large, watchers, values, absence, leases and connections; the rest of the page stays
         #[arg(long, value_name = "A,B")]
         parts: Option<String>,
     },

@@ -24,6 +24,11 @@ impl Process {
         self.0.status().unwrap().vmrss.expect("the member lives") * 1024
     }
 
+    /// Files and connections that are open.
+    pub(crate) fn descriptors(&self) -> usize {
+        self.0.fd_count().unwrap()
+    }
+
     /// The most bytes that were resident since [`Process::forget_peak`].
     pub(crate) fn peak(&self) -> u64 {
         self.0.status().unwrap().vmhwm.expect("the member lives") * 1024

@@ -1,4 +1,4 @@
-//! How far real `mettled` processes can be taken: many keys, large stores, watchers, long values, leases.
+//! How far real `mettled` processes can be taken: many keys, large stores, watchers, long values, leases, connections.
 //!
 //! `cargo ci scale` runs this, and writes `server/SCALE.md`.
 

@@ -3,6 +3,7 @@
 //! Two threads ask. One sends only the puts that are timed, so that no put waits for the client to read a list.
 
 mod absence;
+mod connections;
 mod keys;
 mod large;
 mod leases;
@@ -44,6 +45,8 @@ enum Part {
     Absence,
     /// Many leases
     Leases,
+    /// Many connections of clients
+    Connections,
 }
 
 impl Part {
@@ -56,6 +59,7 @@ impl Part {
             Part::Values => "values",
             Part::Absence => "absence",
             Part::Leases => "leases",
+            Part::Connections => "connections",
         }
     }
 
@@ -67,6 +71,7 @@ impl Part {
             Part::Values => values::BEYOND,
             Part::Absence => absence::BEYOND,
             Part::Leases => leases::BEYOND,
+            Part::Connections => connections::BEYOND,
         }
     }
 
@@ -81,6 +86,7 @@ impl Part {
             Part::Values => rows.attempt(rest, values::measure(setup, rows)),
             Part::Absence => rows.attempt(rest, absence::measure(setup, rows)),
             Part::Leases => rows.attempt(rest, leases::measure(setup, rows)),
+            Part::Connections => rows.attempt(rest, connections::measure(setup, rows)),
         };
         measuring.await;
     }
