@@ -8,7 +8,7 @@ use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_server}
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
 
-use super::Refusal;
+use super::{Refusal, SERVICES};
 use crate::node::Handle;
 use crate::planted;
 
@@ -23,9 +23,9 @@ impl Health {
     }
 }
 
-/// The server as a whole is asked for by the empty name; parts of it are not known.
+/// The empty name asks for the server as a whole. Each service is as healthy as the whole.
 fn known(request: &HealthCheckRequest) -> bool {
-    request.service.is_empty()
+    request.service.is_empty() || SERVICES.contains(&request.service.as_str())
 }
 
 fn response(serves: bool) -> HealthCheckResponse {

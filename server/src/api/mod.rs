@@ -38,12 +38,13 @@ use std::sync::Arc;
 
 use ::http::{Method, Request, Response, StatusCode};
 use axum::middleware::{Next, from_fn};
-use mettle_api::etcdserverpb::auth_server::AuthServer;
-use mettle_api::etcdserverpb::cluster_server::ClusterServer;
-use mettle_api::etcdserverpb::kv_server::KvServer;
-use mettle_api::etcdserverpb::lease_server::LeaseServer;
-use mettle_api::etcdserverpb::maintenance_server::MaintenanceServer;
-use mettle_api::health::health_server::HealthServer;
+use mettle_api::etcdserverpb::auth_server::{self, AuthServer};
+use mettle_api::etcdserverpb::cluster_server::{self, ClusterServer};
+use mettle_api::etcdserverpb::kv_server::{self, KvServer};
+use mettle_api::etcdserverpb::lease_server::{self, LeaseServer};
+use mettle_api::etcdserverpb::maintenance_server::{self, MaintenanceServer};
+use mettle_api::etcdserverpb::watch_server;
+use mettle_api::health::health_server::{self, HealthServer};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
@@ -73,6 +74,17 @@ pub(crate) const STREAMS: &[&str] = &[
     "/v3/watch",
     "/v3beta/lease/keepalive",
     "/v3beta/watch",
+];
+
+/// The names of the gRPC services in [`routes`].
+const SERVICES: [&str; 7] = [
+    auth_server::SERVICE_NAME,
+    cluster_server::SERVICE_NAME,
+    kv_server::SERVICE_NAME,
+    lease_server::SERVICE_NAME,
+    maintenance_server::SERVICE_NAME,
+    watch_server::SERVICE_NAME,
+    health_server::SERVICE_NAME,
 ];
 
 /// All services of a member, each call counted, and held to its deadline and to a size.

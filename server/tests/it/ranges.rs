@@ -43,7 +43,7 @@ fn all() -> pb::RangeRequest {
 }
 
 /// Runs `ask` with a member that has all keys, and room for two long answers.
-async fn serve(name: &str, ask: impl AsyncFnOnce(Channel)) {
+pub(crate) async fn serve(name: &str, ask: impl AsyncFnOnce(Channel)) {
     let mut config = config(free_addr(), free_addr());
     config.limits.watch.response_bytes = PIECE_BYTES;
     config.limits.answers_bytes = 8 * PIECE_BYTES;

@@ -66,7 +66,7 @@ async fn a_member_is_healthy_and_says_what_it_cannot_do() {
     assert_eq!(answer.status(), ServingStatus::Serving);
     let mut told = health.watch(whole).await.unwrap().into_inner();
     assert_eq!(told.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
-    let part = HealthCheckRequest { service: "etcdserverpb.Lease".into() };
+    let part = HealthCheckRequest { service: "v3lockpb.Lock".into() };
     assert_eq!(health.check(part).await.unwrap_err().code(), Code::NotFound);
     let enable = pb::AuthEnableRequest::default();
     let refused = AuthClient::new(channel).auth_enable(enable).await.unwrap_err();
