@@ -11,6 +11,7 @@
 //! - **Watch** is a stream of requests and a stream of answers over the hub of the `watch` room.
 //! - **Lease**: the log grants and ends leases; the leader knows what each has left.
 //! - The **gateway** translates JSON over HTTP into calls to these same services.
+//! - **Reflection** tells a client without protos which services and messages there are.
 //! - **Auth** says that it is not enabled. Its other calls are answered `Unimplemented`.
 
 mod answer;
@@ -27,6 +28,7 @@ mod long_answer;
 mod maintenance;
 mod metrics;
 mod range_stream;
+mod reflection;
 mod require_leader;
 mod room;
 mod short_way;
@@ -48,6 +50,7 @@ use mettle_api::health::health_server::{self, HealthServer};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
+use tonic_reflection::pb::{v1, v1alpha};
 use tower_layer::Layer as _;
 
 use crate::node::Handle;
@@ -77,7 +80,7 @@ pub(crate) const STREAMS: &[&str] = &[
 ];
 
 /// The names of the gRPC services in [`routes`].
-const SERVICES: [&str; 7] = [
+const SERVICES: [&str; 9] = [
     auth_server::SERVICE_NAME,
     cluster_server::SERVICE_NAME,
     kv_server::SERVICE_NAME,
@@ -85,6 +88,8 @@ const SERVICES: [&str; 7] = [
     maintenance_server::SERVICE_NAME,
     watch_server::SERVICE_NAME,
     health_server::SERVICE_NAME,
+    v1::server_reflection_server::SERVICE_NAME,
+    v1alpha::server_reflection_server::SERVICE_NAME,
 ];
 
 /// All services of a member, each call counted, and held to its deadline and to a size.
@@ -102,6 +107,7 @@ pub fn routes(
     let maintenance = MaintenanceServer::new(maintenance::Maintenance::new(node.clone()));
     let lease = LeaseServer::new(lease::Lease::new(node.clone()));
     let health = HealthServer::new(health::Health::new(node.clone()));
+    let reflection = reflection::service().max_decoding_message_size(limit);
     // JSON is made of whole answers.
     let routes = Routes::new(kv(false))
         .add_service(watch)
@@ -110,6 +116,8 @@ pub fn routes(
         .add_service(maintenance.max_decoding_message_size(limit))
         .add_service(AuthServer::new(auth::Auth::new(node.clone())))
         .add_service(health.max_decoding_message_size(limit))
+        .add_service(reflection::Alpha(reflection.clone()))
+        .add_service(reflection)
         .into_axum_router();
     // In base64 a value takes a third more.
     let limits = gateway::GatewayLimits {

@@ -10,6 +10,7 @@ mod health;
 mod panics;
 mod ports;
 mod ranges;
+mod reflection;
 mod rot;
 mod rpcs;
 mod strangers;

@@ -1,0 +1,193 @@
+//! gRPC reflection: a client without protos, such as grpcurl, asks which services and messages there are.
+//!
+//! Messages and stubs are those of tonic-reflection. Its service is not used: it spawns a task that the simulator cannot
+//! run, and it ends the stream at a name that it does not know.
+//!
+//! # Source
+//! gRPC's `reflection.proto`: a file comes with all that it imports, and an unknown name is answered within the stream.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::OnceLock;
+use std::task::{Context, Poll};
+
+use futures_util::{Stream, StreamExt as _};
+use http::Uri;
+use prost_reflect::{DescriptorPool, FileDescriptor};
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tonic::{Code, Request, Response, Status, Streaming};
+use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
+use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
+use tonic_reflection::pb::v1::server_reflection_server::{
+    ServerReflection, ServerReflectionServer,
+};
+use tonic_reflection::pb::{v1, v1alpha};
+use tower_service::Service;
+
+use super::SERVICES;
+use crate::platform::BoxFuture;
+
+/// The one method, in either version.
+const PATH: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+const ALPHA_PATH: &str = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
+
+/// Members alone speak it, on another port.
+const PEER_PACKAGE: &str = "mettle.peer.v1";
+
+/// The Reflection service of a member.
+pub(super) struct Reflection;
+
+/// Version 1.
+pub(super) fn service() -> ServerReflectionServer<Reflection> {
+    ServerReflectionServer::new(Reflection)
+}
+
+#[tonic::async_trait]
+impl ServerReflection for Reflection {
+    type ServerReflectionInfoStream =
+        Pin<Box<dyn Stream<Item = Result<v1::ServerReflectionResponse, Status>> + Send>>;
+
+    async fn server_reflection_info(
+        &self,
+        request: Request<Streaming<v1::ServerReflectionRequest>>,
+    ) -> Result<Response<Self::ServerReflectionInfoStream>, Status> {
+        Ok(Response::new(Box::pin(request.into_inner().map(|asked| asked.and_then(answer)))))
+    }
+}
+
+/// Version 1 under its earlier name. Both have the same messages.
+#[derive(Clone)]
+pub(super) struct Alpha(pub(super) ServerReflectionServer<Reflection>);
+
+impl NamedService for Alpha {
+    const NAME: &'static str = v1alpha::server_reflection_server::SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for Alpha {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Service::<http::Request<Body>>::poll_ready(&mut self.0, cx)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if request.uri().path() == ALPHA_PATH {
+            *request.uri_mut() = Uri::from_static(PATH);
+        }
+        self.0.call(request)
+    }
+}
+
+fn answer(asked: v1::ServerReflectionRequest) -> Result<v1::ServerReflectionResponse, Status> {
+    let Some(question) = &asked.message_request else {
+        return Err(Status::invalid_argument("the request asks nothing: set `message_request`"));
+    };
+    let Protos { files, symbols } = protos();
+    let told = match question {
+        MessageRequest::ListServices(_) => {
+            let service = SERVICES.map(|name| v1::ServiceResponse { name: name.to_owned() }).into();
+            MessageResponse::ListServicesResponse(v1::ListServiceResponse { service })
+        }
+        MessageRequest::FileByFilename(name) => {
+            files.get(name).map_or_else(|| not_found("file"), with_imports)
+        }
+        MessageRequest::FileContainingSymbol(name) => {
+            symbols.get(name).map_or_else(|| not_found("symbol"), with_imports)
+        }
+        // No message has extensions.
+        MessageRequest::FileContainingExtension(_) => not_found("extension"),
+        MessageRequest::AllExtensionNumbersOfType(name) if symbols.contains_key(name) => {
+            MessageResponse::AllExtensionNumbersResponse(v1::ExtensionNumberResponse {
+                base_type_name: name.clone(),
+                extension_number: Vec::new(),
+            })
+        }
+        MessageRequest::AllExtensionNumbersOfType(_) => not_found("type"),
+    };
+    Ok(v1::ServerReflectionResponse {
+        valid_host: asked.host.clone(),
+        original_request: Some(asked),
+        message_response: Some(told),
+    })
+}
+
+fn not_found(what: &str) -> MessageResponse {
+    MessageResponse::ErrorResponse(v1::ErrorResponse {
+        error_code: Code::NotFound.into(),
+        error_message: format!("{what} not found"),
+    })
+}
+
+/// The file first, and behind it each file that it needs.
+fn with_imports(file: &FileDescriptor) -> MessageResponse {
+    let mut files = vec![file.clone()];
+    let mut file_descriptor_proto = Vec::new();
+    while let Some(next) = files.get(file_descriptor_proto.len()).cloned() {
+        file_descriptor_proto.push(next.encode_to_vec());
+        for import in next.dependencies() {
+            if !files.contains(&import) {
+                files.push(import);
+            }
+        }
+    }
+    MessageResponse::FileDescriptorResponse(v1::FileDescriptorResponse { file_descriptor_proto })
+}
+
+/// The files that clients may ask for.
+struct Protos {
+    /// By their names.
+    files: BTreeMap<String, FileDescriptor>,
+    /// By the full name of all that they declare.
+    symbols: BTreeMap<String, FileDescriptor>,
+}
+
+/// The first question reads them.
+fn protos() -> &'static Protos {
+    static PROTOS: OnceLock<Protos> = OnceLock::new();
+    PROTOS.get_or_init(|| {
+        let mut pool = DescriptorPool::new();
+        for set in [mettle_api::DESCRIPTORS, v1::FILE_DESCRIPTOR_SET, v1alpha::FILE_DESCRIPTOR_SET]
+        {
+            pool.decode_file_descriptor_set(set).expect("the protos were compiled");
+        }
+        let mut files: BTreeMap<String, FileDescriptor> =
+            pool.files().map(|file| (file.name().to_owned(), file)).collect();
+        let mut symbols = symbols(&pool);
+        files.retain(|_, file| file.package_name() != PEER_PACKAGE);
+        symbols.retain(|_, file| file.package_name() != PEER_PACKAGE);
+        Protos { files, symbols }
+    })
+}
+
+fn symbols(pool: &DescriptorPool) -> BTreeMap<String, FileDescriptor> {
+    let mut symbols = BTreeMap::new();
+    let mut add = |name: &str, file: FileDescriptor| {
+        symbols.insert(name.to_owned(), file);
+    };
+    for service in pool.services() {
+        add(service.full_name(), service.parent_file());
+        for method in service.methods() {
+            add(method.full_name(), service.parent_file());
+        }
+    }
+    for message in pool.all_messages() {
+        add(message.full_name(), message.parent_file());
+        for field in message.fields() {
+            add(field.full_name(), message.parent_file());
+        }
+        for oneof in message.oneofs() {
+            add(oneof.full_name(), message.parent_file());
+        }
+    }
+    for choice in pool.all_enums() {
+        add(choice.full_name(), choice.parent_file());
+        for value in choice.values() {
+            add(value.full_name(), choice.parent_file());
+        }
+    }
+    symbols
+}
