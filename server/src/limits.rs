@@ -8,6 +8,9 @@ use std::time::Duration;
 /// Most bytes of the proposals of a member's clients that wait for their answers; more are refused at once.
 pub const PROPOSALS_BYTES_MAX: usize = 64 << 20;
 
+/// Most bytes of an answer that a call with gzip keeps, to compress it; a longer answer is not compressed.
+pub const GZIP_BYTES_MAX: usize = 4 << 20;
+
 /// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
 ///
 /// # Source

@@ -20,6 +20,7 @@ mod calls;
 mod cluster;
 mod convert;
 mod gateway;
+mod gzip;
 mod health;
 mod http;
 mod kv;
@@ -57,6 +58,7 @@ use crate::node::Handle;
 use crate::transport::{Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
 pub use calls::{Calls, Counted};
+pub use gzip::Gzip;
 pub use require_leader::RequireLeader;
 pub use short_way::ShortWay;
 pub use status::Refusal;
@@ -96,7 +98,7 @@ const SERVICES: [&str; 9] = [
 pub fn routes(
     node: &Handle,
     calls: &Arc<Calls>,
-) -> Counted<Deadline<RequireLeader<Limit<ShortWay>>>> {
+) -> Counted<Deadline<RequireLeader<Limit<Gzip<ShortWay>>>>> {
     // The layer refuses before tonic would, whose own limit has other words.
     let limit = node.config().max_request_bytes.saturating_add(OVERHEAD_BYTES);
     let kv = |may_be_long| {
@@ -133,6 +135,7 @@ pub fn routes(
         .fallback(unserved)
         .layer(from_fn(options));
     let routes = ShortWay::new(kv(true), Routes::from(routes).prepare());
+    let routes = Gzip::new(routes, limit);
     let routes = LimitLayer::new(limit, calls.received_bytes().clone()).layer(routes);
     let routes = RequireLeader::new(routes, node.clone());
     Counted::new(DeadlineLayer::new(clock.clone()).layer(routes), calls.clone(), clock.clone())

@@ -198,7 +198,9 @@ mod tests {
             The services `v3lockpb.Lock` and `v3electionpb.Election` are not built. `etcdctl lock` and `etcdctl elect` need none of them: they use keys and leases.\n\n\
             gRPC reflection (v1 and v1alpha) tells of this server's protos. Their fields have etcd's numbers and etcd's \
             names in JSON, but some are spelled otherwise: `id` for `ID`. `/metrics` does not count calls of reflection.\n\n\
-            Messages are not compressed. `/metrics` is not compressed either.\n\n\
+            A call that uses gzip gets its answers with gzip, as from a server of grpc-go. An answer of more than 4 MiB \
+            comes uncompressed, which gRPC allows for each message; RangeStream brings a long range in compressed \
+            pieces. `/metrics` is not compressed.\n\n\
             `lease list` has the order of ids. The leader of an etcd begins with the lease that ends first; here a \
             member answers from its own state, which does not know the ends.\n\n\
             Client certificates of X.509 version 1 are refused, and those of an authority itself (`CA:TRUE`).\n\n\

@@ -6,6 +6,7 @@
 mod boot;
 mod etcdctl;
 mod gateway;
+mod gzip;
 mod health;
 mod panics;
 mod ports;

@@ -38,7 +38,7 @@ fn kv(number: usize) -> KeyValue {
     }
 }
 
-fn all() -> pb::RangeRequest {
+pub(crate) fn all() -> pb::RangeRequest {
     pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() }
 }
 

@@ -9,7 +9,7 @@ use super::table::{BOUNDS, Bound};
 use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
-use crate::limits::PROPOSALS_BYTES_MAX;
+use crate::limits::{GZIP_BYTES_MAX, PROPOSALS_BYTES_MAX};
 
 const HEAD: &str = "# How much `mettled` takes at a time
 
@@ -67,7 +67,7 @@ fn with_own_flag(bound: &Bound) -> Row {
     (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
 }
 
-fn constants() -> [Row; 2] {
+fn constants() -> [Row; 3] {
     [
         (
             "bytes of proposals that wait for their answers",
@@ -80,6 +80,12 @@ fn constants() -> [Row; 2] {
             size(INFLIGHT_BYTES_MAX),
             String::new(),
             "the next message waits for an answer",
+        ),
+        (
+            "bytes of an answer that a call with gzip keeps, to compress it",
+            size(GZIP_BYTES_MAX),
+            String::new(),
+            "the answer is not compressed",
         ),
     ]
 }
