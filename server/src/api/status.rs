@@ -143,7 +143,8 @@ impl Refusal {
             Refusal::TooManyLearners => {
                 (FailedPrecondition, "etcdserver: too many learner members in cluster")
             }
-            Refusal::NotEnoughStarted => (FailedPrecondition, NOT_ENOUGH_STARTED),
+            // etcd declares FailedPrecondition for this text, but sends the text without a code.
+            Refusal::NotEnoughStarted => (Code::Unknown, NOT_ENOUGH_STARTED),
             Refusal::Unhealthy => (Unavailable, "etcdserver: unhealthy cluster"),
             Refusal::StreamSorted => (Code::Unimplemented, STREAM_SORTED),
             Refusal::StreamFiltered => (Code::Unimplemented, STREAM_FILTERED),
@@ -290,7 +291,7 @@ mod tests {
             FailedPrecondition: etcdserver: can only promote a learner member
             FailedPrecondition: etcdserver: can only promote a learner member which is in sync with leader
             FailedPrecondition: etcdserver: too many learner members in cluster
-            FailedPrecondition: etcdserver: re-configuration failed due to not enough started members
+            Unknown: etcdserver: re-configuration failed due to not enough started members
             Unavailable: etcdserver: unhealthy cluster
             Unimplemented: RangeStream does not support custom sort orders
             Unimplemented: RangeStream does not support revision filters
