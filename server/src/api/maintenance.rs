@@ -200,12 +200,11 @@ impl maintenance_server::Maintenance for Maintenance {
         request: Request<pb::DowngradeRequest>,
     ) -> Result<Response<pb::DowngradeResponse>, Status> {
         let request = request.into_inner();
-        let refusal = if request.action() == DowngradeAction::Cancel {
-            Refusal::NoDowngrade
-        } else if is_version(&request.version) {
-            Refusal::BadDowngradeTarget
-        } else {
-            Refusal::BadVersionFormat
+        let refusal = match DowngradeAction::try_from(request.action) {
+            Err(_) => Refusal::UnknownMethod,
+            Ok(DowngradeAction::Cancel) => Refusal::NoDowngrade,
+            Ok(_) if is_version(&request.version) => Refusal::BadDowngradeTarget,
+            Ok(_) => Refusal::BadVersionFormat,
         };
         Err(refusal.into())
     }

@@ -86,6 +86,8 @@ pub enum Refusal {
     BadDowngradeTarget,
     /// There is no downgrade to be cancelled.
     NoDowngrade,
+    /// An action of a downgrade that does not exist.
+    UnknownMethod,
     /// No answer from the cluster in time.
     Timeout,
     /// The member is stopping.
@@ -164,6 +166,7 @@ impl Refusal {
                 (InvalidArgument, "etcdserver: invalid downgrade target version")
             }
             Refusal::NoDowngrade => (FailedPrecondition, "etcdserver: no inflight downgrade job"),
+            Refusal::UnknownMethod => (Code::Unknown, "etcdserver: unknown method"),
             Refusal::Timeout => (Unavailable, "etcdserver: request timed out"),
             Refusal::Stopped => (Unavailable, "etcdserver: server stopped"),
             Refusal::TooManyRequests => (ResourceExhausted, "etcdserver: too many requests"),
@@ -226,7 +229,7 @@ mod tests {
     use super::Refusal;
 
     /// Clients match on these: change one only when etcd does.
-    const ALL: [Refusal; 37] = [
+    const ALL: [Refusal; 38] = [
         Refusal::EmptyKey,
         Refusal::KeyNotFound,
         Refusal::ValueProvided,
@@ -258,6 +261,7 @@ mod tests {
         Refusal::BadVersionFormat,
         Refusal::BadDowngradeTarget,
         Refusal::NoDowngrade,
+        Refusal::UnknownMethod,
         Refusal::Timeout,
         Refusal::Stopped,
         Refusal::TooManyRequests,
@@ -301,6 +305,7 @@ mod tests {
             InvalidArgument: etcdserver: wrong downgrade target version format
             InvalidArgument: etcdserver: invalid downgrade target version
             FailedPrecondition: etcdserver: no inflight downgrade job
+            Unknown: etcdserver: unknown method
             Unavailable: etcdserver: request timed out
             Unavailable: etcdserver: server stopped
             ResourceExhausted: etcdserver: too many requests

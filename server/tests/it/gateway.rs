@@ -71,6 +71,8 @@ fn questions(to: SocketAddr) {
     let refused = format!(r#"400 {{"error":"{target}","message":"{target}","code":3}}"#);
     let older = r#"{"action":"VALIDATE","version":"3.3.0"}"#;
     assert_eq!(ask(to, "/v3/maintenance/downgrade", older), refused);
+    let unknown = ask(to, "/v3/maintenance/downgrade", r#"{"action":7}"#);
+    assert!(unknown.contains("etcdserver: unknown method"), "{unknown}");
     let status = ask(to, "/v3/maintenance/status", "");
     assert!(status.contains(r#""storageVersion":"3.7.0""#), "{status}");
     assert!(status.ends_with(r#""downgradeInfo":{}}"#), "{status}");
