@@ -60,7 +60,7 @@ const PATHS: [(&str, &str, &str); 29] = [
     ("maintenance/status", "Maintenance", "Status"),
     ("maintenance/defragment", "Maintenance", "Defragment"),
     ("maintenance/downgrade", "Maintenance", "Downgrade"),
-    ("maintenance/hash", "Maintenance", "HashKV"),
+    ("maintenance/hash", "Maintenance", "Hash"),
     ("maintenance/hashkv", "Maintenance", "HashKV"),
     ("maintenance/snapshot", "Maintenance", "Snapshot"),
     ("maintenance/transfer-leadership", "Maintenance", "MoveLeader"),

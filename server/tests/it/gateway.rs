@@ -73,6 +73,11 @@ fn questions(to: SocketAddr) {
     assert_eq!(ask(to, "/v3/maintenance/downgrade", older), refused);
     let unknown = ask(to, "/v3/maintenance/downgrade", r#"{"action":7}"#);
     assert!(unknown.contains("etcdserver: unknown method"), "{unknown}");
+    for (path, is_of_keys) in [("/v3/maintenance/hash", false), ("/v3/maintenance/hashkv", true)] {
+        let hash = ask(to, path, "{}");
+        assert!(hash.contains(r#""hash":"#), "{hash}");
+        assert_eq!(hash.contains("compact_revision"), is_of_keys, "{hash}");
+    }
     let status = ask(to, "/v3/maintenance/status", "");
     assert!(status.contains(r#""storageVersion":"3.7.0""#), "{status}");
     assert!(status.ends_with(r#""downgradeInfo":{}}"#), "{status}");
