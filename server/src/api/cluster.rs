@@ -69,7 +69,9 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
-        let pb::MemberAddRequest { peer_urls, is_learner } = request.into_inner();
+        let pb::MemberAddRequest { mut peer_urls, is_learner } = request.into_inner();
+        // etcd sorts the URLs of a member that comes, but not those of a member that moves.
+        peer_urls.sort();
         let peer_addr = first_addr(&peer_urls)?;
         let now = self.node.platform().clock.wall().duration_since(SystemTime::UNIX_EPOCH);
         let id = Config::new_member_id(&peer_urls, now.unwrap_or_default().as_secs());

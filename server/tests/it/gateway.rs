@@ -137,6 +137,20 @@ async fn json_is_answered_as_etcd_answers_it() {
 }
 
 #[tokio::test]
+async fn the_urls_of_a_new_member_are_sorted() {
+    let add = |to| {
+        // The member serves once it has answered a write.
+        assert!(ask(to, "/v3/kv/put", r#"{"key":"Zm9v"}"#).starts_with("200"));
+        let learner =
+            r#"{"peerURLs":["http://127.0.0.1:2","http://127.0.0.1:1"],"isLearner":true}"#;
+        let mut added = String::new();
+        post(to, "/v3/cluster/member/add", learner).read_to_string(&mut added).unwrap();
+        assert!(added.contains(r#"["http://127.0.0.1:1","http://127.0.0.1:2"]"#), "{added}");
+    };
+    serve("sorted", |_| (), add).await;
+}
+
+#[tokio::test]
 async fn requests_of_json_are_bounded() {
     serve("crowd", |config| config.limits.client_streams = 2, crowd).await;
 }
