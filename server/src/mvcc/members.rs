@@ -46,7 +46,11 @@ impl Cluster {
         let known = |id: u64| members.get(&id).ok_or(Rejected::MemberNotFound);
         match &change.kind {
             MemberChangeKind::Add(added) => {
-                if members.contains_key(&added.id) || self.members.removed.contains(&added.id) {
+                // etcd does not find an id that was removed, whatever the change is.
+                if self.members.removed.contains(&added.id) {
+                    return Err(Rejected::MemberNotFound);
+                }
+                if members.contains_key(&added.id) {
                     return Err(Rejected::MemberExists);
                 }
                 check_urls(&members, added.id, &added.peer_urls)?;
@@ -216,7 +220,7 @@ mod tests {
         assert_eq!(twin, Err(Rejected::PeerUrlExists));
         changed(&mut cluster, MemberChangeKind::Remove(4)).unwrap();
         let back = changed(&mut cluster, MemberChangeKind::Add(record(4, false)));
-        assert_eq!(back, Err(Rejected::MemberExists));
+        assert_eq!(back, Err(Rejected::MemberNotFound));
         let gone = changed(&mut cluster, MemberChangeKind::Remove(4));
         assert_eq!(gone, Err(Rejected::MemberNotFound));
     }
@@ -246,7 +250,7 @@ mod tests {
         assert!(cluster.members.known.keys().eq([&2]));
         assert!(cluster.published.keys().eq([&2]));
         let back = changed(&mut cluster, MemberChangeKind::Add(record(3, false)));
-        assert_eq!(back, Err(Rejected::MemberExists), "others come back as new members");
+        assert_eq!(back, Err(Rejected::MemberNotFound), "others come back as new members");
         changed(&mut cluster, MemberChangeKind::Add(record(4, false))).unwrap();
     }
 
