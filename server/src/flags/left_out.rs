@@ -212,7 +212,13 @@ mod tests {
             `etcd_mvcc_db_total_size_in_use_in_bytes` is the metric to compare with it.\n\n\
             ## Downgrade\n\n\
             No older version reads this state: `etcdctl downgrade` answers `invalid downgrade target version` for every \
-            version.\n\n\
+            version. etcd 3.5 takes the version before its own, and etcd 3.4 does not know the call.\n\n\
+            ## Hashes and snapshots\n\n\
+            `Hash` and `HashKV` answer other numbers than etcd, which hashes the records of its bbolt file. Compare the \
+            numbers among the members of one cluster.\n\n\
+            A snapshot is written from the state while it is sent, so its bytes, its length and its pieces are not etcd's. \
+            As in etcd, it is a bbolt file, `remaining_bytes` counts down to 0, and the last piece is the SHA-256 of the \
+            file. The pieces name a `version`, which etcd 3.4 and 3.5 leave empty.\n\n\
             ## Members\n\n\
             `member add`, `remove`, `promote` and `update` take one change at a time, and answer as etcd does. What differs:\n\n\
             - As in etcd, members come and go only where enough voters have been connected to whoever is asked for 5 s. \
@@ -221,6 +227,8 @@ mod tests {
             - A founder that first starts after the cluster has begun asks whether it has lost its disk. \
             In a cluster of three, both others have to answer once; etcd's founder begins without them.\n\
             - A learner serves every request; etcd's serves serializable reads alone.\n\
+            - A learner stays a learner when `member update` moves it. etcd 3.4.23 and 3.5.1 list it as a voter from then on.\n\
+            - `member update` refuses malformed URLs. etcd does not check them, and crashes on an empty list.\n\
             - A leader that is removed hands leadership over first.\n\
             - A member that joins (`--initial-cluster-state existing`) asks the others until one knows it. It needs the peer \
             URLs of one running member in `--initial-cluster`, and its own.\n\n\

@@ -262,6 +262,9 @@ mod tests {
         changed(&mut cluster, MemberChangeKind::Add(record(4, true))).unwrap();
         let second = changed(&mut cluster, MemberChangeKind::Add(record(5, true)));
         assert_eq!(second, Err(Rejected::TooManyLearners));
+        let MemberRecord { peer_urls, peer_addr, .. } = record(5, true);
+        changed(&mut cluster, MemberChangeKind::Update { id: 4, peer_urls, peer_addr }).unwrap();
+        assert!(cluster.members.known[&4].is_learner, "a learner that moves gets no vote");
         changed(&mut cluster, MemberChangeKind::Promote(4)).unwrap();
         assert!(!cluster.members.known[&4].is_learner);
     }

@@ -25,6 +25,14 @@ pub(super) enum Answer {
     /// What is told of members and upkeep.
     Told(String),
     Refused(i32, String),
+    /// The answers to calls that belong together.
+    Several(Vec<Answer>),
+}
+
+impl From<Status> for Answer {
+    fn from(status: Status) -> Answer {
+        Answer::Refused(status.code().into(), status.message().to_owned())
+    }
 }
 
 pub(super) fn anonymous(header: &mut Option<pb::ResponseHeader>) {
@@ -89,10 +97,8 @@ pub(super) async fn ask(channel: &Channel, call: Call) -> Answer {
         Call::DeleteRange(request) => answer!(delete_range, request, DeleteRange),
         Call::Txn(request) => answer!(txn, request, Txn),
         Call::Compact(request) => answer!(compact, request, Compact),
-        Call::Other(other) => return ask_other(channel, other).await,
+        Call::Other(other) => return Box::pin(ask_other(channel, other)).await,
         lease => ask_of_leases(channel, lease).await,
     };
-    answer.unwrap_or_else(|status: Status| {
-        Answer::Refused(status.code().into(), status.message().to_owned())
-    })
+    answer.unwrap_or_else(Answer::from)
 }

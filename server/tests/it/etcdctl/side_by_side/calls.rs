@@ -156,7 +156,7 @@ pub(super) fn call() -> impl Strategy<Value = Call> {
         10 => delete_range().prop_map(Call::DeleteRange),
         40 => txn().prop_map(Call::Txn),
         12 => lease_call(),
-        3 => other().prop_map(Call::Other),
+        4 => other().prop_map(Call::Other),
         1 => (-1..REVISION_MAX, any::<bool>())
             .prop_map(|(revision, physical)| pb::CompactionRequest { revision, physical })
             .prop_map(Call::Compact),

@@ -2,6 +2,7 @@
 
 mod answers;
 mod calls;
+mod members;
 mod others;
 mod watches;
 
@@ -14,6 +15,7 @@ use proptest::test_runner::TestRunner;
 use super::cluster::{Cluster, Program, etcd_missing};
 use answers::{Answer, ask};
 use calls::{Call, call};
+use others::{Other, knows_downgrade};
 
 const CALLS: usize = 10_000;
 
@@ -29,8 +31,10 @@ async fn random_requests_are_answered_as_etcd_does() {
     let mut random = TestRunner::deterministic();
     let calls = call();
     let mut compacted = 0;
-    for number in 0..CALLS {
-        let call = calls.new_tree(&mut random).unwrap().current();
+    let has_downgrade = knows_downgrade(&channels[1]).await;
+    let drawn = std::iter::repeat_with(|| calls.new_tree(&mut random).unwrap().current());
+    let known = |call: &Call| has_downgrade || !matches!(call, Call::Other(Other::Downgrade(_)));
+    for (number, call) in drawn.filter(known).take(CALLS).enumerate() {
         let ours = ask(&channels[0], call.clone()).await;
         let theirs = ask(&channels[1], call.clone()).await;
         assert_eq!(ours, theirs, "call {number}: {call:#?}");

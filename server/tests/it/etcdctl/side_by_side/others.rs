@@ -1,64 +1,64 @@
-//! Calls about members and upkeep. Most of them ask for what cannot be: the cluster has one member, and keeps it.
+//! Calls about members and upkeep. Hashes and snapshots differ between the servers, so their form is compared.
 
 use std::fmt::Debug;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::etcdserverpb::request_op::Request;
 use mettle_server::transport::Channel;
 use proptest::prelude::*;
+use sha2::{Digest as _, Sha256};
 use tonic::{Response, Status};
 
-use super::answers::{Answer, ask};
+use super::answers::{Answer, anonymous, ask};
 use super::calls::{Call, lease_call, put, range, txn};
+use super::members::{Step, ask_of_members, steps};
 
-/// No member has this id.
-const NOBODY: u64 = 77;
+/// The first page of a bbolt file has this number behind its head of 16 bytes.
+const BBOLT_MAGIC: u32 = 0xed0c_daed;
 
 #[derive(Clone, Debug)]
 pub(super) enum Other {
-    Members,
-    Add(Vec<String>),
-    Remove,
-    Promote,
-    Update(Vec<String>),
+    Members(Vec<Step>),
     Status,
-    Hash {
+    Hash,
+    HashKv {
         revision: i64,
     },
+    Snapshot,
     Alarms(pb::AlarmType),
     /// The alarm is raised, calls are tried, and the alarm is disarmed.
     Alarmed(pb::AlarmType, Box<[Call; 3]>),
-    MoveLeader,
     Defragment,
+    Downgrade(pb::DowngradeRequest),
 }
 
 pub(super) fn other() -> impl Strategy<Value = Other> {
-    let urls = prop::sample::select(vec![vec![], vec![""], vec!["127.0.0.1:1"], vec!["http://x"]]);
-    let urls = urls.prop_map(|urls: Vec<&str>| urls.into_iter().map(str::to_owned).collect());
-    let urls = urls.boxed();
+    // etcd would really go back to the version before its own. The action 3 does not exist.
+    let versions = prop::sample::select(vec!["", "x", "3", "3.1", "3.1.0", "9.9.9"]);
+    let downgrade = (0..4_i32, versions)
+        .prop_map(|(action, version)| pb::DowngradeRequest { action, version: version.to_owned() });
     let kinds = vec![pb::AlarmType::None, pb::AlarmType::Nospace, pb::AlarmType::Corrupt];
     // etcd overlooks the puts of nested transactions when there is no space.
     let flat = || txn().prop_filter("nested", |txn| !is_nested(txn));
     let write = || prop_oneof![put().prop_map(Call::Put), flat().prop_map(Call::Txn)];
     let any = || prop_oneof![2 => write(), 1 => range().prop_map(Call::Range), 1 => lease_call()];
     prop_oneof![
-        Just(Other::Members),
-        urls.clone().prop_map(Other::Add),
-        Just(Other::Remove),
-        Just(Other::Promote),
-        urls.prop_map(Other::Update),
-        Just(Other::Status),
-        (-1..2500_i64).prop_map(|revision| Other::Hash { revision }),
-        prop::sample::select(kinds).prop_map(Other::Alarms),
-        [write(), write(), write()]
-            .prop_map(|calls| Other::Alarmed(pb::AlarmType::Nospace, Box::new(calls))),
-        [any(), any(), any()]
-            .prop_map(|calls| Other::Alarmed(pb::AlarmType::Corrupt, Box::new(calls))),
-        Just(Other::MoveLeader),
-        Just(Other::Defragment),
+        5 => steps().prop_map(Other::Members),
+        1 => Just(Other::Status),
+        1 => Just(Other::Hash),
+        1 => (-1..2500_i64).prop_map(|revision| Other::HashKv { revision }),
+        1 => Just(Other::Snapshot),
+        1 => prop::sample::select(kinds).prop_map(Other::Alarms),
+        1 => [write(), write(), write()]
+            .prop_map(|calls| Other::Alarmed(pb::AlarmType::Nospace, Box::new(calls)))
+            .boxed(),
+        1 => [any(), any(), any()]
+            .prop_map(|calls| Other::Alarmed(pb::AlarmType::Corrupt, Box::new(calls)))
+            .boxed(),
+        1 => Just(Other::Defragment),
+        3 => downgrade.prop_map(Other::Downgrade),
     ]
 }
 
@@ -71,7 +71,7 @@ fn is_nested(txn: &pb::TxnRequest) -> bool {
 fn told<T>(answer: Result<Response<T>, Status>, words: impl Fn(T) -> String) -> Answer {
     match answer {
         Ok(answer) => Answer::Told(words(answer.into_inner())),
-        Err(status) => Answer::Refused(status.code().into(), status.message().to_owned()),
+        Err(status) => Answer::from(status),
     }
 }
 
@@ -83,29 +83,32 @@ fn alarms(answer: pb::AlarmResponse) -> String {
     format!("{:?}", answer.alarms)
 }
 
-async fn ask_the_cluster(channel: &Channel, other: Other) -> Answer {
-    let mut client = ClusterClient::new(channel.clone());
-    let (id, is_learner) = (NOBODY, false);
-    match other {
-        Other::Members => {
-            let asked = pb::MemberListRequest { linearizable: true };
-            told(client.member_list(asked).await, |found| {
-                let kinds = found.members.iter().map(|member| (&member.name, member.is_learner));
-                format!("{:?}", kinds.collect::<Vec<_>>())
-            })
-        }
-        Other::Add(peer_urls) => {
-            told(client.member_add(pb::MemberAddRequest { peer_urls, is_learner }).await, nothing)
-        }
-        Other::Remove => told(client.member_remove(pb::MemberRemoveRequest { id }).await, nothing),
-        Other::Promote => {
-            told(client.member_promote(pb::MemberPromoteRequest { id }).await, nothing)
-        }
-        Other::Update(peer_urls) => {
-            told(client.member_update(pb::MemberUpdateRequest { id, peer_urls }).await, nothing)
-        }
-        other => unreachable!("{other:?} is about no member"),
+/// Takes a snapshot, and checks what etcd's tools need of its pieces. Answers the headers that the pieces have.
+async fn snapshot(client: &mut MaintenanceClient<Channel>) -> Result<Answer, Status> {
+    let mut stream = client.snapshot(pb::SnapshotRequest {}).await?.into_inner();
+    let mut pieces = Vec::new();
+    while let Some(piece) = stream.message().await? {
+        pieces.push(piece);
     }
+    let (sum, of_file) = pieces.split_last().expect("a snapshot has pieces");
+    let length: usize = of_file.iter().map(|piece| piece.blob.len()).sum();
+    let mut file = Vec::new();
+    for piece in of_file {
+        file.extend_from_slice(&piece.blob);
+        assert_eq!(piece.remaining_bytes, (length - file.len()) as u64, "of {length} bytes");
+    }
+    assert_eq!(file[16..20], BBOLT_MAGIC.to_le_bytes());
+    assert!(length.is_multiple_of(512), "etcdctl finds no checksum behind {length} bytes");
+    assert_eq!((sum.blob.to_vec(), sum.remaining_bytes), (Sha256::digest(&file).to_vec(), 0));
+    let mut headers: Vec<_> = pieces.iter().map(|piece| piece.header).collect();
+    headers.dedup();
+    Ok(Answer::Told(format!("{headers:?}")))
+}
+
+/// Whether the server knows the call Downgrade, which came with etcd 3.5.
+pub(super) async fn knows_downgrade(channel: &Channel) -> bool {
+    let status = MaintenanceClient::new(channel.clone()).status(pb::StatusRequest {}).await;
+    !status.unwrap().into_inner().version.starts_with("3.4.")
 }
 
 /// What a member answers.
@@ -120,7 +123,12 @@ pub(super) async fn ask_other(channel: &Channel, other: Other) -> Answer {
         Other::Status => told(client.status(pb::StatusRequest {}).await, |status| {
             format!("learner {}, errors {:?}", status.is_learner, status.errors)
         }),
-        Other::Hash { revision } => {
+        Other::Hash => told(client.hash(pb::HashRequest {}).await, |mut hash| {
+            anonymous(&mut hash.header);
+            format!("{:?}, has a hash: {}", hash.header, hash.hash != 0)
+        }),
+        Other::Snapshot => snapshot(&mut client).await.unwrap_or_else(Answer::from),
+        Other::HashKv { revision } => {
             let asked = pb::HashKvRequest { revision };
             told(client.hash_kv(asked).await, |hash| format!("{}", hash.compact_revision))
         }
@@ -133,12 +141,10 @@ pub(super) async fn ask_other(channel: &Channel, other: Other) -> Answer {
             }
             let disarmed = client.alarm(alarm(AlarmAction::Deactivate, kind)).await;
             answers.push(told(disarmed, alarms));
-            Answer::Told(format!("{answers:#?}"))
-        }
-        Other::MoveLeader => {
-            told(client.move_leader(pb::MoveLeaderRequest { target_id: NOBODY }).await, nothing)
+            Answer::Several(answers)
         }
         Other::Defragment => told(client.defragment(pb::DefragmentRequest {}).await, nothing),
-        other => ask_the_cluster(channel, other).await,
+        Other::Downgrade(asked) => told(client.downgrade(asked).await, |answer| answer.version),
+        Other::Members(steps) => Box::pin(ask_of_members(channel, steps)).await,
     }
 }
