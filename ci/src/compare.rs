@@ -16,7 +16,7 @@ pub(crate) struct CompareArgs {
     /// Another `mettled` than the one of this tree
     #[arg(long, value_name = "PATH")]
     server: Option<PathBuf>,
-    /// Only these among put, swap, range, grant, keep-alive, watch and snapshot
+    /// Only these among put, swap, range, grant, keep-alive, watch, snapshot and restore
     #[arg(long, value_name = "A,B")]
     work: Option<String>,
     /// Clusters of these sizes, instead of 1,3

@@ -90,22 +90,29 @@ impl Cluster {
         n
     }
 
-    /// Starts a member that does not run.
-    pub(crate) fn start_member(&mut self, n: usize) {
+    /// The flags that say who a member is.
+    pub(crate) fn identity(&self, n: usize) -> [String; 4] {
         let all = self.members.iter().enumerate();
         let initial: Vec<String> = all.map(|(n, m)| format!("m{n}=http://{}", m.peer)).collect();
+        [
+            format!("--name=m{n}"),
+            format!("--data-dir={}", self.data_dir(n).display()),
+            format!("--initial-advertise-peer-urls=http://{}", self.members[n].peer),
+            format!("--initial-cluster={}", initial.join(",")),
+        ]
+    }
+
+    /// Starts a member that does not run.
+    pub(crate) fn start_member(&mut self, n: usize) {
         let Member { client, peer, log, .. } = &self.members[n];
         let log = File::options().append(true).open(log).unwrap();
         let state = if n < self.founders { "new" } else { "existing" };
         let child = Command::new(&self.setup.server)
             .env_clear()
-            .arg(format!("--name=m{n}"))
-            .arg(format!("--data-dir={}", self.data_dir(n).display()))
+            .args(self.identity(n))
             .arg(format!("--listen-client-urls=http://{client}"))
             .arg(format!("--advertise-client-urls=http://{client}"))
             .arg(format!("--listen-peer-urls=http://{peer}"))
-            .arg(format!("--initial-advertise-peer-urls=http://{peer}"))
-            .arg(format!("--initial-cluster={}", initial.join(",")))
             .arg(format!("--initial-cluster-state={state}"))
             .args(&self.setup.flags)
             .stdin(Stdio::null())
@@ -139,7 +146,7 @@ impl Cluster {
         began.elapsed()
     }
 
-    async fn wait_until_serving(&mut self, n: usize) {
+    pub(crate) async fn wait_until_serving(&mut self, n: usize) {
         let began = Instant::now();
         let mut kv = KvClient::new(self.channel(n));
         let read = pb::RangeRequest { key: data::key(0), ..Default::default() };

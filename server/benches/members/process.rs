@@ -40,6 +40,13 @@ impl Process {
     }
 }
 
+/// Processor time of all children that have ended and were waited for. It grows in ticks of 10 ms.
+pub(crate) fn cpu_of_ended_children() -> Duration {
+    let stat = procfs::process::Process::myself().unwrap().stat().unwrap();
+    let ticks = stat.cutime + stat.cstime;
+    Duration::from_secs_f64(ticks as f64 / procfs::ticks_per_second() as f64)
+}
+
 /// What files take, in bytes.
 #[derive(Default)]
 pub(crate) struct Space {

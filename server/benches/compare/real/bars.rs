@@ -12,6 +12,11 @@ pub(crate) fn lines(rows: &[Row]) -> String {
     let is_single_put = |load: Load| load.work == Work::Put && load.clients == 1;
     let busy: Vec<&Row> = rows.iter().filter(|row| is_busy(row.load)).collect();
     let single: Vec<&Row> = rows.iter().filter(|row| is_single_put(row.load)).collect();
+    let cpu_of = |what: &str, works: &[Work]| {
+        let rows: Vec<&Row> = rows.iter().filter(|row| works.contains(&row.load.work)).collect();
+        let bar = format!("CPU of {what} at most 0.6 of etcd's");
+        line(&bar, &rows, Row::cpu_ratio, |ratio| ratio <= 0.6)
+    };
     [
         line("CPU at most 0.6 of etcd's", &busy, Row::cpu_ratio, |ratio| ratio <= 0.6),
         line("Calls at least 1.3 times etcd's", &busy, Row::calls_ratio, |ratio| ratio >= 1.3),
@@ -19,6 +24,9 @@ pub(crate) fn lines(rows: &[Row]) -> String {
         line("Median of one client's put at most etcd's", &single, Row::median_ratio, |ratio| {
             ratio <= 1.0
         }),
+        cpu_of("leases", &[Work::Grant, Work::KeepAlive]),
+        cpu_of("a snapshot", &[Work::Snapshot]),
+        cpu_of("a restore", &[Work::Restore]),
     ]
     .concat()
 }

@@ -42,6 +42,8 @@ pub(crate) enum Work {
     Watch,
     /// The whole store is sent, as for `etcdctl snapshot save`.
     Snapshot,
+    /// A data directory is made of that snapshot, as by `etcdctl snapshot restore`.
+    Restore,
 }
 
 impl Work {
@@ -54,11 +56,16 @@ impl Work {
             Work::KeepAlive => "lease keep-alive",
             Work::Watch => "event for 1,000 watchers",
             Work::Snapshot => "snapshot of 100 MB",
+            Work::Restore => "restore of 100 MB",
         }
     }
 
     pub(crate) fn has_one_client(self) -> bool {
-        matches!(self, Work::Watch | Work::Snapshot)
+        self == Work::Watch || self.needs_full_store()
+    }
+
+    pub(crate) fn needs_full_store(self) -> bool {
+        matches!(self, Work::Snapshot | Work::Restore)
     }
 }
 
@@ -156,7 +163,8 @@ impl Client {
                 latencies.extend(watchers.follow(&mut self.kv, put).await);
                 return;
             }
-            Work::Snapshot => snapshot::take(&mut self.maintenance).await,
+            Work::Snapshot => snapshot::take(&mut self.maintenance, std::io::sink()).await,
+            Work::Restore => unreachable!("a program restores, and no client asks for it"),
         }
         latencies.push(began.elapsed());
     }

@@ -3,6 +3,7 @@
 mod bars;
 mod lease;
 mod load;
+mod restore;
 mod snapshot;
 mod table;
 mod turns;
@@ -59,7 +60,7 @@ pub(crate) fn compare_all() {
     let mut tables: Vec<Table> = arguments.peer.iter().map(empty).collect();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (snapshots, calls): (Vec<Work>, Vec<Work>) =
-        arguments.work.iter().partition(|work| **work == Work::Snapshot);
+        arguments.work.iter().partition(|work| work.needs_full_store());
     for &members in arguments.members.iter().filter(|_| !calls.is_empty()) {
         runtime.block_on(compare(&arguments, members, &calls, &mut tables));
     }
@@ -104,19 +105,26 @@ async fn compare(arguments: &Arguments, members: usize, works: &[Work], tables: 
         clusters.push(Cluster::start(&setup, &name, members).await);
     }
     let duration = Duration::from_secs(arguments.seconds);
-    for &work in works {
-        if work == Work::Snapshot {
-            for cluster in &clusters {
-                snapshot::fill(cluster.channel(0)).await;
-            }
-            sleep(AT_REST_AFTER).await;
+    if works.iter().any(|work| work.needs_full_store()) {
+        for cluster in &clusters {
+            snapshot::fill(cluster.channel(0)).await;
         }
+        sleep(AT_REST_AFTER).await;
+    }
+    for &work in works {
         let counts = if work.has_one_client() { &[1][..] } else { &arguments.clients[..] };
         for &clients in counts {
             let load = Load { members, work, clients };
-            let figures = turns::measure(&clusters, load, duration).await;
+            let figures = if work == Work::Restore {
+                let mut tools = vec![Some(arguments.server.clone())];
+                tools.extend(arguments.peer.iter().map(|peer| restore::etcdctl_beside(peer)));
+                Box::pin(restore::measure(&mut clusters, &tools)).await
+            } else {
+                turns::measure(&clusters, load, duration).await.into_iter().map(Some).collect()
+            };
             for (table, &etcd) in tables.iter_mut().zip(&figures[1..]) {
-                let row = Row { load, mettled: figures[0], etcd };
+                let (Some(mettled), Some(etcd)) = (figures[0], etcd) else { continue };
+                let row = Row { load, mettled, etcd };
                 eprintln!("{row} etcd {}", table.version);
                 table.rows.push(row);
             }

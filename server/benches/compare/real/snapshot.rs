@@ -1,5 +1,7 @@
 //! Snapshots of a store that is the same in all servers.
 
+use std::io::Write;
+
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_server::transport::Channel;
@@ -7,7 +9,7 @@ use mettle_server::transport::Channel;
 use crate::members::data;
 
 /// 100 MB of values, each as long as a pod of Kubernetes.
-const VALUES: usize = 50_000;
+pub(crate) const VALUES: usize = 50_000;
 const VALUE_BYTES: usize = 2_000;
 
 /// Fills an empty store.
@@ -15,12 +17,13 @@ pub(crate) async fn fill(connection: Channel) {
     data::fill(connection, VALUES as u64, VALUE_BYTES, data::STRIDE).await;
 }
 
-/// Takes a snapshot as `etcdctl snapshot save` does, but for the file.
-pub(crate) async fn take(client: &mut MaintenanceClient<Channel>) {
+/// Takes a snapshot as `etcdctl snapshot save` does, and writes it to `file`.
+pub(crate) async fn take(client: &mut MaintenanceClient<Channel>, mut file: impl Write) {
     let mut pieces = client.snapshot(pb::SnapshotRequest {}).await.unwrap().into_inner();
     let mut bytes = 0;
     while let Some(piece) = pieces.message().await.unwrap() {
         bytes += piece.blob.len();
+        file.write_all(&piece.blob).unwrap();
     }
     assert!(bytes > VALUES * VALUE_BYTES, "{bytes} bytes are no whole snapshot");
 }

@@ -66,12 +66,13 @@ All servers run on one machine, with the clients. For a row each server is asked
 `mettled` is measured once for all tables. Ratios count, since machines differ.
 
 - **Work**: a `put` of a value of 256 bytes; Kubernetes' `compare and swap`, a transaction that writes unless somebody changed the key; a `linearizable range` of one key; a `lease grant`; a `lease keep-alive` on a stream of the client; a `snapshot of 100 MB`, in 50,000 values, as `etcdctl snapshot save` asks for it. Every answer is checked.
+- **Restore**: `mettled snapshot restore` beside `etcdctl snapshot restore`, each with the snapshot of its own server, once in each turn. The figures are those of the tool alone. The server is then started on the result, and its keys are counted. Syncs are not counted. The row is missing where no `etcdctl` lies beside the `etcd`.
 - **Watchers**: 1,000 watch one key, on 10 connections to the leader. One client puts 256 bytes, and puts again when all have their event. In this row each event counts as a call, and its latency runs from the sending of the put. Every event is checked.
 - **Clients**: they share four connections, which go to the members in turn. The first goes to the leader, so one client asks the leader.
 - **CPU**: processor time of all members together for a call. Below 1 the ratio is in our favour. What a server spends between its turns counts too.
 - **Calls**: above 1 the ratio is in our favour.
 - **Syncs**: how often the leader made its log durable, for a call. No server acknowledges a write that is not synced.
-- **Bars**: the first three below a table are for put, compare and swap, and range, at 16, 64 and 256 clients. A row that misses a bar stands as `work members/clients (ratio)`.
+- **Bars**: the first three below a table are for put, compare and swap, and range, at 16, 64 and 256 clients. The bar of leases is for all rows of grant and keep-alive. A row that misses a bar stands as `work members/clients (ratio)`.
 "
     );
     for Table { version, rows } in tables {

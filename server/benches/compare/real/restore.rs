@@ -1,0 +1,98 @@
+//! Each server's own tool makes a data directory of that server's own snapshot.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use rustix::process::Signal;
+
+use super::snapshot;
+use super::turns::{Figures, TURNS};
+use crate::members::cluster::Cluster;
+use crate::members::data;
+use crate::members::latencies::Latencies;
+use crate::members::process::cpu_of_ended_children;
+
+/// The `etcdctl` beside a program `etcd`; says so if there is none.
+pub(crate) fn etcdctl_beside(peer: &Path) -> Option<PathBuf> {
+    let etcdctl = peer.with_file_name("etcdctl");
+    if etcdctl.is_file() {
+        return Some(etcdctl);
+    }
+    eprintln!("no restore is measured beside {}: put its etcdctl beside it", peer.display());
+    None
+}
+
+/// A cluster of one member during the row.
+struct Restored<'a> {
+    cluster: &'a mut Cluster,
+    tool: &'a Path,
+    file: PathBuf,
+    cpu: Duration,
+    latencies: Vec<Duration>,
+}
+
+impl Restored<'_> {
+    /// Replaces the member's data by the snapshot. Only the tool is measured.
+    async fn turn(&mut self) {
+        self.cluster.end(0, Signal::KILL).await;
+        std::fs::remove_dir_all(self.cluster.data_dir(0)).unwrap();
+        let mut restore = Command::new(self.tool);
+        restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
+        restore.arg(&self.file).args(self.cluster.identity(0));
+        let (before, began) = (cpu_of_ended_children(), Instant::now());
+        let output = restore.output().unwrap();
+        self.latencies.push(began.elapsed());
+        self.cpu += cpu_of_ended_children().saturating_sub(before);
+        assert!(output.status.success(), "{restore:?} fails: {output:?}");
+        self.cluster.start_member(0);
+        self.cluster.wait_until_serving(0).await;
+        let keys = data::count(self.cluster.channel(0)).await;
+        assert_eq!(keys, snapshot::VALUES as u64, "keys after {restore:?}");
+    }
+
+    fn figures(self) -> Figures {
+        let took: Duration = self.latencies.iter().sum();
+        Figures {
+            calls_per_second: f64::from(TURNS) / took.as_secs_f64(),
+            cpu_us: self.cpu.as_secs_f64() * 1e6 / f64::from(TURNS),
+            latencies: Latencies::of(self.latencies),
+            syncs_per_call: 0.0,
+        }
+    }
+}
+
+/// Restores each cluster with its tool, once in each turn. Answers the figures in the order of the clusters; a cluster
+/// without a tool has no figures.
+pub(crate) async fn measure(
+    clusters: &mut [Cluster],
+    tools: &[Option<PathBuf>],
+) -> Vec<Option<Figures>> {
+    let mut servers = Vec::new();
+    for (cluster, tool) in clusters.iter_mut().zip(tools) {
+        let Some(tool) = tool.as_deref() else {
+            servers.push(None);
+            continue;
+        };
+        let path = cluster.data_dir(0).with_file_name("snapshot.db");
+        let file = File::create(&path).unwrap();
+        snapshot::take(&mut MaintenanceClient::new(cluster.channel(0)), &file).await;
+        // No tool is to wait for the disk to take the snapshot.
+        file.sync_all().unwrap();
+        let (cpu, latencies) = (Duration::ZERO, Vec::new());
+        servers.push(Some(Restored { cluster, tool, file: path, cpu, latencies }));
+    }
+    let mut order: Vec<usize> = (0..servers.len()).collect();
+    for _ in 0..TURNS {
+        for &n in &order {
+            if let Some(server) = &mut servers[n] {
+                Box::pin(server.turn()).await;
+            }
+        }
+        // A steady drift then favours nobody.
+        order.reverse();
+    }
+    servers.into_iter().map(|server| server.map(Restored::figures)).collect()
+}
