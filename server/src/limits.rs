@@ -76,6 +76,11 @@ pub struct Limits {
     /// # Source
     /// etcd `HealthInterval`.
     pub healthy_after: Duration,
+    /// The leader notes this often what leases have left, if that is more than this time.
+    ///
+    /// # Source
+    /// etcd `defaultLeaseCheckpointInterval`.
+    pub note_after: Duration,
     /// The state's own limits.
     pub store: StoreLimits,
     /// The watch hub's limits.
@@ -107,6 +112,7 @@ impl Default for Limits {
             scrub_after: Duration::from_mins(10),
             absence_max: Duration::from_mins(10),
             healthy_after: Duration::from_secs(5),
+            note_after: Duration::from_mins(5),
             store: StoreLimits::default(),
             watch: WatchLimits::default(),
         }

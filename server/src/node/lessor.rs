@@ -34,8 +34,6 @@ use crate::probe;
 const LOOK_AFTER: Duration = Duration::from_millis(500);
 /// Most ends of leases that are under way at a time.
 const ENDED_MAX: usize = 500;
-/// What longer leases have left is noted this often.
-const NOTE_AFTER: Duration = Duration::from_mins(5);
 /// Most words that are heard together.
 const HEARD_MAX: usize = 1024;
 
@@ -191,7 +189,8 @@ impl Lessor {
     /// Has the log note what long leases have left. Without a note the next leader begins anew, which is safe.
     fn note(&mut self) {
         let now = self.node.platform().clock.now();
-        if self.term == 0 || now < self.noted_at + NOTE_AFTER {
+        let note_after = self.node.config().limits.note_after;
+        if self.term == 0 || now < self.noted_at + note_after {
             return;
         }
         self.noted_at = now;
@@ -200,7 +199,7 @@ impl Lessor {
             .ends
             .iter()
             .map(|(id, (known, end))| (*id, *known, end.saturating_duration_since(now)));
-        let long = left.filter(|(.., left)| *left > NOTE_AFTER);
+        let long = left.filter(|(.., left)| *left > note_after);
         let noted = |(id, known, left): (i64, u64, Duration)| {
             let lease = store.lease(id).filter(|lease| lease.granted == known)?;
             Some((id, lease.mark(), left.as_secs() as i64))

@@ -9,6 +9,7 @@ mod deposed;
 mod hanging;
 mod held_back;
 mod last_word;
+mod long_lease;
 mod long_read;
 mod lost_answers;
 mod manners;
@@ -55,7 +56,8 @@ impl Attempt<'_> {
         let stalled = hanging::stall(run, client, &self.members()).await;
         self.recover(client, stalled).await?;
         self.make_room_again(client).await?;
-        self.stop_the_leader(client).await
+        self.stop_the_leader(client).await?;
+        self.pass_a_long_lease_on(client).await
     }
 
     /// The time to converge begins anew, and a put through each of these members succeeds.

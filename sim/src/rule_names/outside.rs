@@ -19,6 +19,7 @@ pub(super) const NAMES: &[&str] = &[
     "a member over its quota refuses puts and raises the alarm",
     "a member whose disk hangs does not say that it serves",
     "a minority knows that nobody leads",
+    "a new leader does not reset a lease",
     "a restored backup is served",
     "a saved snapshot is the store",
     "a snapshot outlives its connection",

@@ -19,6 +19,9 @@ use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, Host, MOVED_PEER_PORT, PEER_PORT, client_url};
 use crate::member::Member;
 
+/// A leader notes this often what long leases have left: a run does not last five minutes.
+pub const NOTE_AFTER: Duration = Duration::from_secs(10);
+
 /// Mettle's own server.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mettle;
@@ -220,6 +223,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
         scrub_after: Duration::from_secs(10),
         // Short, since whoever comes back later needs a snapshot.
         absence_max: Duration::from_secs(2),
+        note_after: NOTE_AFTER,
         store: StoreLimits {
             compaction_step_records: count(drawn.compaction_step),
             snapshot_chunk_bytes: count(drawn.chunk_bytes),

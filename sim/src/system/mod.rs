@@ -5,7 +5,7 @@
 
 mod mettle;
 
-pub use mettle::{Mettle, config};
+pub use mettle::{Mettle, NOTE_AFTER, config};
 
 use std::fmt;
 use std::net::SocketAddr;

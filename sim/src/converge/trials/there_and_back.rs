@@ -76,7 +76,8 @@ pub(super) async fn go(run: &RunContext, client: &mut Client, members: &[Member]
     join(renewals, offices).await;
 }
 
-async fn hand_over(run: &RunContext, client: &Client, from: Member, to: Member) {
+/// Asks a leader to hand over, and judges its answer.
+pub(super) async fn hand_over(run: &RunContext, client: &Client, from: Member, to: Member) {
     let began_ns = run.environment.now_ns();
     // Another may lead by now; then there is less to see.
     let order = client.hand_over(from, to, run.plan.traffic.deadline_ns);
