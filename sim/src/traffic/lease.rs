@@ -16,6 +16,9 @@ pub const LONGEST_TTL: u64 = 8;
 /// Of so many keys on leases that a client has seen, in their order, it takes one.
 const LEASED_KEYS: u64 = 4;
 
+/// One in so many leases has a negative id, which the API allows.
+const NEGATIVE_ONE_IN: i64 = 4;
+
 impl Draw<'_> {
     pub(super) fn lease(&mut self) -> Request {
         let known = self.seen.leases();
@@ -68,6 +71,8 @@ impl Draw<'_> {
     /// A new lease; at times one whose id is taken, or one for too long.
     fn grant(&mut self, draw: u64) -> LeaseGrantRequest {
         let id = 1 + self.stream.below(i64::MAX as u64) as i64;
+        // The sign follows from the number: a draw of its own would shift the draws behind it.
+        let id = if id % NEGATIVE_ONE_IN == 0 { -id } else { id };
         let ttl = 1 + self.stream.below(LONGEST_TTL) as i64;
         match (draw, self.seen.leases().first(), self.percent(20)) {
             (0, Some(&taken), _) => LeaseGrantRequest { id: taken, ttl },

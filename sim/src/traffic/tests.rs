@@ -44,6 +44,18 @@ fn a_client_repeats_itself_and_nobody_else() {
     assert_ne!(requests(7, one), requests(7, lane(1, 1)));
 }
 
+#[test]
+fn leases_have_ids_of_both_signs() {
+    let traffic = Traffic { weights: OpWeights { lease: 1, ..OpWeights::default() }, ..traffic() };
+    let mut generator = Generator::new(Streams::new(7), lane(1, 0), &traffic);
+    let seen = Seen::default();
+    let signs = (0..200).filter_map(|_| match generator.next_operation(&seen).request {
+        Request::LeaseGrant(grant) => Some(grant.id.signum()),
+        _ => None,
+    });
+    assert_eq!(signs.collect::<BTreeSet<_>>(), BTreeSet::from([-1, 1]));
+}
+
 fn values_of(operations: &[RequestOp], values: &mut Vec<Blob>) {
     for operation in operations {
         match operation {
