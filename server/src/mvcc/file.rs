@@ -90,6 +90,9 @@ pub(crate) fn begin_reading(
     let (state, _) = read_state(meta)?;
     let mut leases = Leases::default();
     for (id, sealed) in view.leases()? {
+        if planted!("X8") && id < 0 {
+            continue;
+        }
         leases.put(id, open_lease(id, &sealed)?);
     }
     Ok((Reader::new(view, state), Contents::new(leases)))

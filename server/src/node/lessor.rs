@@ -26,9 +26,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::{Fatal, Handle};
 use crate::command::{LeaseExpire, LeaseMark, LeaseNote, Proposable};
 use crate::consensus::types::Term;
+use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
-use crate::probe;
+use crate::{planted, probe};
 
 /// Between two looks for leases that ran out.
 const LOOK_AFTER: Duration = Duration::from_millis(500);
@@ -74,6 +75,8 @@ pub(crate) async fn run(node: Handle, mut words: mpsc::Receiver<Word>) -> Result
         proposed: FuturesUnordered::new(),
         confirmed: FuturesUnordered::new(),
         renewed: BTreeSet::new(),
+        inherited: 0,
+        looked_up: BTreeMap::new(),
         looked: Looked {
             applied: 0,
             is_behind: false,
@@ -139,6 +142,10 @@ struct Lessor {
     confirmed: FuturesUnordered<BoxFuture<'static, (bool, Vec<Ask>)>>,
     /// Leases in `confirmed`, and perhaps some that were.
     renewed: BTreeSet<i64>,
+    /// Only for the planted bug X4: leases up to this entry are older than the office.
+    inherited: u64,
+    /// Only for the planted bug X6: leases as they were before their renewals began to wait.
+    looked_up: BTreeMap<i64, Lease>,
     looked: Looked,
 }
 
@@ -167,6 +174,9 @@ impl Lessor {
     /// One that could not be ended is due at the next look.
     fn end_what_ran_out(&mut self, heard: &[Word]) {
         let (now, term, store) = (self.node.platform().clock.now(), self.term, self.node.store());
+        if planted!("X9") && store.installed() > 0 {
+            return;
+        }
         let due = self.ends.iter().filter(|(_, (_, end))| *end <= now);
         let asks = heard.iter().filter_map(|word| match word {
             Word::Asked(ask) if ask.renews => Some(ask.id),
@@ -179,9 +189,11 @@ impl Lessor {
         let as_known = |id: i64, known: u64| store.lease(id).filter(|lease| lease.granted == known);
         let seen = due.filter_map(|(id, (known, _))| Some((*id, as_known(*id, *known)?.mark())));
         let seen: Vec<_> = seen.take(ENDED_MAX.saturating_sub(self.ending.len())).collect();
+        let last = seen.last().copied().filter(|_| planted!("X10"));
         for (id, seen) in seen {
             probe!("lease ran out");
-            self.propose(LeaseExpire { id, seen, term }, vec![id], Vec::new());
+            let (named, seen) = last.unwrap_or((id, seen));
+            self.propose(LeaseExpire { id: named, seen, term }, vec![id], Vec::new());
             self.ending.insert(id, self.proposals);
         }
     }
@@ -200,6 +212,7 @@ impl Lessor {
             .iter()
             .map(|(id, (known, end))| (*id, *known, end.saturating_duration_since(now)));
         let long = left.filter(|(.., left)| *left > note_after);
+        let long = long.filter(|(_, known, _)| !planted!("X4") || *known > self.inherited);
         let noted = |(id, known, left): (i64, u64, Duration)| {
             let lease = store.lease(id).filter(|lease| lease.granted == known)?;
             Some((id, lease.mark(), left.as_secs() as i64))
@@ -227,8 +240,9 @@ impl Lessor {
     /// Each proposal names the mark that a lease had. So what was proposed before one that was answered has happened,
     /// or never will.
     fn learn(&mut self, Done { number, ids, is_known, asks }: Done) {
+        let asks_again = is_known || !planted!("X7");
         for id in &ids {
-            if self.ending.get(id) == Some(&number) {
+            if asks_again && self.ending.get(id) == Some(&number) {
                 self.ending.remove(id);
             }
             if is_known && self.unsure.get(id).is_some_and(|last| *last <= number) {

@@ -44,9 +44,14 @@ impl Lessor {
             let lease = store.lease(ask.id);
             let is_noted = lease.is_some_and(|lease| lease.remaining != 0);
             if ask.renews && lease.is_some() && (is_noted || self.unsure.contains_key(&ask.id)) {
+                if planted!("X6") {
+                    self.looked_up.extend(lease.map(|lease| (ask.id, lease)));
+                }
                 outlived.push(ask);
                 continue;
             }
+            let is_stale = planted!("X6") && ask.renews;
+            let lease = if is_stale { self.looked_up.remove(&ask.id).or(lease) } else { lease };
             let time = lease.map(|Lease { ttl, granted, .. }| {
                 let anew = (granted, now + seconds(ttl));
                 let known = self.ends.entry(ask.id).or_insert(anew);

@@ -31,6 +31,9 @@ impl Lessor {
         let now = self.node.platform().clock.now();
         let extension = self.node.config().election_timeout;
         self.noted_at = now;
+        if planted!("X4") {
+            self.inherited = self.node.store().applied().index;
+        }
         for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
             let left = if remaining > 0 { remaining } else { ttl };
             if planted!("M59") && self.ends.contains_key(&id) {
