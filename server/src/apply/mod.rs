@@ -109,6 +109,9 @@ fn apply_entry(
             if writer.admit(header.id) {
                 outcome.answers.push((header.id, apply_body(writer, body, mark.term)?));
                 outcome.events.extend(writer.end_request());
+                if planted!("X12") && matches!(outcome.answers.last(), Some((_, Err(_)))) {
+                    return Ok(());
+                }
             }
         }
     }
