@@ -174,6 +174,10 @@ pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>,
     put_in_place(disk).await?;
     store.tell_standing();
     let store = Arc::new(store);
+    if planted!("X13") {
+        let (new, old) = (Arc::clone(&store), shared.store().applied());
+        blocking(disk, move || new.commit_mark_early(old)).await?;
+    }
     let before = std::mem::replace(
         &mut *shared.store.write().expect("no holder panics"),
         Arc::clone(&store),

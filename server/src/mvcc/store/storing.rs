@@ -77,7 +77,7 @@ impl Store {
         Ok(memory.durable)
     }
 
-    /// Makes a mark durable ahead of the effects it speaks for (planted bug R1).
+    /// Makes a mark durable that is not the state's (planted bugs R1 and X13).
     pub(crate) fn commit_mark_early(&self, mark: AppliedMark) -> Result<(), StoreError> {
         let _storing = self.lock_storing();
         let mut memory = self.memory_mut()?;
