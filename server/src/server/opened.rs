@@ -218,6 +218,9 @@ async fn stored(
     let start = snapshot.index;
     let last = entries.last().map_or(start, |entry| entry.index);
     let stored = Stored { hard_state, snapshot, entries, applied: 0 };
+    if planted!("X16") && last < store.installed() {
+        return Ok(Stored { applied: applied.index, ..stored });
+    }
     let stored = stored.settle(applied.index, applied.term)?;
     assert_eq!(stored.applied, applied.index, "the core goes on where the state stands");
     if stored.snapshot.index != start {
