@@ -299,7 +299,9 @@ impl Hub {
                     let name = (*stream_id, *watch_id);
                     watcher.synced = false;
                     self.synced.remove(name, &watcher.request.range);
-                    self.unsynced.insert(name);
+                    if !planted!("X18") {
+                        self.unsynced.insert(name);
+                    }
                 }
             }
         }
