@@ -244,10 +244,14 @@ impl Hub {
             }
             shared.push(event);
         }
+        let mut waiting = self.progress_wanted.clone();
+        if planted!("X20") {
+            waiting.retain(|stream| told.keys().any(|name| name.0 == *stream));
+        }
         for (name, events) in told {
             self.tell(name, revision, events);
         }
-        for stream in self.progress_wanted.clone() {
+        for stream in waiting {
             self.answer_progress(stream);
         }
         self.recent.push((revision, shared), self.limits.recent_bytes);
