@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Cluster;
 use crate::command::{MemberChange, MemberChangeKind, MemberRecord, Rejected};
 use crate::consensus::MembershipChange;
+use crate::planted;
 
 /// The members, once one has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,6 +149,9 @@ impl Cluster {
                 known.entry(*id).and_modify(|member| {
                     member.peer_urls.clone_from(peer_urls);
                     member.peer_addr = *peer_addr;
+                    if planted!("X24") {
+                        member.is_learner = false;
+                    }
                 });
             }
             MemberChangeKind::Alone(own) => {
