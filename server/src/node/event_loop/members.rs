@@ -14,7 +14,7 @@ use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::node::Fatal;
 use crate::node::connections::carry_another;
 use crate::node::declared::others;
-use crate::probe;
+use crate::{planted, probe};
 
 /// A learner is in step when it holds so many hundredths of what the leader has.
 ///
@@ -146,7 +146,7 @@ impl EventLoop {
 
     fn is_in_step(&self, learner: NodeId) -> bool {
         let matched = self.core.matched(learner).unwrap_or(0);
-        matched * 100 >= self.core.last_index() * IN_STEP_PERCENT
+        matched * 100 >= self.core.last_index() * IN_STEP_PERCENT || matched == 0 && planted!("X25")
     }
 
     /// Has a learner that has caught up vote from now on, where the operator wants that.
