@@ -166,6 +166,11 @@ impl Hub {
                     self.advance(name, compacted);
                     continue;
                 }
+                if planted!("X35") && self.unsynced.len() > self.limits.sync_watchers {
+                    let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
+                    stream.push(name.1, self.revision, WatchBody::Compacted(compacted));
+                    continue;
+                }
                 probe!("compaction overtook a watcher");
                 let compacted = if planted!("M38") { 0 } else { compacted };
                 self.end(name.0, name.1, WatchBody::Compacted(compacted));
