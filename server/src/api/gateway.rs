@@ -208,7 +208,8 @@ mod tests {
 
     #[test]
     fn every_stream_of_requests_may_be_silent() {
-        let mut streams = Vec::new();
+        let reflection = [crate::api::reflection::PATH, crate::api::reflection::ALPHA_PATH];
+        let mut streams = Vec::from(reflection.map(str::to_owned));
         for service in descriptors().services().filter(|it| it.package_name() == "etcdserverpb") {
             let methods = service.methods().filter(MethodDescriptor::is_client_streaming);
             streams.extend(methods.map(|method| path(&method)));

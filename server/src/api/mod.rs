@@ -75,6 +75,8 @@ const OVERHEAD_BYTES: usize = 512 << 10;
 pub(crate) const STREAMS: &[&str] = &[
     "/etcdserverpb.Lease/LeaseKeepAlive",
     "/etcdserverpb.Watch/Watch",
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
     "/v3/lease/keepalive",
     "/v3/watch",
     "/v3beta/lease/keepalive",

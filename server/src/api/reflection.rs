@@ -30,8 +30,9 @@ use super::SERVICES;
 use crate::platform::BoxFuture;
 
 /// The one method, in either version.
-const PATH: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-const ALPHA_PATH: &str = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
+pub(super) const PATH: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+pub(super) const ALPHA_PATH: &str =
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
 
 /// Members alone speak it, on another port.
 const PEER_PACKAGE: &str = "mettle.peer.v1";
