@@ -215,7 +215,8 @@ impl Lessor {
         let long = long.filter(|(_, known, _)| !planted!("X4") || *known > self.inherited);
         let noted = |(id, known, left): (i64, u64, Duration)| {
             let lease = store.lease(id).filter(|lease| lease.granted == known)?;
-            Some((id, lease.mark(), left.as_secs() as i64))
+            // Rounded up: what the next leader gives on top may be less than a second.
+            Some((id, lease.mark(), left.as_nanos().div_ceil(1_000_000_000) as i64))
         };
         let remaining: Vec<(i64, LeaseMark, i64)> = long.filter_map(noted).collect();
         if !remaining.is_empty() {
