@@ -197,7 +197,10 @@ impl Stream for Answers {
 
 impl Drop for Answers {
     fn drop(&mut self) {
-        self.node.hub().lock().expect("no holder panics").close(self.stream);
+        // A second panic would abort the process, and hide the one that poisoned the lock.
+        if let Ok(mut hub) = self.node.hub().lock() {
+            hub.close(self.stream);
+        }
     }
 }
 
