@@ -34,6 +34,6 @@ pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T, StoreError>) -> Result
             .map(ToString::to_string)
             .or_else(|| panic.downcast_ref::<String>().cloned())
             .unwrap_or_default();
-        Err(StoreError::Corrupt(format!("redb panicked: {message}")))
+        Err(StoreError::Corrupt(format!("reading or writing it panicked: {message}")))
     })
 }
