@@ -137,11 +137,16 @@ impl Ledger {
         self.state().strikes.push((usize::MAX, span));
     }
 
-    /// The tail of its disk's latency held a member up for so long that no server could have answered in time.
+    /// Enters when the tail of a disk's latency held its member up for so long that no server could answer in time.
     #[cfg(madsim)]
-    pub fn stalled(&self, member: Member, from_ns: u64, to_ns: u64) {
-        let span = service::FaultSpan { end_ns: to_ns, ..strike::stalled(member, from_ns) };
-        self.state().strikes.push((usize::MAX, span));
+    pub fn stalled(&self, disks: &DiskHandle, members: u32) {
+        for member in Member::all(members) {
+            for stall in disks.with(member, |volume, _| volume.stalls().to_vec()) {
+                let span = strike::stalled(member, stall.start);
+                let span = service::FaultSpan { end_ns: stall.end, ..span };
+                self.state().strikes.push((usize::MAX, span));
+            }
+        }
     }
 
     /// A member is part of the cluster from now on, and does not vote yet.

@@ -292,11 +292,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         };
         let disks = &run.environment.disk;
         outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
-        for member in Member::all(plan.members) {
-            for stall in disks.with(member, |volume, _| volume.stalls().to_vec()) {
-                run.ledger.stalled(member, stall.start, stall.end);
-            }
-        }
+        run.ledger.stalled(disks, plan.members);
         outcome.strikes = run.ledger.strikes();
         let started = run.ledger.started().into_iter();
         outcome.newcomers = started
