@@ -2,7 +2,7 @@
 //!
 //! An answer shows every key of its range, unless the request filters by revision or asks for the
 //! count alone. If the limit cuts the answer short, an answer in ascending order of keys still shows
-//! every key up to its last. The replay compares the keys and `more` with the model's answer. So
+//! every key up to its last. The replay compares the keys with the model's answer. So
 //! in every order that it accepts, a key that is left out did not exist at the revision read.
 
 use super::key_timeline::KeyTimeline;
@@ -36,7 +36,9 @@ impl<'a> Listing<'a> {
         }
         let ascends =
             request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
-        let end = if answer.more {
+        // Some recordings lack `more`. An answer that fills its limit may be cut short.
+        let is_full = request.limit > 0 && answer.kvs.len() as i64 >= request.limit;
+        let end = if answer.more || is_full {
             // As the end of a span, the least key would mean all keys.
             let last = answer.kvs.last().filter(|last| ascends && last.key > request.key)?;
             &last.key

@@ -1,8 +1,8 @@
 //! Leases expire unwatched among lost puts, and only a read of a range shows which keys are gone.
 
 use mettle_checker::history::{
-    ErrorAnswer, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, Origin,
-    PutRequest, PutResponse, RangeRequest, Record, Request, Response, SortOrder,
+    ErrorAnswer, Field, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest,
+    Origin, PutRequest, PutResponse, RangeRequest, Record, Request, Response, SortOrder,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -28,6 +28,8 @@ fn all() -> RangeRequest {
 struct Recording {
     records: Vec<Record>,
     store: Store,
+    /// The recording does not say whether a range has more keys, as those of etcd's own tests.
+    lacks_more: bool,
 }
 
 impl Recording {
@@ -57,8 +59,10 @@ impl Recording {
     fn verdict(mut self, read: RangeRequest, short: i64) -> Verdict {
         let mut answer = self.store.now().range(&read);
         answer.header = Some(header(self.store.revision() - short));
+        answer.more &= !self.lacks_more;
         self.answer(Request::Range(read), Response::Range(answer));
-        let origin = Origin { start_revision: Some(1), ..Origin::default() };
+        let lacks = self.lacks_more.then_some(Field::More).into_iter().collect();
+        let origin = Origin { start_revision: Some(1), lacks, ..Origin::default() };
         let options = Options { steps: 100_000, ..Options::default() };
         check(&History { origin, records: self.records }, &options).verdict
     }
@@ -112,8 +116,8 @@ fn a_key_that_a_read_need_not_show_may_exist() {
         RangeRequest { max_create_revision: 4, ..all() },
         RangeRequest { range_end: "m".into(), ..all() },
     ];
-    for read in reads {
-        let mut recording = Recording::default();
+    for (read, lacks_more) in reads.iter().flat_map(|read| [(read, false), (read, true)]) {
+        let mut recording = Recording { lacks_more, ..Recording::default() };
         for key in ["a", "y", "z"] {
             recording.put(key, 0);
         }
