@@ -11,6 +11,9 @@ pub const PROPOSALS_BYTES_MAX: usize = 64 << 20;
 /// Most bytes of an answer that a call with gzip keeps, to compress it; a longer answer is not compressed.
 pub const GZIP_BYTES_MAX: usize = 4 << 20;
 
+/// Bytes of decompressed requests whose ends have not come. A few bytes on the wire can make a MiB.
+pub const INFLATED_BYTES_MAX: usize = 64 << 20;
+
 /// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
 ///
 /// # Source

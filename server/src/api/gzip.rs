@@ -18,6 +18,8 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
+use crate::limits::INFLATED_BYTES_MAX;
+use crate::peer::Allowance;
 use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
 use messages::{Way, recoded};
@@ -29,13 +31,15 @@ const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 #[derive(Clone)]
 pub struct Gzip<S> {
     inner: S,
-    request_bytes: usize,
+    /// What the requests of all calls may take once they are decompressed.
+    way_in: Way,
 }
 
 impl<S> Gzip<S> {
     /// A message of a request may have so many bytes once it is decompressed. The caller bounds its bytes on the wire.
     pub(super) fn new(inner: S, request_bytes: usize) -> Self {
-        Gzip { inner, request_bytes }
+        let room = Allowance::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
+        Gzip { inner, way_in: Way::In { bytes_max: request_bytes, room } }
     }
 }
 
@@ -58,7 +62,7 @@ where
         let Some(encoding) = encoding else { return Either::Left(self.inner.call(request)) };
         let answered: BoxFuture<'static, _> = if encoding == "gzip" {
             request.headers_mut().remove(ENCODING);
-            let way = Way::In { bytes_max: self.request_bytes };
+            let way = self.way_in.clone();
             let called = self.inner.call(request.map(|body| recoded(body, way)));
             Box::pin(async move { called.await.map(compressed) })
         } else {

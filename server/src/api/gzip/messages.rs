@@ -15,7 +15,9 @@ use http_body_util::{BodyExt as _, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::api::Refusal;
 use crate::limits::GZIP_BYTES_MAX;
+use crate::peer::{Allowance, Share};
 use crate::transport::PREFIX_BYTES;
 
 /// The first byte of a message.
@@ -26,17 +28,17 @@ const COMPRESSED: u8 = 1;
 const STEP_BYTES: usize = 64 << 10;
 
 /// Where the messages go.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) enum Way {
-    /// To a service, which takes messages of up to so many plain bytes.
-    In { bytes_max: usize },
+    /// To a service, which takes messages of up to `bytes_max` plain bytes. All calls share the `room` for those.
+    In { bytes_max: usize, room: Allowance },
     /// To a client.
     Out,
 }
 
 /// The same messages: decompressed on the way in, compressed on the way out.
 pub(super) fn recoded(body: Body, way: Way) -> Body {
-    let messages = Messages { body, way, held: BytesMut::new(), passing: 0 };
+    let messages = Messages { body, way, held: BytesMut::new(), passing: 0, share: None };
     Body::new(StreamBody::new(stream::try_unfold(messages, Messages::frame)))
 }
 
@@ -48,6 +50,8 @@ struct Messages {
     held: BytesMut,
     /// Bytes that are still to come of a message that is not changed.
     passing: usize,
+    /// The room of the last decompressed message. The service may keep that message until the body ends.
+    share: Option<Share>,
 }
 
 impl Messages {
@@ -96,8 +100,10 @@ impl Messages {
             return Ok(None);
         }
         let message = self.held.split_to(bytes).split_off(PREFIX_BYTES);
-        Ok(Some(match self.way {
-            Way::In { bytes_max } => decompress(&message, bytes_max).await?,
+        Ok(Some(match &self.way {
+            Way::In { bytes_max, room } => {
+                decompress(&message, *bytes_max, room, self.share.insert(room.nothing())).await?
+            }
             Way::Out => compress(&message).await,
         }))
     }
@@ -114,11 +120,16 @@ async fn compress(plain: &[u8]) -> Bytes {
     prefixed(COMPRESSED, encoder.finish().expect("the buffer grows"))
 }
 
-/// Stops at the first byte beyond `bytes_max`, however many more there are.
+/// Stops at the first byte beyond `bytes_max`, however many more there are. The `share` grows with the message.
 ///
 /// # Source
 /// grpc-go 1.59 (etcd 3.5) `rpc_util.go`, `recvAndDecompress`: both refusals, and that one byte.
-async fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Status> {
+async fn decompress(
+    compressed: &[u8],
+    bytes_max: usize,
+    room: &Allowance,
+    share: &mut Share,
+) -> Result<Bytes, Status> {
     let mut decoder = MultiGzDecoder::new(compressed).take((bytes_max as u64).saturating_add(1));
     let mut message = vec![0; PREFIX_BYTES];
     loop {
@@ -126,6 +137,7 @@ async fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Status
         let read = read.map_err(|error| {
             Status::internal(format!("grpc: failed to decompress the received message: {error}"))
         })?;
+        share.fill_from(room.take(read).ok_or(Refusal::TooManyRequests)?, room.bytes_max());
         if read < STEP_BYTES {
             break;
         }
@@ -157,6 +169,10 @@ mod tests {
         prefixed(PLAIN, vec![b'v'; PREFIX_BYTES + length])
     }
 
+    fn way_in(bytes_max: usize) -> Way {
+        Way::In { bytes_max, room: Allowance::new(1000) }
+    }
+
     /// Recodes a body whose frames have `cut` bytes.
     async fn recode(bytes: &[u8], cut: usize, way: Way) -> Result<Bytes, Status> {
         let frame = |piece: &[u8]| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(piece)));
@@ -172,13 +188,26 @@ mod tests {
             let compressed = recode(&plain, cut, Way::Out).await.unwrap();
             assert!(compressed.len() < plain.len());
             let mixed = [message(9), compressed].concat();
-            let back = recode(&mixed, cut, Way::In { bytes_max: 300 }).await.unwrap();
+            let back = recode(&mixed, cut, way_in(300)).await.unwrap();
             assert_eq!(back, [&message(9)[..], &plain[..]].concat());
-            let refused = recode(&mixed, cut, Way::In { bytes_max: 299 }).await.unwrap_err();
+            let refused = recode(&mixed, cut, way_in(299)).await.unwrap_err();
             assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
-            let torn = recode(&mixed[..mixed.len() - 1], cut, Way::In { bytes_max: 300 }).await;
+            let torn = recode(&mixed[..mixed.len() - 1], cut, way_in(300)).await;
             assert_eq!(torn.unwrap_err().code(), tonic::Code::Internal);
         }
+    }
+
+    #[tokio::test]
+    async fn requests_that_do_not_end_keep_their_room_and_the_next_is_refused() {
+        let (compressed, way) = (compress(&[0; 600]).await, way_in(600));
+        let frames = [Ok::<_, Status>(Frame::data(compressed.clone()))];
+        let endless = futures_util::StreamExt::chain(stream::iter(frames), stream::pending());
+        let mut first = recoded(Body::new(StreamBody::new(endless)), way.clone());
+        first.frame().await.unwrap().unwrap();
+        let refused = recode(&compressed, 1000, way.clone()).await.unwrap_err();
+        assert_eq!(refused.message(), "etcdserver: too many requests");
+        drop(first);
+        recode(&compressed, 1000, way).await.unwrap();
     }
 
     #[tokio::test]

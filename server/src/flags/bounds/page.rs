@@ -9,7 +9,7 @@ use super::table::{BOUNDS, Bound};
 use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
-use crate::limits::{GZIP_BYTES_MAX, PROPOSALS_BYTES_MAX};
+use crate::limits::{GZIP_BYTES_MAX, INFLATED_BYTES_MAX, PROPOSALS_BYTES_MAX};
 
 const HEAD: &str = "# How much `mettled` takes at a time
 
@@ -67,7 +67,7 @@ fn with_own_flag(bound: &Bound) -> Row {
     (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
 }
 
-fn constants() -> [Row; 3] {
+fn constants() -> [Row; 4] {
     [
         (
             "bytes of proposals that wait for their answers",
@@ -86,6 +86,12 @@ fn constants() -> [Row; 3] {
             size(GZIP_BYTES_MAX),
             String::new(),
             "the answer is not compressed",
+        ),
+        (
+            "bytes of decompressed requests whose ends have not come, on one address",
+            size(INFLATED_BYTES_MAX),
+            String::new(),
+            "`etcdserver: too many requests`",
         ),
     ]
 }
