@@ -126,10 +126,18 @@ impl Core {
         waiting.any(|message| message.body == MessageBody::VoteResponse { granted: true })
     }
 
-    /// Whether an election goes on that waits for disks: nobody is promised another one meanwhile.
-    pub(super) fn is_election_slow(&self) -> bool {
-        let is_candidate = matches!(self.role_state, RoleState::Candidate { .. });
-        self.is_vote_in_flight() || is_candidate && self.stall.patience_ticks > 0
+    /// Whether an election goes on that waits for disks: the `rival` is promised no other one meanwhile.
+    ///
+    /// A candidate does not make a rival wait that has refused it. The votes that it still hopes for may be those of
+    /// members that are gone, and then only the rival can win.
+    pub(super) fn is_election_slow(&self, rival: NodeId) -> bool {
+        let makes_wait = match &self.role_state {
+            RoleState::Candidate { votes, .. } => {
+                votes.get(&rival) != Some(&false) || planted!("S33", "S45")
+            }
+            _ => false,
+        };
+        self.is_vote_in_flight() || makes_wait && self.stall.patience_ticks > 0
     }
 
     /// Another member's vote came: the disks of the others are no slower than that.

@@ -48,7 +48,7 @@ impl Core {
         // A leader that asks for votes leads no more.
         let is_led = self.is_leader_alive() && message.from != self.leader;
         let leader = match message.body {
-            MessageBody::PreVote { .. } => return !is_led && !self.is_election_slow(),
+            MessageBody::PreVote { .. } => return !is_led && !self.is_election_slow(message.from),
             MessageBody::PreVoteResponse { granted: true } => return true,
             MessageBody::Vote { transfer, .. } => {
                 if is_led && !transfer {
