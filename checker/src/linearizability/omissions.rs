@@ -17,7 +17,7 @@ use crate::model::{KeyIndex, Span};
 /// An answer that shows all keys of a span.
 pub(super) struct Listing<'a> {
     /// The revision that was read.
-    at: i64,
+    pub(super) at: i64,
     span: Span,
     answer: &'a RangeResponse,
 }

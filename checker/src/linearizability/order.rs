@@ -9,7 +9,7 @@ use super::ops::Ops;
 use super::reasons::{self, Sentence};
 use super::replay::{Cause, Ending, Failure, Input, Placement, Replay};
 use super::watch_evidence::WatchEvidence;
-use super::{real_time, unplaced};
+use super::{omissions, real_time, unplaced};
 use crate::budget::Budget;
 use crate::history::Blob;
 use crate::model::{Scope, Store};
@@ -173,6 +173,11 @@ fn locals_lead(input: Input<'_, '_>) -> bool {
     let unseen: Vec<i64> = ops.holes().filter(|hole| is_unseen(*hole)).collect();
     if ops.goes_on || unseen.is_empty() {
         return false;
+    }
+    // A listing shows which keys a hole has deleted, and so which lease has expired.
+    let listings = omissions::listings(ops, observations::locals(ops));
+    if listings.last().is_some_and(|listing| listing.at >= unseen[0]) {
+        return true;
     }
     let mut leads = false;
     observations::each_of(ops, observations::locals(ops), |_, observation| {

@@ -101,6 +101,16 @@ fn keys_that_a_page_leaves_out_lead_the_search() {
 }
 
 #[test]
+fn keys_that_a_serializable_range_leaves_out_lead_the_search() {
+    let mut recording = expired();
+    let read = RangeRequest { key: "y".into(), ..Default::default() };
+    let mut answer = recording.store.now().range(&read);
+    answer.header = Some(header(recording.store.revision()));
+    recording.answer(Request::Range(read), Response::Range(answer));
+    assert_eq!(recording.verdict(RangeRequest { serializable: true, ..all() }, 0), Verdict::Legal);
+}
+
+#[test]
 fn more_expiries_than_revisions_are_refuted() {
     let verdict = expired().verdict(all(), 1);
     assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
