@@ -15,6 +15,7 @@ pub mod bolt;
 pub mod command;
 pub mod config;
 pub mod consensus;
+mod encoding;
 pub mod etcd_file;
 pub mod flags;
 pub mod identity;

@@ -5,12 +5,11 @@ use bytes::Bytes;
 
 use super::image::{PREFIX, VERSION, checksum_of_start};
 use super::{Body, Header, ProposalId};
+use crate::encoding;
 
 /// Bytes that an encoded header takes beside the user's name, at most: four numbers and a length.
 const HEADER_BYTES_MAX: usize = 5 * 10;
 
-/// Most bodies need no more: their buffer grows once.
-const USUAL_BODY_BYTES: usize = 512;
 /// Combining two checksums takes as long as reading this much once more.
 const COMBINED_BYTES_MIN: usize = 64 << 10;
 
@@ -29,9 +28,7 @@ impl Draft {
     /// Encodes a body that is proposed in this header's name; the id in it is ignored.
     pub fn new(header: Header, body: &Body) -> Draft {
         let body_at = PREFIX + HEADER_BYTES_MAX + header.user.len();
-        let mut start = Vec::with_capacity(body_at + USUAL_BODY_BYTES);
-        start.resize(body_at, 0);
-        let image = postcard::to_extend(body, start).expect("a command is plain bytes and numbers");
+        let image = encoding::behind(body_at, body);
         let body_crc = crc32c::crc32c(&image[body_at..]);
         Draft { header, image, body_at, body_crc }
     }
@@ -91,6 +88,7 @@ mod tests {
                 let header = Header { id, user: user.clone(), auth_revision: number };
                 let draft =
                     Draft::new(Header { id: ProposalId::default(), ..header.clone() }, body);
+                assert_eq!(draft.image.capacity(), draft.size(), "the bounds count the size");
                 let command = Command { header, body: body.clone() };
                 assert_eq!(draft.named(id), command.encode());
             }

@@ -12,9 +12,9 @@
 //! number of ten bytes, so its first byte is at least 0x80.
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 
 use super::{Body, Command, Header, MemberChange, ProposalId};
+use crate::encoding;
 
 /// The version that this program writes and reads.
 pub const VERSION: u8 = 2;
@@ -56,12 +56,8 @@ pub enum ImageError {
 impl Command {
     /// The bytes that the log carries.
     pub fn encode(&self) -> Bytes {
-        let (parts, plain) = ((&self.header, &self.body), "a command is plain bytes and numbers");
-        // The log keeps it for long, and counts its length: a buffer that grows would take up to twice that.
-        let len: usize = postcard::serialize_with_flavor(&parts, Size::default()).expect(plain);
-        let mut image = Vec::with_capacity(PREFIX + len);
-        image.extend([VERSION, 0, 0, 0, 0]);
-        let mut image = postcard::to_extend(&parts, image).expect(plain);
+        let mut image = encoding::behind(PREFIX, &(&self.header, &self.body));
+        image[0] = VERSION;
         let crc = checksum(&image);
         image[1..PREFIX].copy_from_slice(&crc.to_le_bytes());
         image.into()

@@ -3,12 +3,11 @@
 use std::fmt;
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
 use crate::command::KeyValue;
-use crate::planted;
+use crate::{encoding, planted};
 
 /// Names one change: the request's revision, and the change's place inside the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -116,6 +115,7 @@ impl<B> Record<B> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outline<'a> {
     pub(crate) revision: Revision,
+    #[serde(serialize_with = "crate::encoding::at_once")]
     pub(crate) key: &'a [u8],
     pub(crate) create_revision: i64,
     pub(crate) version: i64,
@@ -160,11 +160,7 @@ fn salt(revision: Revision) -> [u8; 12] {
 
 /// Writes a value with a CRC32C over the value and `salt`, which names its place.
 pub(crate) fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
-    let len: usize = postcard::serialize_with_flavor(value, Size::default())
-        .expect("values of ours always serialize");
-    let mut sealed = Vec::with_capacity(4 + len);
-    sealed.extend([0; 4]);
-    let mut sealed = postcard::to_extend(value, sealed).expect("values of ours always serialize");
+    let mut sealed = encoding::behind(4, value);
     let crc = crc32c::crc32c_append(crc32c::crc32c(salt), &sealed[4..]);
     sealed[..4].copy_from_slice(&crc.to_le_bytes());
     sealed

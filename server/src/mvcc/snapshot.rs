@@ -72,12 +72,14 @@ impl Section {
 #[derive(Serialize, Deserialize)]
 struct Chunk<'a> {
     last: bool,
+    #[serde(serialize_with = "crate::encoding::at_once")]
     piece: &'a [u8],
 }
 
 #[derive(Serialize, Deserialize)]
 struct Frame<'a> {
     revision: Revision,
+    #[serde(serialize_with = "crate::encoding::at_once")]
     sealed: &'a [u8],
 }
 

@@ -5,19 +5,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::Status;
 
-use crate::planted;
+use crate::{encoding, planted};
 
 /// Bytes of the checksum in front of a payload.
 const CRC_LEN: usize = 4;
-/// Bytes in which most payloads have room.
-const ROOM: usize = 256;
 
 /// A payload: a CRC32C (4 bytes, little-endian) over the postcard bytes behind it.
 pub(super) fn seal(message: &impl Serialize) -> Vec<u8> {
-    let mut payload = Vec::with_capacity(ROOM);
-    payload.extend([0; CRC_LEN]);
-    let mut payload =
-        postcard::to_extend(message, payload).expect("a message is plain bytes and numbers");
+    let mut payload = encoding::behind(CRC_LEN, message);
     let crc = crc32c::crc32c(&payload[CRC_LEN..]);
     payload[..CRC_LEN].copy_from_slice(&crc.to_le_bytes());
     payload

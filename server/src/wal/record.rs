@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Damage;
 use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
+use crate::encoding;
 use crate::identity::Life;
 
 /// The body of a batch as it is read.
@@ -35,7 +36,7 @@ pub(super) struct RecordRef<'a> {
 
 impl RecordRef<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("writing to memory does not fail")
+        encoding::behind(0, self)
     }
 }
 

@@ -122,8 +122,7 @@ impl Cutter {
     }
 
     pub(super) fn frame(&mut self, section: Section, body: &impl Serialize) {
-        let start = vec![section as u8, SECTION_VERSION];
-        let frame = postcard::to_extend(body, start).expect("values of ours always serialize");
+        let frame = crate::encoding::behind(0, &(section as u8, SECTION_VERSION, body));
         self.add(&frame);
     }
 
