@@ -1,4 +1,4 @@
-//! Mixes numbers for digests. Files and logs hold the results, so the way never changes.
+//! Mixes numbers for digests and hash tables. Files and logs hold digests, so the way never changes.
 
 /// One number that depends on all of these, and on their order. The constants are splitmix64's.
 pub(super) fn mixed<const N: usize>(numbers: [u64; N]) -> u64 {
@@ -8,4 +8,22 @@ pub(super) fn mixed<const N: usize>(numbers: [u64; N]) -> u64 {
         mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ mixed >> 31
     })
+}
+
+/// Hashes numbers that no client chooses, such as revisions, in a fraction of the time of SipHash.
+#[derive(Default)]
+pub(super) struct Mixer(u64);
+
+impl std::hash::Hasher for Mixer {
+    fn write(&mut self, bytes: &[u8]) {
+        for piece in bytes.chunks(8) {
+            let mut number = [0; 8];
+            number[..piece.len()].copy_from_slice(piece);
+            self.0 = mixed([self.0 ^ u64::from_le_bytes(number)]);
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
 }

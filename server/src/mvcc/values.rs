@@ -3,12 +3,13 @@
 //! A revision names one record for ever, so nothing here can be out of date. The bytes are bounded
 //! ([`StoreLimits::values_bytes`](crate::limits::StoreLimits::values_bytes)); what is wanted again stays.
 
-use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
+use super::mix::Mixer;
 use super::record::{Record, Revision};
 
 /// What a record costs beside its key and its value.
@@ -17,7 +18,7 @@ const RECORD_BYTES: usize = 200;
 const USUAL_BYTES: usize = 1 << 10;
 
 /// The same places in every process: which record goes first must not depend on chance.
-type Hasher = BuildHasherDefault<DefaultHasher>;
+type Hasher = BuildHasherDefault<Mixer>;
 
 /// Clones share what is kept.
 #[derive(Clone)]
