@@ -18,7 +18,8 @@ impl Store {
     ) -> Result<bool, StoreError> {
         self.check_whole()?;
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        self.storage().is_whole((from, upto.map_or(Bound::Unbounded, Bound::Included)))
+        let range = (from, upto.map_or(Bound::Unbounded, Bound::Included));
+        self.storage().parts().map_or(Ok(true), |parts| parts.is_whole(range))
     }
 
     /// Reads about so many bytes of records after `last`, in order of revision. Returns the last one that was
@@ -33,7 +34,9 @@ impl Store {
     ) -> Result<Option<Revision>, StoreError> {
         self.read(|view| {
             let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-            self.storage().forget_cached(from, bytes_max as u64)?;
+            if let Some(parts) = self.storage().parts() {
+                parts.forget_cached(from, bytes_max as u64)?;
+            }
             let (mut walk, mut bytes, mut read) = (Walk::after(last), 0, None);
             let scanned = view.records.scan(walk.rest(), &mut |revision, sealed| {
                 walk.meet(revision)?;

@@ -16,7 +16,7 @@ use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
 use super::readable::{Readable, Shown};
-use super::storage::{Storage, Ways, guarded};
+use super::storage::{Storage, guarded};
 use super::{Applies, Cluster, Lease, Opened, StoreError, Writer};
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
@@ -84,9 +84,9 @@ impl Store {
         &*self.storage
     }
 
-    /// Those of the backend that is open.
-    pub(crate) fn ways(&self) -> Ways {
-        self.storage.ways()
+    /// Whether the file lies in [parts](super::storage::Parts). The limits speak of a new state only.
+    pub(crate) fn has_parts(&self) -> bool {
+        self.storage.parts().is_some()
     }
 
     /// How much the store does at a time.

@@ -51,7 +51,7 @@ impl Shared {
     /// The same error, if it is not mended. It is to end the member.
     pub(crate) async fn mended(&self, met: Fatal) -> Result<(), Fatal> {
         let Fatal::Store(StoreError::Record { revision, .. }) = met else { return Err(met) };
-        let may_mend = self.store().ways().mends_records;
+        let may_mend = self.store().has_parts();
         if !may_mend || !self.findings.is_mended(revision).await {
             return Err(met);
         }

@@ -41,7 +41,7 @@ pub(super) async fn segment(
     let peers: Vec<NodeId> = members.filter(|id| *id != identity.member_id).collect();
     // The repair stays with this store, though a snapshot may take its place.
     let store = shared.store();
-    if peers.is_empty() || !store.ways().mends_records {
+    if peers.is_empty() || !store.has_parts() {
         return Ok(None);
     }
     let (damage, store) = reading(disk, move || (store.damage(after, bytes), store)).await;

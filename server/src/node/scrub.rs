@@ -35,13 +35,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     let Shared { platform, config, .. } = &*shared;
     let findings = &mut shared.findings.listen();
-    if !shared.store().ways().checks_values_at_start {
+    if shared.store().has_parts() {
         // The start has read no value, and the system has none in its cache.
         state(&shared, findings, FIRST_PAUSE).await?;
     }
     loop {
         rest(&shared, findings, config.limits.scrub_after).await?;
-        if !shared.store().ways().forgets_in_parts {
+        if !shared.store().has_parts() {
             let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
             let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
             file.forget_cached().await.map_err(cannot())?;

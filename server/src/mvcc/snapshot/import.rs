@@ -56,7 +56,7 @@ impl Import {
             let mut batch = Batch::default();
             batch.put(IMPORTING, &());
             storage.write(&batch, true)?;
-            let outlined = (!storage.ways().checks_values_at_start).then(Outlined::default);
+            let outlined = storage.parts().map(|_| Outlined::default());
             Ok(Import {
                 storage: Some(storage),
                 identity,

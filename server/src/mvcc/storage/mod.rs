@@ -4,13 +4,16 @@
 //! name. All of them are sealed ([`record::seal`]), so that no backend has to be
 //! trusted with what it gives back. It takes a [`Batch`] whole or not at all, and shows what it has as of one
 //! moment ([`ReadView`]). No type of a backend's library leaves the backend's room.
+//!
+//! A backend has to bring seven operations: `write`, `view` and `size`, and four that read a view. It may bring
+//! [`Parts`] too.
 
 mod guard;
+mod parts;
 mod redb;
 mod segments;
 mod summed;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -25,49 +28,15 @@ use crate::platform::StateFile;
 
 pub(crate) use guard::guarded;
 pub use guard::panics_are_caught;
+pub(crate) use parts::{Copied, Damaged, Parts};
 use redb::Redb;
 use segments::Segments;
 
 /// Every backend writes something here first.
 const BEGIN_BYTES: u64 = 8 << 10;
 
-/// What the users of a store have to know of its backend. The limits do not tell: they speak of a new state only.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ways {
-    /// A start reads every value, and checks it.
-    pub(crate) checks_values_at_start: bool,
-    /// [`Storage::forget_cached`] works. Else only the whole file can be dropped from the system's cache.
-    pub(crate) forgets_in_parts: bool,
-    /// [`Storage::copy_next`] and [`Storage::give_back`] work. Else only a new file is as small as it can be.
-    pub(crate) shrinks_in_place: bool,
-    /// [`Storage::damaged`] and [`Storage::mend`] work. Else only another state mends a damaged record.
-    pub(crate) mends_records: bool,
-}
-
-/// A damaged record, as its outline describes the whole one.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Damaged {
-    pub(crate) revision: Revision,
-    pub(crate) len: u32,
-    pub(crate) crc: u32,
-}
-
-/// What came of [`Storage::copy_next`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Copied {
-    /// The part of the file that ends with this revision.
-    Upto(Revision),
-    /// No part was left to copy.
-    Nothing,
-    /// The disk has no room for the copy.
-    NoRoom,
-}
-
 /// What keeps the state in a file. Dropping it closes the file.
 pub(crate) trait Storage: fmt::Debug + Send + Sync {
-    /// How this backend differs from others.
-    fn ways(&self) -> Ways;
-
     /// Writes a batch. It survives a power loss once this returns, if it is to be durable; else it may be lost
     /// with all that came after the last durable one.
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError>;
@@ -75,54 +44,9 @@ pub(crate) trait Storage: fmt::Debug + Send + Sync {
     /// What was written so far.
     fn view(&self) -> Result<Arc<dyn ReadView>, StoreError>;
 
-    /// Whether the file still holds what only a start reads of these records; with the last of them, of the whole
-    /// file. If not, the next durable batch mends it.
-    fn is_whole(&self, _range: ScanRange) -> Result<bool, StoreError> {
-        Ok(true)
-    }
-
-    /// Somebody walks over all records, and is about to read so many bytes of them. Has the system drop from its cache
-    /// the parts of the file that the walk enters then.
-    fn forget_cached(&self, _from: Bound<Revision>, _bytes: u64) -> Result<(), StoreError> {
-        Ok(())
-    }
-
-    /// A walk has met damage within so many bytes. Names all damaged records of the first part of the file that has
-    /// some, in order.
-    fn damaged(&self, _from: Bound<Revision>, _bytes: u64) -> Result<Vec<Damaged>, StoreError> {
-        Ok(Vec::new())
-    }
-
-    /// Copies that part, with these records in the place of the damaged ones. The caller has checked them.
-    fn mend(&self, _whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
-        Ok(Copied::Nothing)
-    }
-
-    /// Whether [`Storage::tidy`] has something to do.
-    fn is_untidy(&self) -> bool {
-        false
-    }
-
-    /// Takes one short step towards a file without space that nothing uses. Others read meanwhile. On a full disk
-    /// this and [`Storage::copy_next`] may make all batches durable that were written.
-    fn tidy(&self) -> Result<(), StoreError> {
-        Ok(())
-    }
-
-    /// Copies the next part of the file that holds removed records, without them. The old part is free after the next
-    /// durable batch. Others read meanwhile.
-    fn copy_next(&self, _from: Bound<Revision>) -> Result<Copied, StoreError> {
-        Ok(Copied::Nothing)
-    }
-
-    /// Whether much space would be free but for readers of earlier moments.
-    fn is_much_read(&self) -> Result<bool, StoreError> {
-        Ok(false)
-    }
-
-    /// Gives some free space back to the file system, and says how many bytes.
-    fn give_back(&self) -> Result<u64, StoreError> {
-        Ok(0)
+    /// What a backend can do whose file lies in parts.
+    fn parts(&self) -> Option<&(dyn Parts + 'static)> {
+        None
     }
 
     /// Closes the gaps in a file that was written just now. Nobody reads or writes meanwhile.

@@ -13,7 +13,7 @@ use redb::{
 };
 
 use self::backend::{Backend, Seen, is_damage};
-use super::{Batch, ReadView, ScanRange, Scanned, Storage, Visit, Ways, guarded};
+use super::{Batch, ReadView, ScanRange, Scanned, Storage, Visit, guarded};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::planted;
@@ -71,15 +71,6 @@ impl Drop for Redb {
 }
 
 impl Storage for Redb {
-    fn ways(&self) -> Ways {
-        Ways {
-            checks_values_at_start: true,
-            forgets_in_parts: false,
-            shrinks_in_place: false,
-            mends_records: false,
-        }
-    }
-
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
         self.seen.told(|| {
             let mut txn = self.db().begin_write()?;

@@ -56,7 +56,8 @@ impl Store {
     ) -> Result<Option<Damage>, StoreError> {
         self.check_whole()?;
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let found = guarded(|| self.storage.damaged(from, bytes_max as u64))?;
+        let Some(parts) = self.storage.parts() else { return Ok(None) };
+        let found = guarded(|| parts.damaged(from, bytes_max as u64))?;
         let (Some(first), Some(last)) = (found.first(), found.last()) else { return Ok(None) };
         let lacking = found.iter().map(|damaged| (damaged.revision, *damaged)).collect();
         Ok(Some(Damage {
@@ -98,7 +99,7 @@ impl Store {
         if !damage.has_all() {
             return Ok(false);
         }
-        match self.rearrange(|storage| storage.mend(&damage.whole))? {
+        match self.rearrange(|parts| parts.mend(&damage.whole))? {
             Copied::NoRoom => Ok(false),
             // A compaction may have removed that part meanwhile.
             Copied::Upto(_) | Copied::Nothing => self.flush().map(|_| true),

@@ -8,7 +8,7 @@ use std::ops::Bound;
 use super::Store;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
-use crate::mvcc::storage::{Copied, Storage};
+use crate::mvcc::storage::{Copied, Parts};
 
 /// The state becomes durable after so many copies. That frees their originals, and keeps each sync short.
 const COPIES_FOR_A_FLUSH: u64 = 8;
@@ -40,7 +40,7 @@ impl Shrinking {
 impl Store {
     /// Whether the file shrinks in place. If the limits want another backend, the state has to be written anew.
     pub(crate) fn shrinks_in_place(&self) -> bool {
-        self.ways().shrinks_in_place && !self.limits.is_redb
+        self.has_parts() && !self.limits.is_redb
     }
 
     /// The beginning.
@@ -61,7 +61,7 @@ impl Store {
                 self.before_copies(compacted, Bound::Unbounded)?
             }
             Shrinking::Copies { compacted, from, copies } => {
-                match self.rearrange(|storage| storage.copy_next(from))? {
+                match self.rearrange(|parts| parts.copy_next(from))? {
                     Copied::Upto(last) if last.main <= compacted => {
                         let (from, copies) = (Bound::Excluded(last), copies + 1);
                         if copies < COPIES_FOR_A_FLUSH {
@@ -83,12 +83,10 @@ impl Store {
             }
             Shrinking::WaitsToCopy { compacted, from } => self.before_copies(compacted, from)?,
             Shrinking::WaitsToGiveBack => self.before_giving_back()?,
-            Shrinking::GivesBack { left, had_room } => {
-                match self.with_storage(Storage::give_back)? {
-                    given if given == 0 || given >= left => Shrinking::Done { had_room },
-                    given => Shrinking::GivesBack { left: left - given, had_room },
-                }
-            }
+            Shrinking::GivesBack { left, had_room } => match self.with_parts(Parts::give_back)? {
+                given if given == 0 || given >= left => Shrinking::Done { had_room },
+                given => Shrinking::GivesBack { left: left - given, had_room },
+            },
             Shrinking::Done { .. } => shrinking,
         })
     }
@@ -99,7 +97,7 @@ impl Store {
         compacted: i64,
         from: Bound<Revision>,
     ) -> Result<Shrinking, StoreError> {
-        Ok(if self.with_storage(Storage::is_much_read)? {
+        Ok(if self.with_parts(Parts::is_much_read)? {
             Shrinking::WaitsToCopy { compacted, from }
         } else {
             Shrinking::Copies { compacted, from, copies: 0 }
@@ -108,7 +106,7 @@ impl Store {
 
     /// Space is given back once the originals of the last copies are free.
     fn before_giving_back(&self) -> Result<Shrinking, StoreError> {
-        Ok(if self.with_storage(Storage::is_much_read)? {
+        Ok(if self.with_parts(Parts::is_much_read)? {
             Shrinking::WaitsToGiveBack
         } else {
             Shrinking::GivesBack { left: self.storage.size(), had_room: true }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, MutexGuard};
 
 use super::Store;
-use crate::mvcc::storage::{ReadView, Storage, guarded};
+use crate::mvcc::storage::{Parts, ReadView, guarded};
 use crate::mvcc::unstored::Unstored;
 use crate::mvcc::{AppliedMark, StoreError};
 
@@ -30,32 +30,34 @@ impl Store {
 
     /// Whether the file has space that [`Store::tidy`] would win.
     pub fn is_untidy(&self) -> bool {
-        self.storage.is_untidy()
+        self.storage.parts().is_some_and(Parts::is_untidy)
     }
 
     /// Has the storage take one short step to win that space.
     pub fn tidy(&self) -> Result<(), StoreError> {
-        self.rearrange(Storage::tidy)
+        self.rearrange(Parts::tidy)
     }
 
-    /// Has the storage do what moves no record. Readers keep their view.
-    pub(super) fn with_storage<T>(
+    /// Has the storage do what moves no record. Readers keep their view. A file without parts does nothing.
+    pub(super) fn with_parts<T: Default>(
         &self,
-        work: impl FnOnce(&(dyn Storage + 'static)) -> Result<T, StoreError>,
+        work: impl FnOnce(&(dyn Parts + 'static)) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _storing = self.lock_storing();
         self.check_whole()?;
-        self.or_fail(guarded(|| work(&*self.storage)))
+        let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
+        self.or_fail(guarded(|| work(parts)))
     }
 
     /// Has the storage move what it holds. Readers go by the new places from then on.
-    pub(super) fn rearrange<T>(
+    pub(super) fn rearrange<T: Default>(
         &self,
-        work: impl FnOnce(&(dyn Storage + 'static)) -> Result<T, StoreError>,
+        work: impl FnOnce(&(dyn Parts + 'static)) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _storing = self.lock_storing();
         self.check_whole()?;
-        let done = guarded(|| Ok((work(&*self.storage)?, self.storage.view()?)));
+        let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
+        let done = guarded(|| Ok((work(parts)?, self.storage.view()?)));
         let (value, stored) = self.or_fail(done)?;
         let mut memory = self.memory_mut()?;
         memory.records = memory.records.after(0, stored);

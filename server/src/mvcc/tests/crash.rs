@@ -75,7 +75,7 @@ fn any_flipped_bit_is_found_or_harmless() {
             let opened = Store::open(damaged.file(), IDENTITY, limits);
             // redb reads all when it is opened. Segments leave the values to the scrubber's first pass.
             let scrubbed = opened.and_then(|store| {
-                if !store.ways().checks_values_at_start {
+                if store.has_parts() {
                     store.scrub(None, usize::MAX)?;
                 }
                 Ok(store)

@@ -88,7 +88,7 @@ fn a_state_stays_where_it_was_begun() {
         assert_eq!(store.state_hash().unwrap(), hash);
         let is_of_redb = disk.begins_with(b"redb");
         assert_eq!(is_of_redb, before);
-        assert_eq!(store.ways().checks_values_at_start, before);
+        assert_eq!(!store.has_parts(), before);
         // A copy goes where the limits say.
         let (_, chunks) = exported(&store).unwrap();
         let copy = Disk::default();

@@ -35,8 +35,7 @@ impl Repair<'_> {
     pub(super) async fn mends_records(&self, start: u64) -> Result<bool, Fatal> {
         let Some(store) = self.own_state(start).await? else { return Ok(false) };
         let store = Arc::new(store);
-        let is_mended =
-            if store.ways().mends_records { self.walk(&store).await } else { Ok(false) };
+        let is_mended = if store.has_parts() { self.walk(&store).await } else { Ok(false) };
         blocking(&self.platform.disk, move || drop(store)).await;
         match is_mended {
             Err(error) if error.is_corruption() => Ok(false),

@@ -31,7 +31,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
-use super::{Batch, Copied, Damaged, ReadView, ScanRange, Storage, Ways};
+use super::{Batch, Copied, Damaged, Parts, ReadView, ScanRange, Storage};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
@@ -94,15 +94,6 @@ impl Segments {
 }
 
 impl Storage for Segments {
-    fn ways(&self) -> Ways {
-        Ways {
-            checks_values_at_start: false,
-            forgets_in_parts: true,
-            shrinks_in_place: true,
-            mends_records: true,
-        }
-    }
-
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
         self.change(|state| state.write(batch, is_durable))
     }
@@ -111,6 +102,16 @@ impl Storage for Segments {
         Ok(self.state().tables())
     }
 
+    fn parts(&self) -> Option<&(dyn Parts + 'static)> {
+        Some(self)
+    }
+
+    fn size(&self) -> u64 {
+        self.size.load(Ordering::Relaxed)
+    }
+}
+
+impl Parts for Segments {
     fn is_whole(&self, range: ScanRange) -> Result<bool, StoreError> {
         let tables = self.state().tables();
         let mut is_whole = true;
@@ -178,10 +179,6 @@ impl Storage for Segments {
 
     fn give_back(&self) -> Result<u64, StoreError> {
         self.change(State::give_back)
-    }
-
-    fn size(&self) -> u64 {
-        self.size.load(Ordering::Relaxed)
     }
 }
 

@@ -13,7 +13,7 @@ use super::Segments;
 use super::space::{BLOCK, Extent, Space};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Record, Revision};
-use crate::mvcc::storage::{Batch, ReadView, ScanRange, Storage as _};
+use crate::mvcc::storage::{Batch, Parts as _, ReadView, ScanRange, Storage as _};
 use crate::mvcc::tests::cases;
 use crate::mvcc::tests::disk::Disk;
 

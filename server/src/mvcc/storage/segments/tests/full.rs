@@ -6,7 +6,7 @@ use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex};
 
 use super::{BLOCK, SEGMENT_BYTES, Segments, found, write};
-use crate::mvcc::storage::{Copied, Storage as _};
+use crate::mvcc::storage::{Copied, Parts as _, Storage as _};
 use crate::mvcc::tests::disk::Disk;
 use crate::platform::StateFile;
 
