@@ -21,8 +21,12 @@ use crate::members::latencies::Latencies;
 const CONNECTIONS: usize = 4;
 
 /// The thread that sends the puts that are timed.
-static TIMED: LazyLock<Runtime> =
-    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+static TIMED: LazyLock<Runtime> = LazyLock::new(own_thread);
+
+/// A runtime for clients that no other client is to hold up.
+pub(crate) fn own_thread() -> Runtime {
+    Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
+}
 
 /// When a put is sent.
 #[derive(Clone, Copy)]

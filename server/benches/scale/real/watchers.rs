@@ -1,10 +1,12 @@
 //! One member with watchers: very many, many of one key, and some that never read.
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use mettle_api::etcdserverpb as pb;
+use tokio::runtime::Runtime;
 
-use super::load::{Load, Pace, Puts};
+use super::load::{Load, Pace, Puts, own_thread};
 use super::rows::{Rows, mib, ms, seconds};
 use super::streams::{Events, follow};
 use crate::members::cluster::{Cluster, Setup};
@@ -20,6 +22,9 @@ const WATCHERS: usize = 100_000;
 const CONNECTIONS: usize = 100;
 const PREFIXES: usize = 10_000;
 const SLOW_READERS: usize = 300;
+
+/// The thread of the slow readers. On one thread with them, the watcher that reads would wait in the client.
+static SLOW: LazyLock<Runtime> = LazyLock::new(own_thread);
 
 pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
     rows.attempt("watchers", many(setup, rows)).await;
@@ -103,7 +108,8 @@ async fn slow_readers(setup: &Setup, rows: &Rows) {
     judge_delays("a watcher, no slow readers", tried, &puts, &events, rows);
     let mut slow = Vec::new();
     for _ in 0..SLOW_READERS {
-        slow.push(Watching::open(cluster.channel(0), vec![of_everything()]).await);
+        let opened = SLOW.spawn(Watching::open(cluster.channel(0), vec![of_everything()]));
+        slow.push(opened.await.unwrap());
     }
     process.forget_peak();
     let filling = "300 connections watch everything and never read; the first 5 s, in which their windows take 600 MiB";

@@ -6,6 +6,9 @@
 //!
 //! Where there is much to write, the streams take turns. Otherwise hundreds of them stand ahead of a put in the
 //! runtime's queue, at each of its steps.
+//!
+//! A client that never reads still takes what its window holds. A stream that has written more is *proven*. Proven
+//! streams have turns of their own, so they do not wait while hundreds of new streams fill their windows.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -35,26 +38,32 @@ const PIECE_BYTES: usize = 32 << 10;
 /// With so many bytes waiting in the hub, the streams take turns.
 const CROWDED_BYTES: usize = 64 << 10;
 
-/// So many streams have their turn at a time.
+/// A stream is proven after so many bytes. hyper's window takes 2 MiB, and grpc-go's begins with 64 KiB.
+pub(super) const PROVEN_BYTES: usize = 4 << 20;
+
+/// So many proven streams have their turn at a time, and as many others.
 pub(super) const TURNS: usize = 8;
 
 /// What the watch streams of one client address share to write their answers.
 pub(super) struct Writing {
     pub(super) ring: Ring,
     pub(super) turns: Semaphore,
+    proven_turns: Semaphore,
 }
 
 impl Writing {
     pub(super) fn new() -> Arc<Writing> {
-        Arc::new(Writing { ring: Ring::new(), turns: Semaphore::new(TURNS) })
+        let (turns, proven_turns) = (Semaphore::new(TURNS), Semaphore::new(TURNS));
+        Arc::new(Writing { ring: Ring::new(), turns, proven_turns })
     }
 
     /// Waits for the streams that came earlier, and then for all other tasks that are ready.
     ///
     /// A task of its own waits. So a body that nobody polls any more keeps no turn.
-    fn turn(self: Arc<Writing>) -> BoxFuture<'static, ()> {
+    fn turn(self: Arc<Writing>, is_proven: bool) -> BoxFuture<'static, ()> {
         let waiting = tokio::spawn(async move {
-            let _turn = self.turns.acquire().await.expect("nobody closes it");
+            let turns = if is_proven { &self.proven_turns } else { &self.turns };
+            let _turn = turns.acquire().await.expect("nobody closes it");
             tokio::task::yield_now().await;
         });
         Box::pin(async move {
@@ -85,12 +94,22 @@ pub(super) struct Pieces<S> {
     /// Why the answers have ended. The client is told after the last piece.
     end: Option<Status>,
     is_over: bool,
+    written_bytes: usize,
 }
 
 impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
     pub(super) fn new(answers: S, writing: Arc<Writing>) -> Pieces<S> {
         let rest = vec::IntoIter::default();
-        Pieces { answers, writing, first: None, rest, turn: None, end: None, is_over: false }
+        Pieces {
+            answers,
+            writing,
+            first: None,
+            rest,
+            turn: None,
+            end: None,
+            is_over: false,
+            written_bytes: 0,
+        }
     }
 
     /// The next answer, unless they have ended.
@@ -177,14 +196,17 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> http_body::Body for Piece
             }
             // The rest of a long answer is much to write too.
             if this.first.as_ref().is_none_or(|first| first.waiting_bytes >= CROWDED_BYTES) {
-                this.turn = Some(Arc::clone(&this.writing).turn());
+                let is_proven = this.written_bytes >= PROVEN_BYTES;
+                this.turn = Some(Arc::clone(&this.writing).turn(is_proven));
             }
         }
         if let Some(turn) = &mut this.turn {
             ready!(turn.as_mut().poll(cx));
             this.turn = None;
         }
-        Poll::Ready(Some(Ok(Frame::data(this.piece(cx)))))
+        let piece = this.piece(cx);
+        this.written_bytes += piece.len();
+        Poll::Ready(Some(Ok(Frame::data(piece))))
     }
 
     fn is_end_stream(&self) -> bool {

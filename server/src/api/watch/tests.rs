@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::pieces::{Answer, Pieces, TURNS, Writing};
+use super::pieces::{Answer, PROVEN_BYTES, Pieces, TURNS, Writing};
 use super::ring::{Part, Ring};
 use crate::command::KeyValue;
 use crate::mvcc::{Event, EventKind};
@@ -109,4 +109,19 @@ async fn a_stream_waits_for_its_turn_only_when_much_waits() {
     drop(taken);
     // The others came earlier, and nobody polls them.
     assert!(crowded[TURNS].frame().await.unwrap().unwrap().is_data());
+}
+
+#[tokio::test]
+async fn a_proven_stream_does_not_wait_for_new_ones() {
+    let writing = Writing::new();
+    let _taken = writing.turns.acquire_many(TURNS as u32).await.unwrap();
+    let long = Sharing::default().share(event(EventKind::Put, 2, PROVEN_BYTES), 1);
+    let mut proven = body(vec![answer(&[long], 0), answer(&[], 1 << 20)], &writing);
+    let mut pieces = 0;
+    for _ in 0..10 {
+        let frame = proven.frame().now_or_never().flatten();
+        pieces += usize::from(frame.is_some_and(|frame| frame.unwrap().is_data()));
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(pieces, 2);
 }
