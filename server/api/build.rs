@@ -17,6 +17,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = protox::compile(PROTOS, ["proto"])?;
     let descriptors = Path::new(&std::env::var("OUT_DIR")?).join("descriptors.bin");
     std::fs::write(descriptors, files.encode_to_vec())?;
-    tonic_prost_build::configure().build_transport(false).bytes(".").compile_fds(files)?;
+    tonic_prost_build::configure()
+        .build_transport(false)
+        .bytes(".")
+        .codec_path("crate::codec::SmallBuffers")
+        .compile_fds(files)?;
     Ok(())
 }

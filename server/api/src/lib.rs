@@ -4,6 +4,8 @@
 //! `bytes` fields are [`bytes::Bytes`](prost::bytes::Bytes). The code is made at build time from
 //! `proto/`; servers and clients both.
 
+mod codec;
+
 /// All protos, compiled: a `google.protobuf.FileDescriptorSet`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 

@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status};
 
 use super::answer::{header, read, trusted};
 use super::convert::Answer;
+use super::encoded::Encoded;
 use super::long_answer::LongAnswer;
 use super::range_stream::{self, Pieces};
 use super::room::{PATIENCE_WITH_PIECES, Room};
@@ -28,7 +29,7 @@ const SMALL_PARTS: u64 = 16;
 /// The KV service of a member.
 pub(super) struct Kv {
     node: Handle,
-    /// Whoever writes the responses can write long answers.
+    /// Whoever writes the responses can write long answers, and encoded ones.
     may_be_long: bool,
 }
 
@@ -50,7 +51,7 @@ impl Kv {
     }
 
     /// Reads a range once there is room for its answer; what lies in memory needs no other thread. Also says what the
-    /// response takes along for whoever writes it. If that is a long answer, the one here is empty.
+    /// response takes along for whoever writes it. If that is a long or an encoded answer, the one here is empty.
     async fn read_range(
         &self,
         request: RangeRequest,
@@ -69,25 +70,20 @@ impl Kv {
             }
             return Ok((found, along));
         }
-        let (asked, answers) = (request.clone(), node.answers().clone());
+        let (asked, reader, encodes) = (request.clone(), node.clone(), self.may_be_long);
         let long_bytes = LONG_PIECES * piece_bytes;
-        // Either the answer and its room, or how many bytes it will have.
+        // Either the answer and what it takes along, or how many bytes it will have.
         let looked = read(node, move |store| {
             let bytes = store.weigh(&asked)?;
             let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
-            let room = fits.then(|| Room::take(&answers, bytes)).flatten();
+            let room = fits.then(|| Room::take(reader.answers(), bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
-            Ok(store.range(&asked)?.map(|found| Ok((found, room))))
+            Ok(store.range(&asked)?.map(|found| Ok(with_room(&reader, found, room, encodes))))
         });
         let bytes = match looked.await? {
-            Ok((found, room)) => {
-                if let Some(room) = room {
-                    along.insert(room);
-                }
-                return Ok((found, along));
-            }
+            Ok(answer) => return Ok(answer),
             Err(bytes) => bytes,
         };
         if self.may_be_long && bytes > long_bytes && range_stream::check(&request).is_ok() {
@@ -114,6 +110,24 @@ impl Kv {
         }
         self.propose(request).await
     }
+}
+
+/// An answer, and what its response takes along. An answer that needs room is large enough to be encoded here.
+fn with_room(
+    node: &Handle,
+    mut found: RangeResponse,
+    room: Option<Room>,
+    encodes: bool,
+) -> (RangeResponse, Extensions) {
+    let mut along = Extensions::new();
+    if let Some(room) = room {
+        along.insert(room);
+        if encodes {
+            let header = header(node, found.revision);
+            along.insert(Encoded::of(&std::mem::take(&mut found).under(header)));
+        }
+    }
+    (found, along)
 }
 
 /// How many bytes etcd would propose for a request: it bounds those and not the request's own, so

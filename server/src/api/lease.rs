@@ -108,7 +108,8 @@ impl lease_server::Lease for Lease {
             } else {
                 Box::pin(pending())
             };
-        let start = (node, request.into_inner(), leader_lost);
+        // The stream moves these for each renewal, and tonic's decoder is large.
+        let start = (node, Box::new(request.into_inner()), leader_lost);
         let answers = stream::try_unfold(start, async |(node, mut asked, mut leader_lost)| {
             let answer = tokio::select! {
                 biased;

@@ -7,19 +7,16 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use http::{HeaderMap, HeaderValue};
-use http_body::Frame;
-use http_body_util::StreamBody;
 use mettle_api::etcdserverpb as pb;
 use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::Refusal;
 use super::answer::{header, read, read_on};
 use super::convert::Answer as _;
+use super::{Refusal, encoded};
 use crate::command::{KeyValue, RangeRequest, RangeResponse};
 use crate::mvcc::{Moment, Piece, Rest};
 use crate::node::Handle;
@@ -30,9 +27,6 @@ use crate::probe;
 /// # Source
 /// etcd `v3rpc/grpc.go`, `maxSendBytes`.
 const BYTES_MAX: usize = i32::MAX as usize;
-
-/// What follows a message that is whole: the status OK.
-const WHOLE: HeaderValue = HeaderValue::from_static("0");
 
 /// An answer of which the length is known, among the extensions of its response.
 #[derive(Clone)]
@@ -79,26 +73,19 @@ impl LongAnswer {
         last.count = count.unwrap_or_default();
         let header = header(&source.node, last.revision);
         let rest = last.under(header);
-        length += rest.encoded_len();
-        if length > BYTES_MAX {
-            return Err(too_long(length));
+        let whole = length + rest.encoded_len();
+        if whole > BYTES_MAX {
+            return Err(too_long(whole));
         }
         probe!("range answered while it is read");
-        let mut head = BytesMut::new();
-        head.put_u8(0);
-        head.put_u32(length as u32);
-        rest.encode(&mut head).expect("the buffer grows");
-        Ok(Some(LongAnswer { source, head: head.freeze() }))
+        Ok(Some(LongAnswer { source, head: encoded::beginning(&rest, length) }))
     }
 
     /// Reads the range for its keys, each piece when the client can take it.
     pub(super) fn into_body(self) -> Body {
         let pieces = self.source.pieces();
         let pieces = pieces.map_ok(|piece| Bytes::from(keys(piece.kvs).encode_to_vec()));
-        let message = stream::once(ready(Ok(self.head))).chain(pieces).map_ok(Frame::data);
-        let status = HeaderMap::from_iter([(Status::GRPC_STATUS, WHOLE)]);
-        let frames = message.chain(stream::once(ready(Ok(Frame::trailers(status)))));
-        Body::new(StreamBody::new(frames.map_err(Status::from)))
+        encoded::body(stream::once(ready(Ok(self.head))).chain(pieces))
     }
 }
 

@@ -19,6 +19,7 @@ mod auth;
 mod calls;
 mod cluster;
 mod convert;
+mod encoded;
 mod gateway;
 mod gzip;
 mod health;

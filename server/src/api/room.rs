@@ -12,6 +12,7 @@ use http_body_util::BodyExt as _;
 use tonic::body::Body;
 
 use super::Refusal;
+use super::encoded::Encoded;
 use super::long_answer::LongAnswer;
 use crate::node::Handle;
 use crate::peer::{Allowance, Share};
@@ -49,8 +50,8 @@ impl Room {
     }
 }
 
-/// Writes what a service left among the extensions of its response: a long answer, and room that is kept until the
-/// client has taken the answer.
+/// Writes what a service left among the extensions of its response: a long or an encoded answer, and room that is kept
+/// until the client has taken the answer.
 pub(super) fn written(mut response: Response<Body>) -> Response<Body> {
     let extensions = response.extensions_mut();
     if extensions.is_empty() {
@@ -60,7 +61,8 @@ pub(super) fn written(mut response: Response<Body>) -> Response<Body> {
     if room.is_some() || long.is_some() {
         extensions.insert(PATIENCE);
     }
-    let response = response.map(|body| long.map_or(body, LongAnswer::into_body));
+    let encoded = extensions.remove::<Encoded>().map(Encoded::into_body);
+    let response = response.map(|body| encoded.or(long.map(LongAnswer::into_body)).unwrap_or(body));
     match room {
         Some(room) => response.map(|body| Body::new(body.map_frame(move |frame| (frame, &room).0))),
         None => response,
