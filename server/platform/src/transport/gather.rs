@@ -1,156 +1,179 @@
-//! Lets a connection wait for whoever else is ready, so that what several tasks have to say leaves with one write.
+//! Runs a connection and all its calls in one task (docs/decisions/0034).
 //!
-//! The answers of a batch become ready together, each in a task of its own. The first of them wakes the connection,
-//! and a runtime that runs the task woken last would send it alone: a system call for each answer.
+//! hyper would give each call a task. These tasks share the connection's lock and move between processors, and the
+//! first answer of a batch leaves alone. Here all calls that are ready run first, and their answers leave with one write.
 
-use std::future::Future;
-use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use futures_util::task::AtomicWaker;
 
-#[expect(clippy::manual_async_fn, reason = "of an async fn, rustc cannot tell that it is Send")]
-/// Runs a connection; each time it is woken while several calls are `running`, all other tasks that are ready come first.
-pub(super) fn gathered<F>(connection: F, running: Running) -> impl Future<Output = F::Output> + Send
-where
-    F: Future<Output: Send> + Send,
-{
-    async move {
-        let mut connection = pin!(connection);
-        let call = Arc::new(Call::default());
-        let waker = Waker::from(Arc::clone(&call));
-        loop {
-            call.is_made.store(false, Ordering::Release);
-            let polled = connection.as_mut().poll(&mut Context::from_waker(&waker));
-            if let Poll::Ready(output) = polled {
-                return output;
-            }
-            std::future::poll_fn(|cx| call.poll(cx)).await;
-            if running.are_several() {
-                tokio::task::yield_now().await;
-            }
-        }
+use crate::BoxFuture;
+
+/// In a *round* the connection runs, and then its calls. After so many rounds other tasks come first.
+const ROUNDS_MAX: usize = 3;
+
+/// Bits of [`Due::bits`]: the connection was woken, a call was woken, the task runs and will see both.
+const CONNECTION: u8 = 1;
+const CALLS: u8 = 2;
+const RUNNING: u8 = 4;
+
+/// hyper's executor for one connection: it holds the calls that have not run yet.
+#[derive(Clone, Default)]
+pub(super) struct Arrived(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Arrived {
+    fn execute(&self, call: F) {
+        self.0.lock().expect("no holder panics").push(Box::pin(call));
     }
 }
 
-/// Wakes the task of a connection once, however often the connection is woken.
+/// The calls of one connection.
 #[derive(Default)]
-struct Call {
-    is_made: AtomicBool,
+pub(super) struct Calls {
+    arrived: Arrived,
+    running: FuturesUnordered<BoxFuture<'static, ()>>,
+}
+
+impl Calls {
+    pub(super) fn executor(&self) -> Arrived {
+        self.arrived.clone()
+    }
+
+    /// Runs the connection and the calls, until the connection ends.
+    pub(super) fn run_with<F: Future + Unpin>(
+        &mut self,
+        mut connection: F,
+    ) -> impl Future<Output = F::Output> {
+        let due = Arc::new(Due { bits: (CONNECTION | CALLS).into(), task: AtomicWaker::new() });
+        let [of_connection, of_calls] =
+            [CONNECTION, CALLS].map(|bit| Waker::from(Arc::new(Part { due: due.clone(), bit })));
+        poll_fn(move |cx| {
+            due.task.register(cx.waker());
+            due.bits.fetch_or(RUNNING, Ordering::AcqRel);
+            for _ in 0..ROUNDS_MAX {
+                let mut has_new = false;
+                if due.take(CONNECTION) {
+                    let polled =
+                        Pin::new(&mut connection).poll(&mut Context::from_waker(&of_connection));
+                    has_new = self.take_arrived();
+                    if polled.is_ready() {
+                        return polled;
+                    }
+                }
+                if due.take(CALLS) || has_new {
+                    let cx = &mut Context::from_waker(&of_calls);
+                    while self.running.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
+                }
+            }
+            if due.bits.fetch_and(!RUNNING, Ordering::AcqRel) != RUNNING {
+                cx.waker().wake_by_ref();
+            }
+            Poll::Pending
+        })
+    }
+
+    fn take_arrived(&mut self) -> bool {
+        let before = self.running.len();
+        self.running.extend(self.arrived.0.lock().expect("no holder panics").drain(..));
+        self.running.len() > before
+    }
+
+    /// Runs the calls that a connection has left. They read what came before the end, and then meet the end.
+    pub(super) async fn finish(mut self) {
+        while self.running.next().await.is_some() {}
+    }
+}
+
+/// Which parts of a task were woken.
+struct Due {
+    bits: AtomicU8,
     task: AtomicWaker,
 }
 
-impl Call {
-    fn poll(&self, cx: &Context<'_>) -> Poll<()> {
-        self.task.register(cx.waker());
-        if self.is_made.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+impl Due {
+    fn take(&self, bit: u8) -> bool {
+        self.bits.fetch_and(!bit, Ordering::AcqRel) & bit != 0
     }
 }
 
-impl Wake for Call {
+/// Wakes one part. A task that runs is not woken: the runtime would call another thread for it.
+struct Part {
+    due: Arc<Due>,
+    bit: u8,
+}
+
+impl Wake for Part {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_made.swap(true, Ordering::AcqRel) {
-            self.task.wake();
+        if self.due.bits.fetch_or(self.bit, Ordering::AcqRel) == 0 {
+            self.due.task.wake();
         }
-    }
-}
-
-/// Calls of a connection that are not answered yet.
-#[derive(Clone, Default)]
-pub(super) struct Running(Arc<AtomicUsize>);
-
-/// One of them.
-pub(super) struct One(Running);
-
-impl Running {
-    /// Counts a call until what is returned is dropped.
-    pub(super) fn another(&self) -> One {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        One(self.clone())
-    }
-
-    fn are_several(&self) -> bool {
-        self.0.load(Ordering::Relaxed) > 1
-    }
-}
-
-impl Drop for One {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests {
-    use std::sync::Mutex;
+    use std::future::pending;
+    use std::pin::pin;
+
+    use hyper::rt::Executor as _;
+    use tokio::sync::{mpsc, oneshot};
 
     use super::*;
 
-    /// What tasks have to say, and the connection that is to take it.
-    #[derive(Default)]
-    struct Said(Mutex<(usize, Option<Waker>)>);
-
-    impl Said {
-        fn say(&self) {
-            let mut said = self.0.lock().unwrap();
-            said.0 += 1;
-            if let Some(connection) = said.1.take() {
-                connection.wake();
+    #[tokio::test]
+    async fn answers_that_are_ready_together_leave_together() {
+        let mut calls = Calls::default();
+        let (executor, (answer, mut answers)) = (calls.executor(), mpsc::unbounded_channel());
+        let connection = pin!(async move {
+            let mut batch = Vec::new();
+            for _ in 0..10 {
+                let (answer, (reply, applied)) = (answer.clone(), oneshot::channel::<()>());
+                executor.execute(async move { answer.send(applied.await).unwrap() });
+                batch.push(reply);
             }
-        }
-
-        fn take(&self, cx: &Context<'_>) -> usize {
-            let mut said = self.0.lock().unwrap();
-            said.1 = Some(cx.waker().clone());
-            std::mem::take(&mut said.0)
-        }
+            tokio::spawn(async move { drop(batch) });
+            answers.recv_many(&mut Vec::new(), 100).await
+        });
+        assert_eq!(calls.run_with(connection).await, 10);
     }
 
-    /// Ten tasks speak. Returns how much the connection finds each time that it finds something.
-    async fn found(running: Running) -> Vec<usize> {
-        // By a worker, which runs the task woken last first.
-        tokio::spawn(found_by_worker(running)).await.unwrap()
+    #[tokio::test]
+    async fn a_busy_call_holds_up_neither_its_connection_nor_another_task() {
+        let mut calls = Calls::default();
+        calls.executor().execute(poll_fn(|cx| {
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }));
+        assert_eq!(calls.run_with(pin!(tokio::spawn(async { 7 }))).await.unwrap(), 7);
     }
 
-    async fn found_by_worker(running: Running) -> Vec<usize> {
-        let said = Arc::new(Said::default());
-        let mut found = Vec::new();
-        let connection = {
-            let said = Arc::clone(&said);
-            std::future::poll_fn(move |cx| {
-                let taken = said.take(cx);
-                found.extend((taken > 0).then_some(taken));
-                let is_all = found.iter().sum::<usize>() == 10;
-                if is_all { Poll::Ready(std::mem::take(&mut found)) } else { Poll::Pending }
-            })
-        };
-        let connection = tokio::spawn(gathered(connection, running));
-        tokio::task::yield_now().await;
-        for _ in 0..10 {
-            let said = Arc::clone(&said);
-            tokio::spawn(async move { said.say() });
-        }
-        connection.await.unwrap()
+    #[tokio::test]
+    async fn a_call_that_comes_with_the_end_still_runs() {
+        let mut calls = Calls::default();
+        let (executor, (ran, mut has_run)) = (calls.executor(), oneshot::channel());
+        let call = async move { ran.send(()).unwrap() };
+        calls.run_with(pin!(async move { executor.execute(call) })).await;
+        calls.finish().await;
+        assert!(has_run.try_recv().is_ok());
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn what_is_said_together_is_found_together() {
-        let running = Running::default();
-        let _calls = [running.another(), running.another()];
-        assert_eq!(found(running).await, [10]);
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_call_alone_waits_for_nobody() {
-        let running = Running::default();
-        let _call = running.another();
-        assert!(found(running).await.len() > 1);
+    #[tokio::test]
+    async fn a_call_goes_on_when_its_connection_is_run_again() {
+        let mut calls = Calls::default();
+        let ((reply, applied), (answer, answered)) = (oneshot::channel(), oneshot::channel());
+        calls.executor().execute(async move { answer.send(applied.await.unwrap()).unwrap() });
+        assert!(futures_util::poll!(pin!(calls.run_with(pin!(pending::<()>())))).is_pending());
+        reply.send(7).unwrap();
+        assert_eq!(calls.run_with(pin!(answered)).await, Ok(7));
     }
 }

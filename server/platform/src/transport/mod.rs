@@ -22,6 +22,7 @@
 
 mod authority;
 mod channel;
+mod cork;
 mod deadline;
 mod error;
 mod gather;

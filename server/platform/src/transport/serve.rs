@@ -1,29 +1,30 @@
 //! The accept loop: HTTP/2 or HTTP/1.1 on every connection, until whoever serves lets go of the future.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::Shared;
+use futures_util::future::{Either, Shared};
 use http::{Request, Response};
 use hyper::body::Incoming;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto;
-use hyper_util::service::TowerToHyperService;
 use tokio::sync::{Semaphore, oneshot};
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::authority::AnyAuthority;
-use super::gather::{Running, gathered};
+use super::cork::Corked;
+use super::gather::Calls;
 use super::slow::{SlowClients, awaited};
 use super::taken::Takes;
-use super::{Executor, Settings, Timer, error};
-use crate::{Clock, Listener, Stream};
+use super::{Settings, Timer, error};
+use crate::{BoxFuture, Clock, Listener, Stream};
 
 /// The first pause after a failed `accept`; it doubles up to [`ACCEPT_PAUSE_MAX`].
 const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -69,11 +70,12 @@ pub async fn serve<S>(
                     clock: clock.clone(),
                     slow: settings.slow_clients,
                 };
-                let connection =
-                    one(stream, service, clock.clone(), settings.clone(), stopped.clone());
+                let (clock, settings, stopped) = (clock.clone(), settings.clone(), stopped.clone());
                 tokio::spawn(async move {
-                    connection.await;
+                    let mut calls = Calls::default();
+                    one(stream, service, &mut calls, clock, settings, stopped).await;
                     drop(place);
+                    calls.finish().await;
                 });
             }
             Err(error) => {
@@ -88,6 +90,7 @@ pub async fn serve<S>(
 async fn one<S>(
     stream: Box<dyn Stream>,
     service: S,
+    calls: &mut Calls,
     clock: Arc<dyn Clock>,
     settings: Settings,
     stopped: Shared<oneshot::Receiver<()>>,
@@ -96,7 +99,7 @@ async fn one<S>(
     S: Clone + Send + 'static,
     S::Future: Send + 'static,
 {
-    let mut builder = auto::Builder::new(Executor);
+    let mut builder = auto::Builder::new(calls.executor());
     builder.http1().timer(Timer::new(clock.clone())).header_read_timeout(HEADER_TIMEOUT);
     builder
         .http2()
@@ -109,28 +112,25 @@ async fn one<S>(
         .max_header_list_size(HEADERS_MAX)
         .initial_stream_window_size(settings.stream_window_bytes)
         .initial_connection_window_size(settings.connection_window_bytes);
-    let (running, takes) = (Running::default(), Takes::new(clock.clone()));
-    let stream = AnyAuthority::new(stream);
+    let takes = Takes::new(clock.clone());
+    let corked = Corked::new(stream);
+    let stream = AnyAuthority::new(Box::new(corked.clone()));
     let opening = stream.opening();
     let service = {
-        let (service, running) = (TowerToHyperService::new(service), running.clone());
+        let service = Mutex::new(service);
         let (takes, opening) = (takes.clone(), opening.clone());
         service_fn(move |request| {
             opening.finish();
-            let (call, one) = (service.call(request), running.another());
             let takes = takes.clone();
-            async move {
-                let answer = call.await;
-                drop(one);
-                answer.map(|answer| takes.watched(answer))
-            }
+            let called = call(&mut *service.lock().expect("no holder panics"), request);
+            called.map(move |answer| answer.map(|answer| takes.watched(answer)))
         })
     };
     let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
     let ended = tokio::select! {
         biased;
-        ended = gathered(&mut connection, running) => ended,
+        ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
         () = takes.end() => {
             tracing::warn!("a client takes nothing of its answer: its connection ends");
             return;
@@ -144,7 +144,7 @@ async fn one<S>(
             let drained = clock.sleep(settings.drain_timeout);
             tokio::select! {
                 biased;
-                ended = &mut connection => ended,
+                ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
                 () = drained => Ok(()),
             }
         }
@@ -152,6 +152,27 @@ async fn one<S>(
     if let Err(error) = ended {
         tracing::debug!(error = error::chain(&*error), "connection ended");
     }
+}
+
+/// Calls a service. Only one that is not ready is cloned: a clone touches a shared count in each of its layers.
+fn call<S>(
+    service: &mut S,
+    request: Request<Incoming>,
+) -> Either<S::Future, BoxFuture<'static, Result<Response<Body>, Infallible>>>
+where
+    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
+    if service.poll_ready(&mut Context::from_waker(Waker::noop())).is_ready() {
+        return Either::Left(service.call(request));
+    }
+    // The service that was asked may have a place in a queue by now.
+    let mut asked = std::mem::replace(service, service.clone());
+    Either::Right(Box::pin(async move {
+        poll_fn(|cx| asked.poll_ready(cx)).await?;
+        asked.call(request).await
+    }))
 }
 
 /// Gives a service the body of a request as tonic knows it, its errors as statuses.
