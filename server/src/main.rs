@@ -29,7 +29,7 @@ mod real {
     use mettle_server::platform::real::{self, Syncs};
     use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::stop::Stop;
-    use mettle_server::process::{descriptors, log, memory};
+    use mettle_server::process::{descriptors, log, memory, runtime};
     use mettle_server::server::Listening;
     use mettle_server::{server, snapshot_command, wal_dir};
 
@@ -102,8 +102,7 @@ mod real {
         }
         // Nobody else may use the data directory until the state's file is closed.
         let _lock = platform.disk.clone();
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
+        let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(version, name = config.name, data_dir = %data_dir.display(), "starting");
