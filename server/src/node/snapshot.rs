@@ -134,9 +134,12 @@ pub async fn write(
 ) -> Result<Store, Fatal> {
     let disk = &platform.disk;
     remove_if_there(disk, STATE_FILE_NEW).await?;
-    let file = disk.state_file(STATE_FILE_NEW).map_err(Fatal::io("open state.new"))?;
+    let opener = Arc::clone(disk);
+    let begin =
+        move || opener.state_file(STATE_FILE_NEW).map(|file| Import::begin(file, identity, limits));
+    let begun = reading(disk, begin).await.map_err(Fatal::io("open state.new"))?;
     let written = async {
-        let mut import = reading(disk, move || Import::begin(file, identity, limits)).await?;
+        let mut import = begun?;
         while let Some(chunk) = chunks.recv().await {
             let is_another = !is_tight && import.has_records();
             let (taken, rest) = reading(disk, move || (import.take(&chunk), import)).await;
