@@ -22,13 +22,36 @@ const CONNECTION: u8 = 1;
 const CALLS: u8 = 2;
 const RUNNING: u8 = 4;
 
+/// Whether tokio lets the task go on. Without budget its sockets, channels and timers say that they are not ready.
+fn has_budget() -> bool {
+    #[cfg(not(madsim))]
+    return tokio::task::coop::has_budget_remaining();
+    #[cfg(madsim)]
+    true
+}
+
+/// A call that yields when the budget is spent. That ends the round; else all ready calls would be asked in vain.
+struct Call(BoxFuture<'static, ()>);
+
+impl Future for Call {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        if has_budget() {
+            return self.0.as_mut().poll(cx);
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
 /// hyper's executor for one connection: it holds the calls that have not run yet.
 #[derive(Clone, Default)]
-pub(super) struct Arrived(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
+pub(super) struct Arrived(Arc<Mutex<Vec<Call>>>);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Arrived {
     fn execute(&self, call: F) {
-        self.0.lock().expect("no holder panics").push(Box::pin(call));
+        self.0.lock().expect("no holder panics").push(Call(Box::pin(call)));
     }
 }
 
@@ -36,7 +59,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Arrived
 #[derive(Default)]
 pub(super) struct Calls {
     arrived: Arrived,
-    running: FuturesUnordered<BoxFuture<'static, ()>>,
+    running: FuturesUnordered<Call>,
 }
 
 impl Calls {
@@ -55,7 +78,7 @@ impl Calls {
         poll_fn(move |cx| {
             due.task.register(cx.waker());
             due.bits.fetch_or(RUNNING, Ordering::AcqRel);
-            for _ in 0..ROUNDS_MAX {
+            for _ in (0..ROUNDS_MAX).take_while(|_| has_budget()) {
                 let mut has_new = false;
                 if due.take(CONNECTION) {
                     let polled =
@@ -155,6 +178,22 @@ mod tests {
             Poll::Pending
         }));
         assert_eq!(calls.run_with(pin!(tokio::spawn(async { 7 }))).await.unwrap(), 7);
+    }
+
+    #[tokio::test]
+    async fn thousands_of_ready_calls_are_each_asked_once() {
+        let (mut calls, (asked, mut asks)) = (Calls::default(), mpsc::unbounded_channel());
+        for _ in 0..5000 {
+            let (asked, (_, mut ready)) = (asked.clone(), oneshot::channel::<()>());
+            calls.executor().execute(poll_fn(move |cx| {
+                asked.send(()).unwrap();
+                Pin::new(&mut ready).poll(cx).map(drop)
+            }));
+        }
+        drop(asked);
+        let mut all = Vec::new();
+        calls.run_with(pin!(async { while asks.recv_many(&mut all, 5000).await > 0 {} })).await;
+        assert_eq!(all.len(), 5000);
     }
 
     #[tokio::test]

@@ -130,13 +130,8 @@ async fn one<S>(
     let mut connection = pin!(connection);
     let ended = tokio::select! {
         biased;
-        ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
         () = takes.end() => {
             tracing::warn!("a client takes nothing of its answer: its connection ends");
-            return;
-        }
-        () = opening.missed(&*clock, settings.slow_clients) => {
-            tracing::debug!("a client does not begin to speak in time: its connection ends");
             return;
         }
         _ = stopped => {
@@ -144,9 +139,15 @@ async fn one<S>(
             let drained = clock.sleep(settings.drain_timeout);
             tokio::select! {
                 biased;
-                ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
                 () = drained => Ok(()),
+                ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
             }
+        }
+        // Busy calls spend the task's budget, so the two ends above are asked first.
+        ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
+        () = opening.missed(&*clock, settings.slow_clients) => {
+            tracing::debug!("a client does not begin to speak in time: its connection ends");
+            return;
         }
     };
     if let Err(error) = ended {
