@@ -37,6 +37,7 @@ impl Attempt<'_> {
         }
         let alone = members[stream.below(members.len() as u64) as usize];
         let rest: Vec<Member> = members.iter().copied().filter(|other| *other != alone).collect();
+        let life = run.cluster.life(alone);
         let mut beside = client.beside();
         let mut listening = pin!(beside.listen(watch(alone, until_ns, self.call_ns()), |_| {}));
         for _ in 0..MOMENTS {
@@ -62,6 +63,10 @@ impl Attempt<'_> {
             }
             let now_ns = run.environment.now_ns();
             run.ledger.froze(&rest, from_ns, now_ns);
+            // A member that finds rot in its state ends, and all its watches with it. `members_stay_up` judges that end.
+            if run.cluster.life(alone) != life || !run.cluster.running().contains(&alone) {
+                return;
+            }
             if over != Some(WatchOver::Left) {
                 run.looked(RULE);
             }
