@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 use tonic::Status;
+use tracing::field::display;
 
 use super::Fatal;
 use super::handle::Shared;
@@ -61,11 +62,19 @@ pub(super) async fn segment(
         return Ok(None);
     }
     probe!("damaged records mended");
-    if let Some(took) = metrics.repairs.whole(Means::RecordsFromPeer, clock.now(), clock.wall()) {
-        let (what, by) = Means::RecordsFromPeer.words();
-        tracing::warn!(what, by, ?took, %first, %last, "the member is whole again");
-    }
+    tell_whole(shared, Some((first, last)));
     Ok(Some(last))
+}
+
+/// Ends the repair of records, if one is under way. `mended` are the first and the last record that peers have sent; none if
+/// the damaged records were removed meanwhile.
+pub(super) fn tell_whole(shared: &Shared, mended: Option<(Revision, Revision)>) {
+    let (repairs, clock) = (&shared.metrics.repairs, &shared.platform.clock);
+    if let Some(took) = repairs.whole(Means::RecordsFromPeer, clock.now(), clock.wall()) {
+        let (what, by) = Means::RecordsFromPeer.words();
+        let (first, last) = mended.map(|(first, last)| (display(first), display(last))).unzip();
+        tracing::warn!(what, by, ?took, first, last, "the member is whole again");
+    }
 }
 
 /// Asks the peers for the damaged records, until all have come or no peer has another one.

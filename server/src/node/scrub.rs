@@ -116,7 +116,9 @@ async fn step(
         mended = mend::segment(shared, last, bytes, mended).await?;
         if mended.is_none() {
             // A compaction or a snapshot may have taken the damaged record away meanwhile.
-            return read().await.map_err(|_| error.into());
+            let upto = read().await.map_err(|_| error)?;
+            mend::tell_whole(shared, None);
+            return Ok(upto);
         }
     }
 }
