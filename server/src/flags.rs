@@ -18,7 +18,7 @@ mod own_urls;
 mod security;
 
 pub use command_line::{StartError, Started, read};
-use go_time::duration;
+use go_time::time;
 
 /// Entries applied before the log is cut, unless a flag says otherwise; etcd 3.6 has the same.
 const SNAPSHOT_COUNT: u64 = 10_000;
@@ -49,9 +49,9 @@ pub struct Flags {
     /// More addresses for clients, meant for those that speak JSON
     #[arg(long, env = "ETCD_LISTEN_CLIENT_HTTP_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_client_http_urls: Vec<String>,
-    /// Streams that a client has at once on one connection, and requests of JSON at once on one address
+    /// Streams that a client has at once on one connection, and requests of JSON at once on one address; 0 for any
     #[arg(long, env = "ETCD_MAX_CONCURRENT_STREAMS", default_value_t = u32::MAX, value_name = "COUNT")]
-    #[arg(hide_default_value = true, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(hide_default_value = true)]
     max_concurrent_streams: u32,
     /// What clients are told to connect to [default: the listen URLs]
     #[arg(long, env = "ETCD_ADVERTISE_CLIENT_URLS", value_delimiter = ',', value_name = "URL,…")]
@@ -115,9 +115,9 @@ pub struct Flags {
     /// Most operations in one transaction
     #[arg(long, env = "ETCD_MAX_TXN_OPS", default_value_t = 128, value_name = "COUNT")]
     max_txn_ops: usize,
-    /// Time without events after which a watcher that wants it is told how far it is
+    /// Time without events after which a watcher that wants it is told how far it is; 0 for 10m
     #[arg(long, env = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", default_value = "10m")]
-    #[arg(value_parser = duration, value_name = "TIME")]
+    #[arg(value_parser = time, value_name = "TIME")]
     watch_progress_notify_interval: Duration,
     /// What --auto-compaction-retention counts
     #[arg(long, env = "ETCD_AUTO_COMPACTION_MODE", value_enum, default_value = "periodic")]
@@ -137,11 +137,11 @@ pub struct Flags {
     pub unsafe_no_fsync: bool,
     /// Systemd is told that the member has started after this time, also when no quorum answers yet
     #[arg(long, env = "ETCD_WAIT_CLUSTER_READY_TIMEOUT", default_value = "5s")]
-    #[arg(value_parser = duration, value_name = "TIME")]
+    #[arg(value_parser = time, value_name = "TIME")]
     pub wait_cluster_ready_timeout: Duration,
-    /// Calls that take longer are logged, but for those that are streams
+    /// Calls that take longer are logged, but for those that are streams; 0 for 300ms
     #[arg(long, env = "ETCD_WARNING_UNARY_REQUEST_DURATION", default_value = "300ms")]
-    #[arg(value_parser = duration, value_name = "TIME")]
+    #[arg(value_parser = time, value_name = "TIME")]
     warning_unary_request_duration: Duration,
     /// More addresses for /health and /metrics, which every client URL serves too
     #[arg(long, env = "ETCD_LISTEN_METRICS_URLS", value_delimiter = ',', value_name = "URLS")]
@@ -172,6 +172,7 @@ enum ClusterState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum CompactionMode {
     /// Time.
+    #[value(alias = "")]
     Periodic,
     /// Revisions.
     Revision,
@@ -214,7 +215,6 @@ pub struct FlagError {
 
 #[cfg(test)]
 mod tests {
-    use super::go_time::time;
     use super::*;
 
     fn flags(args: &[&str]) -> Flags {
@@ -244,13 +244,13 @@ mod tests {
 
     #[test]
     fn times_are_written_as_go_writes_them() {
-        let read = |text| duration(text).map(|time| time.as_millis());
+        let read = |text| time(text).map(|time| time.as_millis());
         assert_eq!(read("1m30s"), Ok(90_000));
         assert_eq!(read("10m0s"), Ok(600_000));
         assert_eq!(read("500ms"), Ok(500));
         assert_eq!(read("1.5h"), Ok(5_400_000));
-        assert_eq!(time("0s"), Ok(Duration::ZERO));
-        for wrong in ["", "5", "s", "1d", "0s", "99999999999999999999s"] {
+        assert_eq!((read("0s"), read("0")), (Ok(0), Ok(0)));
+        for wrong in ["", "5", "s", "1d", "99999999999999999999s"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
+use super::left_out::{ANY, DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
 use super::{FlagError, Flags, bounds, config_file};
 
 /// Names had this prefix before etcd 3.6.
@@ -194,7 +194,7 @@ fn deprecated(name: &str) -> Option<String> {
 
 /// What there is to say of a flag that is not acted on.
 fn look_at(flag: &LeftOut, value: &str) -> Result<Option<String>, FlagError> {
-    if flag.harmless == "*" || value == flag.harmless || value.is_empty() {
+    if flag.harmless == ANY || value == flag.harmless || value.is_empty() {
         return Ok(None);
     }
     match flag.otherwise {
@@ -235,6 +235,36 @@ mod tests {
         assert_eq!(warnings, ["--pre-vote false: members always ask before they campaign"]);
         let args = ["--experimental-initial-corrupt-check=true", "--name", "a"];
         assert_eq!(started(&args, &[]).unwrap().flags.name, "a");
+    }
+
+    #[test]
+    fn a_restriction_that_is_not_built_is_warned_of() {
+        assert!(started(&["--cors=*", "--host-whitelist=*"], &[]).unwrap().warnings.is_empty());
+        let args = ["--cors=http://good", "--host-whitelist=good"];
+        let said = [
+            "--cors http://good: pages of every site may read answers",
+            "--host-whitelist good: requests for every host are answered",
+        ];
+        assert_eq!(started(&args, &[]).unwrap().warnings, said);
+    }
+
+    #[test]
+    fn what_etcd_ignores_is_ignored() {
+        let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
+        let Started { flags, warnings } = started(&args, &[]).unwrap();
+        assert_eq!((flags.name.as_str(), warnings.len()), ("a", 2));
+    }
+
+    #[test]
+    fn zero_and_nothing_stand_for_the_default() {
+        let args = [
+            "--experimental-watch-progress-notify-interval=0",
+            "--warning-unary-request-duration=0s",
+            "--max-concurrent-streams=0",
+            "--auto-compaction-mode=",
+        ];
+        let config = |args| format!("{:?}", started(args, &[]).unwrap().flags.config().unwrap());
+        assert_eq!(config(&args), config(&[]));
     }
 
     #[test]

@@ -15,8 +15,12 @@ const TABLES: [(&str, &str, &str); 2] = [
     ("peer-transport-security", "peer-", "peer-cert-"),
 ];
 
-/// The time among the flags that are acted on. In YAML it may be a number, which counts nanoseconds.
-const TIME: &str = "watch-progress-notify-interval";
+/// The times among the flags that are acted on. In YAML a time may be a number, which counts nanoseconds.
+const TIMES: [&str; 3] = [
+    "wait-cluster-ready-timeout",
+    "warning-unary-request-duration",
+    "watch-progress-notify-interval",
+];
 
 /// A value in YAML.
 #[derive(Debug, Deserialize)]
@@ -68,7 +72,8 @@ pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
                 (format!("{prefix}{name}"), value)
             }));
         } else if let Some(value) = value.text() {
-            let counts = name.ends_with(TIME) && value.parse::<u64>().is_ok();
+            let counts =
+                TIMES.iter().any(|time| name.ends_with(time)) && value.parse::<u64>().is_ok();
             flags.push((name, if counts { value + "ns" } else { value }));
         }
     }
@@ -89,6 +94,7 @@ snapshot-count: 10000
 listen-client-urls: http://a:2379,http://b:2379
 strict-reconfig-check: false
 experimental-watch-progress-notify-interval: 600000000000
+warning-unary-request-duration: 300000000
 log-outputs: [stderr, /var/log/m1]
 peer-transport-security:
   cert-file: p.pem
@@ -110,6 +116,7 @@ client-transport-security:
             "peer-client-cert-auth=true",
             "snapshot-count=10000",
             "strict-reconfig-check=false",
+            "warning-unary-request-duration=300000000ns",
         ];
         assert_eq!(told, expected);
     }

@@ -10,6 +10,16 @@ use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
 use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
 use crate::limits::{Limits, StoreLimits};
 
+/// What `--watch-progress-notify-interval 0` stands for.
+const PROGRESS_AFTER: Duration = Duration::from_mins(10);
+/// What `--warning-unary-request-duration 0` stands for.
+const SLOW_CALL: Duration = Duration::from_millis(300);
+
+/// As in etcd, 0 stands for the default.
+fn or_usual<T: Default + PartialEq>(given: T, usual: T) -> T {
+    if given == T::default() { usual } else { given }
+}
+
 impl Flags {
     /// Where this member keeps its log and state.
     pub fn data_dir(&self) -> PathBuf {
@@ -18,11 +28,6 @@ impl Flags {
 
     /// Resolves names and addresses.
     pub fn config(&self) -> Result<Config, FlagError> {
-        // etcd: 0 means the default.
-        let snapshot_count = match self.snapshot_count {
-            0 => SNAPSHOT_COUNT,
-            entries => entries,
-        };
         let initial_cluster = members(&self.cluster())?;
         self.check_own_urls(&initial_cluster)?;
         let mut config = Config {
@@ -40,7 +45,7 @@ impl Flags {
             initial_cluster_token: self.initial_cluster_token.clone(),
             heartbeat_interval: Duration::from_millis(self.heartbeat_interval),
             election_timeout: Duration::from_millis(self.election_timeout),
-            snapshot_count,
+            snapshot_count: or_usual(self.snapshot_count, SNAPSHOT_COUNT),
             // As many as there is room for.
             snapshot_catchup_entries: u64::MAX,
             // etcd: 0 means the default of 2 GiB.
@@ -50,12 +55,12 @@ impl Flags {
             },
             max_request_bytes: self.max_request_bytes,
             max_txn_ops: self.max_txn_ops,
-            watch_progress_interval: self.watch_progress_notify_interval,
-            slow_call: self.warning_unary_request_duration,
+            watch_progress_interval: or_usual(self.watch_progress_notify_interval, PROGRESS_AFTER),
+            slow_call: or_usual(self.warning_unary_request_duration, SLOW_CALL),
             retention: self.retention()?,
             wal_segment_bytes: 16 << 20,
             limits: Limits {
-                client_streams: self.max_concurrent_streams,
+                client_streams: or_usual(self.max_concurrent_streams, u32::MAX),
                 wal_reads_back: self.wal_read_back,
                 store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
                 ..Limits::default()

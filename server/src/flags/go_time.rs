@@ -4,15 +4,10 @@ use std::time::Duration;
 
 const NO_TIME: &str = "expected a time such as 10m, 5s or 500ms";
 
-/// A time that passes.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    time(text).and_then(|time| if time.is_zero() { Err(NO_TIME.to_owned()) } else { Ok(time) })
-}
-
-/// A time as Go writes it: `1m30s`, `1.5h`, `0s`.
+/// A time as Go writes it: `1m30s`, `1.5h`, `0s`, `0`.
 pub(super) fn time(text: &str) -> Result<Duration, String> {
     let wanted = NO_TIME;
-    let mut rest = text;
+    let mut rest = if text == "0" { "" } else { text };
     let mut sum = Duration::ZERO;
     if text.is_empty() {
         return Err(wanted.to_owned());

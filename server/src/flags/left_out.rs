@@ -29,6 +29,9 @@ pub(super) enum Otherwise {
 
 use Otherwise::{Refuse, Warn};
 
+/// In the place of a harmless value: no value asks for anything. No flag has this value.
+pub(super) const ANY: &str = "\0";
+
 const NO_OWN_CLIENT: Otherwise = Warn("a member does not connect to its own client URLs");
 const NO_DISCOVERY: Otherwise = Refuse("discovery is not built yet; name all in --initial-cluster");
 const NOT_DISCOVERED: Otherwise = Warn("only discovery uses it");
@@ -40,6 +43,7 @@ const NO_AUTH: Otherwise = Warn("users and passwords are not built yet");
 const SILENT_PEERS: Otherwise =
     Warn("a peer that is silent for --election-timeout is connected to anew");
 const LEASES_NOTED: Otherwise = Warn("what leases have left is always noted");
+const IGNORED: Otherwise = Warn("etcd ignores this flag too");
 const NO_CHECK: Otherwise =
     Warn("every record carries a checksum that is verified when it is read");
 
@@ -67,11 +71,11 @@ pub(super) const DEPRECATED: [&str; 8] = [
 pub(super) const LEFT_OUT: &[LeftOut] = &[
     // The member.
     switch("initial-election-tick-advance", "true", Warn("the first election is as any other")),
-    value("max-snapshots", "*", Warn("there are no snapshot files to keep")),
-    value("max-wals", "*", Warn("the log is cut by what followers still need")),
+    value("max-snapshots", ANY, Warn("there are no snapshot files to keep")),
+    value("max-wals", ANY, Warn("the log is cut by what followers still need")),
     value("cors", "*", Warn("pages of every site may read answers")),
     value("host-whitelist", "*", Warn("requests for every host are answered")),
-    value("backend-bbolt-freelist-type", "*", NO_BOLT),
+    value("backend-bbolt-freelist-type", ANY, NO_BOLT),
     value("backend-batch-interval", "", Warn("commits are batched by what waits")),
     value("backend-batch-limit", "0", Warn("commits are batched by what waits")),
     value("grpc-keepalive-min-time", "5s", Warn("clients may ask as often as they like")),
@@ -98,19 +102,19 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("discovery-srv", "", NO_DISCOVERY),
     value("discovery-srv-name", "", NO_DISCOVERY),
     // Without the flags above these ask for nothing. A password is not repeated in a warning.
-    value("discovery-fallback", "*", NOT_DISCOVERED),
-    value("discovery-proxy", "*", NOT_DISCOVERED),
-    value("discovery-dial-timeout", "*", NOT_DISCOVERED),
-    value("discovery-request-timeout", "*", NOT_DISCOVERED),
-    value("discovery-keepalive-time", "*", NOT_DISCOVERED),
-    value("discovery-keepalive-timeout", "*", NOT_DISCOVERED),
-    switch("discovery-insecure-transport", "*", NOT_DISCOVERED),
-    switch("discovery-insecure-skip-tls-verify", "*", NOT_DISCOVERED),
-    value("discovery-cert", "*", NOT_DISCOVERED),
-    value("discovery-key", "*", NOT_DISCOVERED),
-    value("discovery-cacert", "*", NOT_DISCOVERED),
-    value("discovery-user", "*", NOT_DISCOVERED),
-    value("discovery-password", "*", NOT_DISCOVERED),
+    value("discovery-fallback", ANY, NOT_DISCOVERED),
+    value("discovery-proxy", ANY, NOT_DISCOVERED),
+    value("discovery-dial-timeout", ANY, NOT_DISCOVERED),
+    value("discovery-request-timeout", ANY, NOT_DISCOVERED),
+    value("discovery-keepalive-time", ANY, NOT_DISCOVERED),
+    value("discovery-keepalive-timeout", ANY, NOT_DISCOVERED),
+    switch("discovery-insecure-transport", ANY, NOT_DISCOVERED),
+    switch("discovery-insecure-skip-tls-verify", ANY, NOT_DISCOVERED),
+    value("discovery-cert", ANY, NOT_DISCOVERED),
+    value("discovery-key", ANY, NOT_DISCOVERED),
+    value("discovery-cacert", ANY, NOT_DISCOVERED),
+    value("discovery-user", ANY, NOT_DISCOVERED),
+    value("discovery-password", ANY, NOT_DISCOVERED),
     switch(
         "set-member-localaddr",
         "false",
@@ -122,33 +126,33 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("compaction-sleep-interval", "10ms", Warn("compaction goes on between writes")),
     switch("enable-v2", "false", NO_V2),
     value("enable-v2v3", "", NO_V2),
-    value("v2-deprecation", "*", NO_V2),
+    value("v2-deprecation", ANY, NO_V2),
     value("feature-gates", "", Warn("there are no features to switch")),
     // Security.
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
     switch(
         "peer-skip-client-san-verification",
-        "*",
+        ANY,
         Warn("addresses of peers are not held against names"),
     ),
-    value("self-signed-cert-validity", "*", Warn("certificates that are made up do not run out")),
+    value("self-signed-cert-validity", "1", Warn("certificates that are made up do not run out")),
     value("auth-token", "simple", NO_AUTH),
     value("auth-token-ttl", "300", NO_AUTH),
     value("bcrypt-cost", "10", NO_AUTH),
     // What can be seen of the member.
     switch("enable-pprof", "false", Warn("profiles are taken with perf")),
     value("metrics", "basic", Warn("there is one set of metrics")),
-    value("logger", "*", Warn("there is one logger")),
+    value("logger", ANY, Warn("there is one logger")),
     value("log-outputs", "default", Warn("the log goes to stderr")),
     value("log-package-levels", "", Warn("one level is for all")),
-    switch("disable-log-sampling", "*", Warn("every line is logged")),
+    switch("disable-log-sampling", ANY, Warn("every line is logged")),
     switch("debug", "false", Warn("use --log-level debug")),
     switch("enable-log-rotation", "false", Warn("the log goes to stderr")),
-    value("log-rotation-config-json", "*", Warn("the log goes to stderr")),
+    value("log-rotation-config-json", ANY, Warn("the log goes to stderr")),
     switch("enable-distributed-tracing", "false", NO_TRACING),
-    value("distributed-tracing-address", "*", NO_TRACING),
-    value("distributed-tracing-service-name", "*", NO_TRACING),
+    value("distributed-tracing-address", ANY, NO_TRACING),
+    value("distributed-tracing-service-name", ANY, NO_TRACING),
     value("distributed-tracing-instance-id", "", NO_TRACING),
     value("distributed-tracing-sampling-rate", "0", NO_TRACING),
     value("warning-apply-duration", "100ms", Warn("what is slow to apply is counted in /metrics")),
@@ -157,8 +161,8 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("corrupt-check-time", "0s", NO_CHECK),
     switch("compact-hash-check-enabled", "false", NO_CHECK),
     value("compact-hash-check-time", "1m0s", NO_CHECK),
-    switch("enable-lease-checkpoint", "*", LEASES_NOTED),
-    switch("enable-lease-checkpoint-persist", "*", LEASES_NOTED),
+    switch("enable-lease-checkpoint", ANY, LEASES_NOTED),
+    switch("enable-lease-checkpoint-persist", ANY, LEASES_NOTED),
     switch(
         "txn-mode-write-with-shared-buffer",
         "true",
@@ -181,6 +185,22 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("proxy-dial-timeout", "1000", NO_PROXY),
     value("proxy-write-timeout", "5000", NO_PROXY),
     value("proxy-read-timeout", "0", NO_PROXY),
+    // Of etcd 0.4 and of Go's tests. The help of etcd does not name them.
+    switch("cluster-active-size", "", IGNORED),
+    switch("cluster-remove-delay", "", IGNORED),
+    switch("cluster-sync-interval", "", IGNORED),
+    switch("config", "", IGNORED),
+    switch("force", "", IGNORED),
+    switch("max-result-buffer", "", IGNORED),
+    switch("max-retry-attempts", "", IGNORED),
+    switch("peer-election-timeout", "", IGNORED),
+    switch("peer-heartbeat-interval", "", IGNORED),
+    switch("retry-interval", "", IGNORED),
+    switch("snapshot", "", IGNORED),
+    switch("test.coverprofile", "", IGNORED),
+    switch("test.outputdir", "", IGNORED),
+    switch("v", "", IGNORED),
+    switch("vv", "", IGNORED),
 ];
 
 #[cfg(test)]
