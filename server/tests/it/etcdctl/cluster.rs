@@ -287,12 +287,7 @@ impl Cluster {
 
     /// What a member tells at `/metrics`.
     pub(crate) fn metrics(&self, n: usize) -> String {
-        let mut connection = TcpStream::connect(self.members[n].client).unwrap();
-        let request = "GET /metrics HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n";
-        connection.write_all(request.as_bytes()).unwrap();
-        let mut page = String::new();
-        connection.read_to_string(&mut page).unwrap();
-        page
+        get(self.members[n].client, "/metrics")
     }
 
     /// Waits until every member that runs answers a linearizable read.
@@ -389,6 +384,16 @@ impl Cluster {
     pub(crate) fn channel(&self, n: usize, net: &Arc<dyn Net>, clock: &Arc<dyn Clock>) -> Channel {
         Channel::new(net.clone(), clock.clone(), self.members[n].client, Settings::client_api())
     }
+}
+
+/// The whole answer to a GET of HTTP/1.1, with its head.
+pub(crate) fn get(addr: SocketAddr, path: &str) -> String {
+    let mut connection = TcpStream::connect(addr).unwrap();
+    let request = format!("GET {path} HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n");
+    connection.write_all(request.as_bytes()).unwrap();
+    let mut page = String::new();
+    connection.read_to_string(&mut page).unwrap();
+    page
 }
 
 impl Drop for Cluster {

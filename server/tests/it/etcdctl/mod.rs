@@ -17,6 +17,7 @@ mod logs;
 mod members;
 mod mixed;
 mod moves;
+mod operator;
 mod pressure;
 mod quota;
 mod script;

@@ -1,0 +1,100 @@
+//! What an operator and Kubernetes set up first: probes, the modes of files, compaction by itself, progress of watches.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::watch_client::WatchClient;
+use mettle_server::platform::{real, timeout};
+use tokio_stream::StreamExt as _;
+
+use super::cluster::{Cluster, Program, etcdctl_missing, get, wait_until};
+use crate::boot::folder;
+use crate::ports::free_addr;
+
+/// One member that serves.
+fn alone(flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
+    cluster.start_member_with(0, flags);
+    cluster.wait_until_serving();
+    cluster
+}
+
+#[test]
+fn a_member_without_a_quorum_lives_and_is_not_ready() {
+    if etcdctl_missing() {
+        return;
+    }
+    let (mut cluster, probes) = (Cluster::start_some(Program::Mettled, 2, 0), free_addr());
+    cluster.start_member_with(0, &[&format!("--listen-metrics-urls=http://{probes}")]);
+    cluster.start_member(1);
+    cluster.wait_until_serving();
+    let is = |path: &str, code: &str| get(probes, path).starts_with(&format!("HTTP/1.1 {code}"));
+    for path in ["/livez", "/readyz", "/health", "/metrics"] {
+        wait_until(|| is(path, "200")).expect(path);
+    }
+    cluster.kill(1);
+    wait_until(|| is("/readyz", "503")).expect("nobody leads");
+    assert!(is("/livez", "200") && is("/readyz?exclude=linearizable_read", "200"));
+}
+
+/// The election timeout is longer than the test waits.
+#[test]
+fn a_member_alone_leads_at_once() {
+    if etcdctl_missing() {
+        return;
+    }
+    let cluster = alone(&["--election-timeout=50000"]);
+    assert_eq!(cluster.etcdctl(&["put", "k", "v"], ""), "OK\n");
+}
+
+#[test]
+fn nobody_else_may_read_the_data() {
+    fn look_at(path: &Path) -> usize {
+        let mode = path.metadata().unwrap().permissions().mode() & 0o777;
+        assert_eq!(mode, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
+        path.read_dir().map_or(1, |inside| inside.map(|name| look_at(&name.unwrap().path())).sum())
+    }
+    if etcdctl_missing() {
+        return;
+    }
+    let dir = folder("modes");
+    alone(&[&format!("--data-dir={}", dir.display())]).stop(0);
+    assert!(look_at(&dir) >= 3, "a log, a state and a lock at least");
+}
+
+#[test]
+fn old_revisions_are_compacted_without_a_request() {
+    if etcdctl_missing() {
+        return;
+    }
+    let cluster = alone(&["--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]);
+    for value in ["1", "2", "3"] {
+        assert_eq!(cluster.etcdctl(&["put", "k", value], ""), "OK\n");
+    }
+    let is_gone = || cluster.etcdctl(&["get", "k", "--rev=2"], "").contains("has been compacted");
+    wait_until(is_gone).expect("revision 2 is older than a second");
+    assert_eq!(cluster.etcdctl(&["get", "k"], ""), "k\n3\n");
+}
+
+#[tokio::test]
+async fn a_quiet_watcher_is_told_of_progress_as_the_flag_says() {
+    if etcdctl_missing() {
+        return;
+    }
+    let cluster = alone(&["--experimental-watch-progress-notify-interval=200ms"]);
+    assert_eq!(cluster.etcdctl(&["put", "other", "v"], ""), "OK\n");
+    let platform = real::platform(&folder("progress")).unwrap();
+    let mut client = WatchClient::new(cluster.channel(0, &platform.net, &platform.clock));
+    let create =
+        pb::WatchCreateRequest { key: "k".into(), progress_notify: true, ..Default::default() };
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    let asked =
+        tokio_stream::once(pb::WatchRequest { request_union }).chain(tokio_stream::pending());
+    let mut answers = client.watch(asked).await.unwrap().into_inner();
+    assert!(answers.message().await.unwrap().unwrap().created);
+    let told = timeout(&*platform.clock, Duration::from_secs(30), answers.message()).await;
+    let told = told.expect("the default is ten minutes").unwrap().unwrap();
+    assert_eq!((told.events.len(), told.header.unwrap().revision), (0, 2));
+}
