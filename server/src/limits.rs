@@ -14,6 +14,18 @@ pub const GZIP_BYTES_MAX: usize = 4 << 20;
 /// Bytes of decompressed requests whose ends have not come. A few bytes on the wire can make a MiB.
 pub const INFLATED_BYTES_MAX: usize = 64 << 20;
 
+/// Most bytes of entries that the log keeps for other members. The receiver of a snapshot may have more kept.
+pub const LOG_BYTES_MAX: usize = 128 << 20;
+
+/// Of a snapshot on its way, the sender keeps more than can be lost with a connection: so many bytes.
+pub const SNAPSHOT_KEPT_BYTES_MAX: usize = 4 << 20;
+
+/// Most bytes of changes of members that wait for their turn at the leader.
+pub const CHANGES_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes of events after which one scan of history ends.
+pub const SCAN_BYTES_MAX: usize = 8 << 20;
+
 /// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
 ///
 /// # Source
@@ -58,7 +70,9 @@ pub struct Limits {
     pub slow_client_seconds: usize,
     /// Streams that a client has at once on one connection, and requests of JSON at once on one address.
     pub client_streams: u32,
-    /// Bytes of answers to ranges that clients have not taken yet, those of all clients together.
+    /// Bytes of the requests of reads that have no answer yet, those of all clients together. Each counts 1 KiB more.
+    pub reads_bytes: usize,
+    /// Bytes of answers to reads that clients have not taken yet, those of all clients together.
     pub answers_bytes: usize,
     /// Bytes set aside on the disk for the time when it is full.
     pub ballast_bytes: usize,
@@ -106,6 +120,7 @@ impl Default for Limits {
             client_connections: usize::MAX,
             slow_client_seconds: 30,
             client_streams: u32::MAX,
+            reads_bytes: 128 << 20,
             answers_bytes: 256 << 20,
             ballast_bytes: 16 << 20,
             wal_reads_back: false,

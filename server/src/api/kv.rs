@@ -1,5 +1,7 @@
 //! Range and RangeStream, Put, DeleteRange, Txn and Compact.
 
+mod reads;
+
 use http::Extensions;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_server;
@@ -7,24 +9,16 @@ use prost::Message;
 use prost::encoding::encoded_len_varint;
 use tonic::{Request, Response, Status};
 
-use super::answer::{header, read, trusted};
+use super::answer::header;
 use super::convert::Answer;
-use super::encoded::Encoded;
-use super::long_answer::LongAnswer;
 use super::range_stream::{self, Pieces};
-use super::room::{PATIENCE_WITH_PIECES, Room};
+use super::room::PATIENCE_WITH_PIECES;
 use super::{Refusal, validate};
 use crate::command::{
-    CompactRequest, DeleteRangeRequest, Proposable, PutRequest, RangeRequest, RangeResponse,
-    RequestOp, TxnRequest, TxnResponse,
+    CompactRequest, DeleteRangeRequest, Proposable, PutRequest, RangeRequest, TxnRequest,
 };
 use crate::node::Handle;
 use crate::planted;
-
-/// An answer with more bytes than so many pieces is written while it is read, and takes no more room than these.
-const LONG_PIECES: u64 = 4;
-/// An answer with no more bytes than such a part of a piece needs no room.
-const SMALL_PARTS: u64 = 16;
 
 /// The KV service of a member.
 pub(super) struct Kv {
@@ -50,84 +44,9 @@ impl Kv {
         Ok(self.node.propose(request).await??)
     }
 
-    /// Reads a range once there is room for its answer; what lies in memory needs no other thread. Also says what the
-    /// response takes along for whoever writes it. If that is a long or an encoded answer, the one here is empty.
-    async fn read_range(
-        &self,
-        request: RangeRequest,
-    ) -> Result<(RangeResponse, Extensions), Status> {
-        let (node, mut along) = (&self.node, Extensions::new());
-        node.metrics().ranges.add(1);
-        let piece_bytes = node.config().limits.watch.response_bytes as u64;
-        let small_bytes = piece_bytes / SMALL_PARTS;
-        let at_once = node.store().range_at_once(&request);
-        if let Some(found) = at_once
-            && let Some(found) = trusted(node, found).await?
-        {
-            let bytes = found.kvs.iter().map(|kv| kv.value.len() as u64).sum();
-            if bytes > small_bytes {
-                along.insert(Room::wait(node, bytes).await?);
-            }
-            return Ok((found, along));
-        }
-        let (asked, reader, encodes) = (request.clone(), node.clone(), self.may_be_long);
-        let long_bytes = LONG_PIECES * piece_bytes;
-        // Either the answer and what it takes along, or how many bytes it will have.
-        let looked = read(node, move |store| {
-            let bytes = store.weigh(&asked)?;
-            let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
-            let room = fits.then(|| Room::take(reader.answers(), bytes)).flatten();
-            if bytes > small_bytes && room.is_none() {
-                return Ok(Ok(Err(bytes)));
-            }
-            Ok(store.range(&asked)?.map(|found| Ok(with_room(&reader, found, room, encodes))))
-        });
-        let bytes = match looked.await? {
-            Ok(answer) => return Ok(answer),
-            Err(bytes) => bytes,
-        };
-        if self.may_be_long && bytes > long_bytes && range_stream::check(&request).is_ok() {
-            along.insert(Room::wait(node, long_bytes).await?);
-            along.insert(LongAnswer::measure(node, request).await?);
-            return Ok((RangeResponse::default(), along));
-        }
-        along.insert(Room::wait(node, bytes).await?);
-        Ok((read(node, move |store| store.range(&request)).await?, along))
-    }
-
     fn answer<A: Answer>(&self, revision: i64, answer: A) -> Response<A::Wire> {
         Response::new(answer.under(header(&self.node, revision)))
     }
-
-    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Refusal> {
-        if request.is_read_only() {
-            if !reads_locally(&request) {
-                self.node.read_index().await?;
-            }
-            let done = read(&self.node, move |store| store.read_txn(&request)).await?;
-            self.node.metrics().transacted(&done);
-            return Ok(done);
-        }
-        self.propose(request).await
-    }
-}
-
-/// An answer, and what its response takes along. An answer that needs room is large enough to be encoded here.
-fn with_room(
-    node: &Handle,
-    mut found: RangeResponse,
-    room: Option<Room>,
-    encodes: bool,
-) -> (RangeResponse, Extensions) {
-    let mut along = Extensions::new();
-    if let Some(room) = room {
-        along.insert(room);
-        if encodes {
-            let header = header(node, found.revision);
-            along.insert(Encoded::of(&std::mem::take(&mut found).under(header)));
-        }
-    }
-    (found, along)
 }
 
 /// How many bytes etcd would propose for a request: it bounds those and not the request's own, so
@@ -144,14 +63,6 @@ fn proposed_len(request: &impl Message, member_id: u64) -> usize {
     header + 1 + encoded_len_varint(len as u64) + len
 }
 
-/// Whether a transaction does nothing but serializable reads. A transaction that only compares waits
-/// for a read index all the same; etcd takes such a transaction for serializable, and may answer from
-/// old state.
-fn reads_locally(request: &TxnRequest) -> bool {
-    let mut ops = request.success.iter().chain(&request.failure).peekable();
-    ops.peek().is_some() && ops.all(|op| matches!(op, RequestOp::Range(r) if r.serializable))
-}
-
 #[tonic::async_trait]
 impl kv_server::Kv for Kv {
     async fn range(
@@ -163,6 +74,7 @@ impl kv_server::Kv for Kv {
         if planted!("M26") && self.node.platform().entropy.next_u64().is_multiple_of(100) {
             return Err(Refusal::TooManyRequests.into());
         }
+        let _share = self.admit_read(request.encoded_len())?;
         let request = RangeRequest::try_from(request)?;
         if !request.serializable || planted!("M40") {
             self.node.read_index().await.map_err(Refusal::from)?;
@@ -181,6 +93,7 @@ impl kv_server::Kv for Kv {
     ) -> Result<Response<Pieces>, Status> {
         let request = request.into_inner();
         validate::range(&request)?;
+        let _share = self.admit_read(request.encoded_len())?;
         let request = RangeRequest::try_from(request)?;
         range_stream::check(&request)?;
         if !request.serializable {
@@ -220,8 +133,16 @@ impl kv_server::Kv for Kv {
         let request = request.into_inner();
         validate::txn(&request, self.node.config().max_txn_ops)?;
         self.bounded(&request)?;
-        let response = Kv::txn(self, request.try_into()?).await?;
-        Ok(self.answer(response.revision, response))
+        let (bytes, request) = (request.encoded_len(), TxnRequest::try_from(request)?);
+        let (done, along) = if request.is_read_only() {
+            let _share = self.admit_read(bytes)?;
+            self.read_txn(request).await?
+        } else {
+            (self.propose(request).await?, Extensions::new())
+        };
+        let mut response = self.answer(done.revision, done);
+        *response.extensions_mut() = along;
+        Ok(response)
     }
 
     async fn compact(

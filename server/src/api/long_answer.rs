@@ -26,7 +26,7 @@ use crate::probe;
 ///
 /// # Source
 /// etcd `v3rpc/grpc.go`, `maxSendBytes`.
-const BYTES_MAX: usize = i32::MAX as usize;
+pub(super) const BYTES_MAX: usize = i32::MAX as usize;
 
 /// An answer of which the length is known, among the extensions of its response.
 #[derive(Clone)]
@@ -117,7 +117,7 @@ fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {
 ///
 /// # Source
 /// grpc-go `server.go`, `sendResponse`.
-fn too_long(length: usize) -> Status {
+pub(super) fn too_long(length: usize) -> Status {
     Status::resource_exhausted(format!(
         "grpc: trying to send message larger than max ({length} vs. {BYTES_MAX})"
     ))

@@ -1,6 +1,6 @@
 //! Room for answers: the bytes that clients have asked for and not taken yet are bounded, those of all clients together.
 //!
-//! A range waits until there is room for its answer, and the answer keeps the room until the client has taken it. A
+//! A read waits until there is room for its answer, and the answer keeps the room until the client has taken it. A
 //! small answer needs none: so small ones go on, whatever slow clients do. A client that takes nothing for a while gives
 //! the room back by losing its connection.
 

@@ -9,9 +9,7 @@ use super::range::View;
 use super::record::{Record, Revision};
 use super::{Applies, Store, StoreError};
 use crate::command::{KeyValue, Rejected};
-
-/// Bytes of records after which a stretch of history ends.
-const SCAN_BYTES_MAX: usize = 8 << 20;
+use crate::limits::SCAN_BYTES_MAX;
 
 /// A stretch of history.
 #[derive(Clone, Debug, PartialEq, Eq)]

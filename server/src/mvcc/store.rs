@@ -189,6 +189,11 @@ impl Store {
         Ok(self.readable()?.view().weigh(request))
     }
 
+    /// The same for all ranges of a transaction, in the heavier of its branches.
+    pub fn weigh_txn(&self, request: &TxnRequest) -> Result<u64, StoreError> {
+        Ok(self.readable()?.view().weigh_txn(request))
+    }
+
     /// Reads a range from what is applied here.
     pub fn range(&self, request: &RangeRequest) -> Applies<RangeResponse> {
         self.read(|view| view.range(request))

@@ -79,6 +79,18 @@ impl View<'_> {
         }
     }
 
+    /// Bytes of the records that the ranges of a transaction read, in the heavier of its branches.
+    pub(crate) fn weigh_txn(&self, request: &TxnRequest) -> u64 {
+        let weigh = |op: &RequestOp| match op {
+            RequestOp::Range(range) => self.weigh(range),
+            RequestOp::Txn(inside) => self.weigh_txn(inside),
+            RequestOp::Put(_) | RequestOp::DeleteRange(_) => 0,
+        };
+        let [success, failure]: [u64; 2] =
+            [&request.success, &request.failure].map(|ops| ops.iter().map(weigh).sum());
+        success.max(failure)
+    }
+
     /// Runs a transaction that only reads.
     pub(crate) fn read_txn(&self, request: &TxnRequest) -> Applies<TxnResponse> {
         assert!(request.is_read_only(), "only transactions that read are run beside the log");

@@ -11,6 +11,7 @@
 
 use crate::config::Config;
 use crate::consensus::types::Index;
+use crate::limits::LOG_BYTES_MAX;
 use crate::{planted, probe};
 
 /// The state is made durable when the log has grown by so much.
@@ -19,9 +20,7 @@ const FLUSH_BYTES: usize = 16 << 20;
 const SPARED_BYTES_MAX: usize = 32 << 20;
 /// The same where there is nobody.
 const ALONE_BYTES_MAX: usize = 4 << 20;
-/// Kept for whatever reason, at most.
-const LOG_BYTES_MAX: usize = 128 << 20;
-/// Or this part of the state, for the receiver of a snapshot.
+/// The log may take this part of the state, for the receiver of a snapshot.
 const STATE_PART: u64 = 8;
 
 /// See the head of the file.

@@ -5,11 +5,9 @@
 //! held here would stop every write. The log takes one change at a time, so changes need no share there either.
 
 use crate::consensus::types::Message;
+use crate::limits::CHANGES_BYTES_MAX;
 use crate::peer::Share;
 use crate::planted;
-
-/// So many bytes of changes wait without a share. Later ones keep their shares, which holds the peers back.
-const CHANGES_BYTES_MAX: usize = 1 << 20;
 
 /// See the head of the file.
 #[derive(Default)]

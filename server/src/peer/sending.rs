@@ -15,6 +15,7 @@ use super::head::{Speaker, head};
 use super::outbound::{RECONNECT_AFTER, channel};
 use super::seal::seal;
 use crate::consensus::types::Message;
+use crate::limits::SNAPSHOT_KEPT_BYTES_MAX;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
 use crate::{planted, probe};
 
@@ -24,8 +25,7 @@ const FRAMES_MAX: usize = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// So long the peer may take for each MiB, once it has all, to make it durable and read it.
 const INSTALL_PER_MIB: Duration = Duration::from_millis(200);
-/// Of what was sent, more is kept than can be on its way: this many bytes, and this many chunks.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+/// So many chunks are kept in any case: more than can be on their way.
 const KEPT_CHUNKS: usize = 16;
 
 /// A snapshot on its way.
@@ -52,8 +52,7 @@ pub(super) async fn snapshot(
     message: Message,
     chunks: mpsc::Receiver<Bytes>,
 ) -> bool {
-    let (id, kept) = (platform.entropy.next_u64(), VecDeque::new());
-    let mut sending = Sending { id, chunks, last: 0, bytes: 0, kept, kept_bytes: 0, broken: None };
+    let mut sending = Sending::new(platform.entropy.next_u64(), chunks);
     let pinned = if planted!("S42") { place() } else { None };
     while let Some(addr) = pinned.or_else(&place) {
         let Err(status) = sending.stream(platform, own, addr, &message).await else { return true };
@@ -76,6 +75,18 @@ fn is_refusal(status: &Status) -> bool {
 }
 
 impl Sending {
+    fn new(id: u64, chunks: mpsc::Receiver<Bytes>) -> Sending {
+        Sending {
+            id,
+            chunks,
+            last: 0,
+            bytes: 0,
+            kept: VecDeque::new(),
+            kept_bytes: 0,
+            broken: None,
+        }
+    }
+
     /// Sends what is kept and then the rest; an error when it did not arrive, or is not wanted.
     async fn stream(
         &mut self,
@@ -130,9 +141,32 @@ impl Sending {
         self.broken = None;
         let frame = Frame { number: self.last, payload, head: None };
         self.kept.push_back(frame.clone());
-        while self.kept.len() > KEPT_CHUNKS && self.kept_bytes > KEPT_BYTES_MAX {
+        while self.kept.len() > KEPT_CHUNKS && self.kept_bytes > SNAPSHOT_KEPT_BYTES_MAX {
             self.kept_bytes -= self.kept.pop_front().map_or(0, |frame| frame.payload.len());
         }
         frame
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The numbers of the first and the last chunk that are kept, after 100 chunks of this size.
+    fn kept(chunk_bytes: usize) -> (u64, u64) {
+        let mut sending = Sending::new(1, mpsc::channel(1).1);
+        let chunk = Bytes::from(vec![0; chunk_bytes]);
+        for _ in 0..100 {
+            sending.keep(chunk.clone());
+        }
+        assert_eq!(sending.kept_bytes, sending.kept.len() * chunk_bytes);
+        (sending.kept[0].number, sending.kept[sending.kept.len() - 1].number)
+    }
+
+    #[test]
+    fn beyond_the_bound_the_oldest_chunks_are_forgotten() {
+        assert_eq!(kept(1 << 10), (1, 100));
+        assert_eq!(kept(SNAPSHOT_KEPT_BYTES_MAX / 32), (69, 100));
+        assert_eq!(kept(SNAPSHOT_KEPT_BYTES_MAX / 2), (85, 100), "16 chunks, however large");
     }
 }

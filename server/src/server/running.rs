@@ -100,6 +100,7 @@ impl Running {
             members,
             hub: Arc::new(Mutex::new(Hub::with_limits(store.revision(), config.limits.watch))),
             hub_work: Notify::new(),
+            reads: Allowance::new(config.limits.reads_bytes),
             answers: Allowance::new(config.limits.answers_bytes),
             store: RwLock::new(Arc::new(store)),
             findings: Findings::default(),

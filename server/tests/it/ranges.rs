@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use http::{Request, Response};
 use http_body_util::Full;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::mvccpb::KeyValue;
+use mettle_server::limits::Limits;
 use mettle_server::platform::real;
 use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
-use prost::Message as _;
+use prost::Message;
 use tokio::sync::oneshot;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -44,9 +46,15 @@ pub(crate) fn all() -> pb::RangeRequest {
 
 /// Runs `ask` with a member that has all keys, and room for two long answers.
 pub(crate) async fn serve(name: &str, ask: impl AsyncFnOnce(Channel)) {
+    serve_within(name, |_| {}, ask).await;
+}
+
+/// The same with other limits.
+async fn serve_within(name: &str, limit: fn(&mut Limits), ask: impl AsyncFnOnce(Channel)) {
     let mut config = config(free_addr(), free_addr());
     config.limits.watch.response_bytes = PIECE_BYTES;
     config.limits.answers_bytes = 8 * PIECE_BYTES;
+    limit(&mut config.limits);
     let (stop, stopped) = oneshot::channel::<()>();
     let to = config.listen_client[0];
     let platform = real::platform(&folder(name)).unwrap();
@@ -98,13 +106,21 @@ async fn a_long_answer_is_the_whole_answer() {
 }
 
 /// Asks for everything, and reads nothing but the head of the answer.
-async fn begin(mut channel: Channel) -> Result<Response<Body>, Status> {
+async fn begin(channel: Channel) -> Result<Response<Body>, Status> {
+    begin_call(channel, "Range", all()).await
+}
+
+async fn begin_call(
+    mut channel: Channel,
+    method: &str,
+    asked: impl Message,
+) -> Result<Response<Body>, Status> {
     let mut message = BytesMut::new();
     message.put_u8(0);
-    message.put_u32(all().encoded_len() as u32);
-    all().encode(&mut message).unwrap();
-    let request =
-        Request::post("/etcdserverpb.KV/Range").header("content-type", "application/grpc");
+    message.put_u32(asked.encoded_len() as u32);
+    asked.encode(&mut message).unwrap();
+    let request = Request::post(format!("/etcdserverpb.KV/{method}"))
+        .header("content-type", "application/grpc");
     let request = request.body(Body::new(Full::new(message.freeze()))).unwrap();
     channel.call(request).await
 }
@@ -124,6 +140,49 @@ async fn answers_wait_until_clients_have_taken_others() {
         untaken.pop();
         let found = client.range(all()).await.unwrap().into_inner();
         assert_eq!(found.kvs.len(), KEYS);
+    })
+    .await;
+}
+
+/// A transaction that reads a range so many times.
+fn txn(range: pb::RangeRequest, times: usize) -> pb::TxnRequest {
+    let op = pb::RequestOp { request: Some(pb::request_op::Request::RequestRange(range)) };
+    pb::TxnRequest { success: vec![op; times], ..Default::default() }
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "a real member, on real time")]
+async fn the_answer_to_a_transaction_takes_room() {
+    serve("txn-room", async |channel| {
+        let mut client = KvClient::new(channel.clone());
+        let untaken = begin_call(channel, "Txn", txn(all(), 2)).await.unwrap();
+        let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
+        assert_eq!(client.txn(txn(small, 2)).await.unwrap().into_inner().responses.len(), 2);
+        let waited = tokio::time::timeout(Duration::from_millis(500), client.txn(txn(all(), 1)));
+        assert!(waited.await.is_err(), "the first answer has all room");
+        drop(untaken);
+        assert_eq!(client.txn(txn(all(), 1)).await.unwrap().into_inner().responses.len(), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn reads_beyond_their_bytes_are_refused_until_others_are_answered() {
+    let limit = |limits: &mut Limits| limits.reads_bytes = 4000;
+    serve_within("reads-bytes", limit, async |channel| {
+        let ask = async || KvClient::new(channel.clone()).range(all()).await;
+        // Reads of everything wait for room, and keep their shares meanwhile. Three get a share.
+        let untaken = begin_call(channel.clone(), "Txn", txn(all(), 1)).await.unwrap();
+        let mut asked: FuturesUnordered<_> = (0..5).map(|_| ask()).collect();
+        for _ in 0..2 {
+            let refused = asked.next().await.unwrap().unwrap_err();
+            assert_eq!(refused.message(), "etcdserver: too many requests");
+        }
+        drop(untaken);
+        while let Some(found) = asked.next().await {
+            assert_eq!(found.unwrap().into_inner().kvs.len(), KEYS);
+        }
+        assert_eq!(ask().await.unwrap().into_inner().kvs.len(), KEYS);
     })
     .await;
 }

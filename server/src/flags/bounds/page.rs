@@ -9,7 +9,10 @@ use super::table::{BOUNDS, Bound};
 use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
-use crate::limits::{GZIP_BYTES_MAX, INFLATED_BYTES_MAX, PROPOSALS_BYTES_MAX};
+use crate::limits::{
+    CHANGES_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX, LOG_BYTES_MAX, PROPOSALS_BYTES_MAX,
+    SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
+};
 
 const HEAD: &str = "# How much `mettled` takes at a time
 
@@ -22,6 +25,16 @@ Every flag is also a variable and a key of `--config-file` ([how](README.md#boun
 
 | what | default | flag | beyond |
 |---|--:|---|---|
+";
+
+const UNBOUNDED: &str = "
+## What has no bound of its own
+
+- The number of watchers and of leases ([what they take](SCALE.md)).
+- The answer to a write. A transaction that writes and reads, or a deletion with `prev_kv`, is applied whatever its answer
+  takes, since all members must apply alike.
+- Requests that are still arriving. Each stream holds up to `--max-request-bytes`; `--max-concurrent-streams` bounds the streams.
+- A message of a peer. Members trust each other to keep `--bound-append-bytes`.
 ";
 
 /// What there is, how much of it, the flag that says so, and what happens with more.
@@ -67,7 +80,7 @@ fn with_own_flag(bound: &Bound) -> Row {
     (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
 }
 
-fn constants() -> [Row; 4] {
+fn constants() -> [Row; 8] {
     [
         (
             "bytes of proposals that wait for their answers",
@@ -80,6 +93,30 @@ fn constants() -> [Row; 4] {
             size(INFLIGHT_BYTES_MAX),
             String::new(),
             "the next message waits for an answer",
+        ),
+        (
+            "bytes of the log in memory that other members lack; an eighth of the state, if that is more, while a snapshot is taken",
+            size(LOG_BYTES_MAX),
+            String::new(),
+            "the log is cut, and the member is sent a snapshot",
+        ),
+        (
+            "bytes of a snapshot on its way that the sender keeps, for each receiver; 16 chunks at least",
+            size(SNAPSHOT_KEPT_BYTES_MAX),
+            String::new(),
+            "the oldest chunk is forgotten; the state is read no faster than the receiver takes it",
+        ),
+        (
+            "bytes of changes of members that wait for their turn at the leader",
+            size(CHANGES_BYTES_MAX),
+            String::new(),
+            "they count among the entries that are not applied",
+        ),
+        (
+            "bytes of one scan of history, for all watchers that are behind",
+            size(SCAN_BYTES_MAX),
+            String::new(),
+            "the next scan reads on",
         ),
         (
             "bytes of an answer that a call with gzip keeps, to compress it",
@@ -105,5 +142,6 @@ fn the_page_has_every_bound() {
     for (what, default, flag, beyond) in rows {
         writeln!(page, "| {what} | {default} | {flag} | {beyond} |").expect("a text takes all");
     }
+    page += UNBOUNDED;
     expect_test::expect_file!["../../../BOUNDS.md"].assert_eq(&page);
 }

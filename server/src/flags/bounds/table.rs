@@ -47,11 +47,18 @@ pub(super) static BOUNDS: &[Bound] = &[
         beyond: "the connection ends; the request is refused with `DeadlineExceeded`",
     },
     Bound {
+        flag: "bound-reads-bytes",
+        what: "bytes of the requests of reads (ranges, and transactions that only read) that have no answer yet; each counts 1 KiB more",
+        takes: 1..=3 * GIB,
+        field: |limits| &mut limits.reads_bytes,
+        beyond: "`etcdserver: too many requests`; a request that is larger than all runs alone",
+    },
+    Bound {
         flag: "bound-answers-bytes",
-        what: "bytes of answers to ranges that clients have not taken; answers of up to 64 KiB do not count",
+        what: "bytes of answers to reads that clients have not taken; answers of up to 64 KiB do not count",
         takes: 1..=3 * GIB,
         field: |limits| &mut limits.answers_bytes,
-        beyond: "a range waits, then `etcdserver: too many requests`; a range that is larger than all runs alone",
+        beyond: "a read waits, then `etcdserver: too many requests`; a read that is larger than all runs alone; a transaction that reads more than 2 GiB and more than the whole state is refused",
     },
     Bound {
         flag: "bound-waiting-proposals",

@@ -39,6 +39,8 @@ pub(crate) struct Shared {
     pub(crate) findings: Findings,
     pub(crate) hub: Arc<Mutex<Hub>>,
     pub(crate) hub_work: Notify,
+    /// Bytes of the requests of reads that have no answer yet.
+    pub(crate) reads: Allowance,
     /// Bytes of answers that clients have not taken yet.
     pub(crate) answers: Allowance,
     pub(crate) status: RwLock<NodeStatus>,
