@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{BufMut as _, BytesMut};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use http::{Request, Response};
-use http_body_util::Full;
+use http_body_util::{BodyExt as _, Full};
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::mvccpb::KeyValue;
@@ -125,6 +125,16 @@ async fn begin_call(
     channel.call(request).await
 }
 
+/// Takes a third of an answer, halfway through the server's patience. So the connection outlasts a request's timeout.
+#[expect(clippy::disallowed_methods, reason = "a real member, on real time")]
+async fn take_a_part(answer: &mut Response<Body>) {
+    tokio::time::sleep(Duration::from_millis(2500)).await;
+    let mut taken = 0;
+    while taken < KEYS * VALUE_BYTES / 3 {
+        taken += answer.body_mut().frame().await.unwrap().unwrap().into_data().unwrap().len();
+    }
+}
+
 #[tokio::test]
 async fn answers_wait_until_clients_have_taken_others() {
     serve("room", async |channel| {
@@ -134,7 +144,8 @@ async fn answers_wait_until_clients_have_taken_others() {
             vec![begin(channel.clone()).await.unwrap(), begin(channel).await.unwrap()];
         let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
         assert_eq!(client.range(small).await.unwrap().into_inner().kvs, [kv(0)]);
-        let refused = client.range(all()).await.unwrap_err();
+        let (refused, ()) = tokio::join!(client.range(all()), take_a_part(&mut untaken[0]));
+        let refused = refused.unwrap_err();
         assert_eq!(refused.code(), Code::ResourceExhausted);
         assert_eq!(refused.message(), "etcdserver: too many requests");
         untaken.pop();
