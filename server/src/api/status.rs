@@ -4,6 +4,7 @@ use tonic::{Code, Status};
 
 use crate::command::Rejected;
 use crate::node::NodeError;
+use crate::probe;
 
 const NOT_IN_STEP: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
@@ -103,6 +104,51 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// All of them. Clients match on their codes and texts: change one only when etcd does.
+    pub const ALL: [Refusal; 41] = [
+        Refusal::EmptyKey,
+        Refusal::KeyNotFound,
+        Refusal::ValueProvided,
+        Refusal::LeaseProvided,
+        Refusal::InvalidSortOption,
+        Refusal::InvalidCompare,
+        Refusal::TooManyOps,
+        Refusal::DuplicateKey,
+        Refusal::RequestTooLarge,
+        Refusal::Compacted,
+        Refusal::FutureRevision,
+        Refusal::LeaseNotFound,
+        Refusal::LeaseExists,
+        Refusal::LeaseTooLong,
+        Refusal::MemberExists,
+        Refusal::PeerUrlExists,
+        Refusal::BadMemberUrls,
+        Refusal::MemberNotFound,
+        Refusal::NotALearner,
+        Refusal::LearnerNotReady,
+        Refusal::TooManyLearners,
+        Refusal::NotEnoughStarted,
+        Refusal::Unhealthy,
+        Refusal::StreamSorted,
+        Refusal::StreamFiltered,
+        Refusal::NoSpace,
+        Refusal::Corrupt,
+        Refusal::NoLeader,
+        Refusal::NotLeader,
+        Refusal::BadTransferee,
+        Refusal::TransferTimeout,
+        Refusal::BadVersionFormat,
+        Refusal::BadDowngradeTarget,
+        Refusal::NoDowngrade,
+        Refusal::UnknownMethod,
+        Refusal::Timeout,
+        Refusal::Stopped,
+        Refusal::TooManyRequests,
+        Refusal::AuthNotEnabled,
+        Refusal::UnknownService,
+        Refusal::Unimplemented,
+    ];
+
     /// The code and the text.
     pub const fn code_and_text(self) -> (Code, &'static str) {
         use Code::{
@@ -180,8 +226,10 @@ impl Refusal {
 }
 
 impl From<Refusal> for Status {
+    /// Each text is the name of a probe, so that a sweep knows which refusals no member gave.
     fn from(refusal: Refusal) -> Status {
         let (code, text) = refusal.code_and_text();
+        probe::reached(text);
         Status::new(code, text)
     }
 }
@@ -228,51 +276,11 @@ mod tests {
 
     use super::Refusal;
 
-    /// Clients match on these: change one only when etcd does.
-    const ALL: [Refusal; 38] = [
-        Refusal::EmptyKey,
-        Refusal::KeyNotFound,
-        Refusal::ValueProvided,
-        Refusal::LeaseProvided,
-        Refusal::InvalidSortOption,
-        Refusal::InvalidCompare,
-        Refusal::TooManyOps,
-        Refusal::DuplicateKey,
-        Refusal::RequestTooLarge,
-        Refusal::Compacted,
-        Refusal::FutureRevision,
-        Refusal::LeaseNotFound,
-        Refusal::LeaseExists,
-        Refusal::LeaseTooLong,
-        Refusal::MemberExists,
-        Refusal::PeerUrlExists,
-        Refusal::BadMemberUrls,
-        Refusal::MemberNotFound,
-        Refusal::NotALearner,
-        Refusal::LearnerNotReady,
-        Refusal::TooManyLearners,
-        Refusal::NotEnoughStarted,
-        Refusal::Unhealthy,
-        Refusal::StreamSorted,
-        Refusal::StreamFiltered,
-        Refusal::NoSpace,
-        Refusal::Corrupt,
-        Refusal::NoLeader,
-        Refusal::BadVersionFormat,
-        Refusal::BadDowngradeTarget,
-        Refusal::NoDowngrade,
-        Refusal::UnknownMethod,
-        Refusal::Timeout,
-        Refusal::Stopped,
-        Refusal::TooManyRequests,
-        Refusal::AuthNotEnabled,
-        Refusal::UnknownService,
-        Refusal::Unimplemented,
-    ];
-
     #[test]
     fn every_refusal_has_etcds_code_and_text() {
-        let lines = ALL.map(Refusal::code_and_text).map(|(code, text)| format!("{code:?}: {text}"));
+        let lines = Refusal::ALL
+            .map(Refusal::code_and_text)
+            .map(|(code, text)| format!("{code:?}: {text}"));
         expect![[r"
             InvalidArgument: etcdserver: key is not provided
             InvalidArgument: etcdserver: key not found
@@ -302,6 +310,9 @@ mod tests {
             ResourceExhausted: etcdserver: mvcc: database space exceeded
             DataLoss: etcdserver: corrupt cluster
             Unavailable: etcdserver: no leader
+            FailedPrecondition: etcdserver: not leader
+            FailedPrecondition: etcdserver: bad leader transferee
+            Unknown: etcdserver: request timed out, leader transfer took too long
             InvalidArgument: etcdserver: wrong downgrade target version format
             InvalidArgument: etcdserver: invalid downgrade target version
             FailedPrecondition: etcdserver: no inflight downgrade job

@@ -18,9 +18,13 @@ mod to_wire;
 mod unusual;
 mod watch;
 mod watching;
+#[cfg(madsim)]
+mod wrong;
 
 pub use watch::{Act, Listen, TimedAct};
 pub use watching::{Heard, WatchOver};
+#[cfg(madsim)]
+pub use wrong::WRONG;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

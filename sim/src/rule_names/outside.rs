@@ -28,6 +28,7 @@ pub(super) const NAMES: &[&str] = &[
     "a watcher is told whatever else its client does",
     "a write outlives the connection to the leader",
     "a write that was held back is answered",
+    "a wrong request gets its own refusal",
     "an alarm is told as what it is",
     "each renewal on a stream is answered",
     "followers hear of a commit at once",

@@ -43,6 +43,10 @@ pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
     if traffic.calls.questions > 0 {
         tasks.push(spawn(Box::pin(ask(run.clone()))));
     }
+    #[cfg(madsim)]
+    if traffic.calls.wrong_questions > 0 {
+        tasks.push(spawn(Box::pin(super::wrong_questions::ask(run.clone()))));
+    }
     if traffic.evidence {
         for member in Member::all(run.plan.members) {
             spawn(Box::pin(evidence(run.clone(), member)));

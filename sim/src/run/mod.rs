@@ -35,6 +35,8 @@ mod tests;
 #[cfg(madsim)]
 mod thread;
 mod watchers;
+#[cfg(madsim)]
+mod wrong_questions;
 
 #[cfg(not(madsim))]
 pub use processes::run;

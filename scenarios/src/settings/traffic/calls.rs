@@ -26,6 +26,9 @@ pub struct Calls<T: Value = u64> {
     pub abandoned_permille: T::Number,
     /// Questions in a second that are no operations: MemberList, Status, HashKV, health; 0 for none.
     pub questions: T::Number,
+    /// Requests in a second that no member may serve, and that a history has no words for: an undefined sort order, a
+    /// malformed peer URL, a login. Each must get its own refusal; 0 for none.
+    pub wrong_questions: T::Number,
     /// Chance in 1000 that a client only reads. One that writes soon waits at a member that cannot
     /// commit, and never hears what such a member answers to reads.
     pub readers_permille: T::Number,
@@ -37,6 +40,7 @@ impl Calls<Draw> {
             hurried_permille: keys.choice("hurried_permille", 0..=1000, 0, Spread::Even)?,
             abandoned_permille: keys.choice("abandoned_permille", 0..=1000, 0, Spread::Even)?,
             questions: keys.choice("questions", 0..=1000, 0, Spread::Even)?,
+            wrong_questions: keys.choice("wrong_questions", 0..=1000, 0, Spread::Even)?,
             readers_permille: keys.choice("readers_permille", 0..=1000, 0, Spread::Even)?,
         })
     }
@@ -47,6 +51,7 @@ impl Calls<Draw> {
             hurried_permille: self.hurried_permille.draw("hurried_permille", keyed),
             abandoned_permille: self.abandoned_permille.draw("abandoned_permille", keyed),
             questions: self.questions.draw("questions", keyed),
+            wrong_questions: self.wrong_questions.draw("wrong_questions", keyed),
             readers_permille: self.readers_permille.draw("readers_permille", keyed),
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::history::REFUSALS;
+use mettle_server::api::Refusal;
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
@@ -44,7 +45,7 @@ pub(super) struct Unreached {
     rules: Vec<String>,
     /// Refusals and answers that no client met.
     answers: Vec<String>,
-    /// Probes.
+    /// Probes, the text of each refusal of the server among them.
     probes: Vec<String>,
     /// Those of all these that a long sweep has to reach, in words.
     demanded: Vec<String>,
@@ -64,7 +65,8 @@ impl Unreached {
         let served = REFUSALS.iter().map(|(_, text)| *text);
         let refusals = served.filter(|text| !NOT_SERVED.contains(text)).map(refusal);
         let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
-        let names = NAMES.iter().filter(|name| !has(probes, name));
+        let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
+        let names = NAMES.iter().chain(&texts).filter(|name| !has(probes, name));
         Unreached {
             demanded: demanded(&guarantees, probes, seen),
             guarantees,
@@ -167,7 +169,7 @@ mod tests {
         let seen = counts(&[("watch fragment", 1), ("refused etcdserver: key is not provided", 1)]);
         let unreached = Unreached::of(&probes, &examined, &seen);
         assert_eq!(unreached.guarantees, ["lease"]);
-        assert_eq!(unreached.probes.len(), NAMES.len() - 1);
+        assert_eq!(unreached.probes.len(), NAMES.len() + Refusal::ALL.len() - 1);
         let met = REFUSALS.len() - NOT_SERVED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));

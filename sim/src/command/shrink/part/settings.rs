@@ -14,7 +14,7 @@ pub(in super::super) struct Habits;
 /// Each stops one habit.
 const HABITS: [fn(&mut Plan); 6] = [
     |plan| plan.service.trials = false,
-    |plan| plan.traffic.calls.questions = 0,
+    |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
     |plan| plan.traffic.compact_every_ns = 0,
     |plan| plan.traffic.watchers = 0,

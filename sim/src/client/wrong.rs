@@ -1,0 +1,117 @@
+//! Requests that no member may serve, whatever its state, each with the refusal that it must get. A history has no words
+//! for them.
+//!
+//! # Source
+//! etcd `rpctypes/error.go` and grpc-go's health service. etcd lets an unknown comparison through, and has no words for an
+//! alarm without a kind: these two are the server's own.
+
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::alarm_request::AlarmAction;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_api::etcdserverpb::cluster_client::ClusterClient;
+use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use mettle_api::etcdserverpb::range_request::SortOrder;
+use mettle_api::health::{HealthCheckRequest, health_client::HealthClient};
+use tonic::{Code, Status};
+
+use super::{Client, timed};
+use crate::member::Member;
+
+/// No enumeration of the API has this number.
+const UNDEFINED: i32 = 99;
+
+/// What is wrong with a request.
+#[derive(Clone, Copy, Debug)]
+pub enum Wrong {
+    SortOrder,
+    Comparison,
+    SortedStream,
+    FilteredStream,
+    PeerUrl,
+    Version,
+    NothingToCancel,
+    DowngradeAction,
+    AlarmWithoutKind,
+    Login,
+    Service,
+}
+
+/// Each wrong request, with its code and text.
+pub const WRONG: [(Wrong, Code, &str); 11] = [
+    (Wrong::SortOrder, Code::InvalidArgument, "etcdserver: invalid sort option"),
+    (Wrong::Comparison, Code::InvalidArgument, "etcdserver: invalid compare"),
+    (Wrong::SortedStream, Code::Unimplemented, "RangeStream does not support custom sort orders"),
+    (Wrong::FilteredStream, Code::Unimplemented, "RangeStream does not support revision filters"),
+    (Wrong::PeerUrl, Code::InvalidArgument, "etcdserver: given member URLs are invalid"),
+    (Wrong::Version, Code::InvalidArgument, "etcdserver: wrong downgrade target version format"),
+    (Wrong::NothingToCancel, Code::FailedPrecondition, "etcdserver: no inflight downgrade job"),
+    (Wrong::DowngradeAction, Code::Unknown, "etcdserver: unknown method"),
+    (Wrong::AlarmWithoutKind, Code::Unimplemented, "not implemented"),
+    (Wrong::Login, Code::FailedPrecondition, "etcdserver: authentication is not enabled"),
+    (Wrong::Service, Code::NotFound, "unknown service"),
+];
+
+impl Client {
+    /// Sends a wrong request. `Ok` when the member has served it.
+    pub async fn ask_wrong(
+        &self,
+        at: Member,
+        wrong: Wrong,
+        deadline_ns: u64,
+    ) -> Result<(), Status> {
+        let (channel, within) = (self.channel(at), Duration::from_nanos(deadline_ns));
+        let mut kv = KvClient::new(channel.clone());
+        let mut maintenance = MaintenanceClient::new(channel.clone());
+        let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
+        let downgrade =
+            |action| timed(pb::DowngradeRequest { action, version: "3".to_owned() }, within);
+        match wrong {
+            Wrong::SortOrder => {
+                let range = pb::RangeRequest { sort_order: UNDEFINED, ..range };
+                kv.range(timed(range, within)).await.map(drop)
+            }
+            Wrong::Comparison => {
+                let compare =
+                    pb::Compare { key: range.key, result: UNDEFINED, ..Default::default() };
+                let txn = pb::TxnRequest { compare: vec![compare], ..Default::default() };
+                kv.txn(timed(txn, within)).await.map(drop)
+            }
+            Wrong::SortedStream => {
+                let range = pb::RangeRequest { sort_order: SortOrder::Descend.into(), ..range };
+                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+            }
+            Wrong::FilteredStream => {
+                let range = pb::RangeRequest { min_mod_revision: 1, ..range };
+                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+            }
+            Wrong::PeerUrl => {
+                let add =
+                    pb::MemberAddRequest { peer_urls: vec!["x".to_owned()], is_learner: true };
+                ClusterClient::new(channel).member_add(timed(add, within)).await.map(drop)
+            }
+            Wrong::Version => {
+                maintenance.downgrade(downgrade(DowngradeAction::Enable.into())).await.map(drop)
+            }
+            Wrong::NothingToCancel => {
+                maintenance.downgrade(downgrade(DowngradeAction::Cancel.into())).await.map(drop)
+            }
+            Wrong::DowngradeAction => maintenance.downgrade(downgrade(UNDEFINED)).await.map(drop),
+            Wrong::AlarmWithoutKind => {
+                let raise = AlarmAction::Activate;
+                self.alarm(at, raise, pb::AlarmType::None, 0, deadline_ns).await.map(drop)
+            }
+            Wrong::Login => {
+                let login = pb::AuthenticateRequest::default();
+                AuthClient::new(channel).authenticate(timed(login, within)).await.map(drop)
+            }
+            Wrong::Service => {
+                let check = HealthCheckRequest { service: "nobody.Knows".to_owned() };
+                HealthClient::new(channel).check(timed(check, within)).await.map(drop)
+            }
+        }
+    }
+}
