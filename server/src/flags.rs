@@ -8,6 +8,7 @@ use clap::{ArgAction, Parser, ValueEnum};
 
 mod addresses;
 mod bounds;
+mod checks;
 mod command_line;
 mod config_file;
 mod configuration;
@@ -146,6 +147,8 @@ pub struct Flags {
     /// More addresses for /health and /metrics, which every client URL serves too
     #[arg(long, env = "ETCD_LISTEN_METRICS_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_metrics_urls: Vec<String>,
+    #[command(flatten)]
+    checks: checks::CheckFlags,
     #[cfg(not(madsim))]
     #[command(flatten)]
     security: security::SecurityFlags,

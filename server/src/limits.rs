@@ -98,6 +98,8 @@ pub struct Limits {
     /// # Source
     /// etcd `defaultLeaseCheckpointInterval`.
     pub note_after: Duration,
+    /// When members compare their states, though no entries come.
+    pub checks: CorruptionChecks,
     /// The state's own limits.
     pub store: StoreLimits,
     /// The watch hub's limits.
@@ -131,10 +133,22 @@ impl Default for Limits {
             absence_max: Duration::from_mins(10),
             healthy_after: Duration::from_secs(5),
             note_after: Duration::from_mins(5),
+            checks: CorruptionChecks::default(),
             store: StoreLimits::default(),
             watch: WatchLimits::default(),
         }
     }
+}
+
+/// When members compare their states, though no entries come. By default they wait for entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CorruptionChecks {
+    /// Once the member has caught up after its start.
+    pub at_start: bool,
+    /// So often, while the member leads.
+    pub every: Option<Duration>,
+    /// After compactions, for which a leader looks so often.
+    pub after_compaction: Option<Duration>,
 }
 
 /// How much the state does at a time.

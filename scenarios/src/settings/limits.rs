@@ -59,6 +59,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub unstored_bytes: T::Number,
     /// 1: a new state lies in redb; 0: in segments, each a quarter of `unstored_bytes`.
     pub redb: T::Number,
+    /// 1: members compare their states at each start, every 3 s and after compactions; 0: only while entries come.
+    pub corruption_checks: T::Number,
     /// Responses that wait for a watch stream.
     pub stream_responses: T::Number,
     /// Bytes of events that wait for all watch streams together.
@@ -79,6 +81,7 @@ impl LimitSettings<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<LimitSettings<Draw>, LoadError> {
         let redb = keys.choice("redb", 0..=1, 0, Spread::Wide)?;
         let wal_read_back = keys.choice("wal_read_back", 0..=1, 0, Spread::Wide)?;
+        let corruption_checks = keys.choice("corruption_checks", 0..=1, 0, Spread::Wide)?;
         let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
             keys.choice(key, least..=usual.max(1 << 30), usual, Spread::Wide)
@@ -102,6 +105,7 @@ impl LimitSettings<Draw> {
             values_bytes: limit("values_bytes", 0, 16 << 20)?,
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,
             redb,
+            corruption_checks,
             stream_responses: limit("stream_responses", 1, 128)?,
             streams_bytes: limit("streams_bytes", 1, 64 << 20)?,
             response_bytes: limit("response_bytes", 1, 1 << 20)?,
@@ -133,6 +137,7 @@ impl LimitSettings<Draw> {
             values_bytes: self.values_bytes.draw("values_bytes", keyed),
             unstored_bytes: self.unstored_bytes.draw("unstored_bytes", keyed),
             redb: self.redb.draw("redb", keyed),
+            corruption_checks: self.corruption_checks.draw("corruption_checks", keyed),
             stream_responses: self.stream_responses.draw("stream_responses", keyed),
             streams_bytes: self.streams_bytes.draw("streams_bytes", keyed),
             response_bytes: self.response_bytes.draw("response_bytes", keyed),

@@ -13,8 +13,8 @@ pub struct Alarm {
     pub is_raised: bool,
 }
 
-/// The alarm CORRUPT of a member, which operators raise and disarm: members with a damaged state mend themselves.
-/// While any is raised, clients write nothing.
+/// The alarm CORRUPT of a member. Members with a damaged state mend themselves: a leader raises it only when no quorum
+/// agrees. While any is raised, clients write nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Corruption {
     /// The member.
@@ -43,6 +43,16 @@ impl Statement {
     /// What a member of this program says of its state after an entry.
     pub fn after(member: u64, entry: u64, digest: u64) -> Statement {
         Statement { member, index: entry + Statement::KIND, digest }
+    }
+
+    /// A statement that only takes a place in the log. It speaks of no entry, so every program ignores it.
+    pub fn filler(member: u64) -> Statement {
+        Statement { member, index: 0, digest: 0 }
+    }
+
+    /// Whether it only takes a place in the log.
+    pub fn is_filler(&self) -> bool {
+        self.index == 0
     }
 
     /// The entry that it speaks of. For a digest of another kind, that is an entry without a digest.

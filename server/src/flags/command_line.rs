@@ -142,6 +142,7 @@ fn of_words(
     let command =
         command.mut_args(|arg| if is_empty(&arg) { arg.env(None::<&'static str>) } else { arg });
     let flags = Flags::from_arg_matches(&command.try_get_matches_from(given)?)?;
+    warnings.extend(flags.checks.warnings());
     Ok(Started { flags, warnings })
 }
 

@@ -16,7 +16,9 @@ const TABLES: [(&str, &str, &str); 2] = [
 ];
 
 /// The times among the flags that are acted on. In YAML a time may be a number, which counts nanoseconds.
-const TIMES: [&str; 3] = [
+const TIMES: [&str; 5] = [
+    "compact-hash-check-time",
+    "corrupt-check-time",
     "wait-cluster-ready-timeout",
     "warning-unary-request-duration",
     "watch-progress-notify-interval",

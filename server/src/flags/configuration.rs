@@ -62,6 +62,7 @@ impl Flags {
             limits: Limits {
                 client_streams: or_usual(self.max_concurrent_streams, u32::MAX),
                 wal_reads_back: self.wal_read_back,
+                checks: self.checks.asked(),
                 store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
                 ..Limits::default()
             },

@@ -44,8 +44,6 @@ const SILENT_PEERS: Otherwise =
     Warn("a peer that is silent for --election-timeout is connected to anew");
 const LEASES_NOTED: Otherwise = Warn("what leases have left is always noted");
 const IGNORED: Otherwise = Warn("etcd ignores this flag too");
-const NO_CHECK: Otherwise =
-    Warn("every record carries a checksum that is verified when it is read");
 
 const fn value(name: &'static str, harmless: &'static str, otherwise: Otherwise) -> LeftOut {
     LeftOut { name, is_switch: false, harmless, otherwise }
@@ -127,7 +125,6 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     switch("enable-v2", "false", NO_V2),
     value("enable-v2v3", "", NO_V2),
     value("v2-deprecation", ANY, NO_V2),
-    value("feature-gates", "", Warn("there are no features to switch")),
     // Security.
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
@@ -156,11 +153,7 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("distributed-tracing-instance-id", "", NO_TRACING),
     value("distributed-tracing-sampling-rate", "0", NO_TRACING),
     value("warning-apply-duration", "100ms", Warn("what is slow to apply is counted in /metrics")),
-    // Corruption, leases, and the rest.
-    switch("initial-corrupt-check", "false", NO_CHECK),
-    value("corrupt-check-time", "0s", NO_CHECK),
-    switch("compact-hash-check-enabled", "false", NO_CHECK),
-    value("compact-hash-check-time", "1m0s", NO_CHECK),
+    // Leases, and the rest.
     switch("enable-lease-checkpoint", ANY, LEASES_NOTED),
     switch("enable-lease-checkpoint-persist", ANY, LEASES_NOTED),
     switch(
@@ -230,6 +223,11 @@ mod tests {
             While the alarm NOSPACE is raised, etcd still takes a put inside a nested transaction. This server refuses it.\n\n\
             The quota counts the bytes in use. The state's file doubles when it grows: the disk needs twice the quota, and \
             `etcd_mvcc_db_total_size_in_use_in_bytes` is the metric to compare with it.\n\n\
+            ## Corruption\n\n\
+            A member that a check finds to differ from a quorum takes another member's state, and no alarm is raised. \
+            The alarm CORRUPT is for a cluster in which no quorum agrees. With `--initial-corrupt-check` a member serves \
+            while it is compared; etcd's waits. Of `--feature-gates`, `InitialCorruptCheck` and `CompactHashCheck` are \
+            acted on, and each other gate is warned of.\n\n\
             ## Downgrade\n\n\
             No older version reads this state: `etcdctl downgrade` answers `invalid downgrade target version` for every \
             version. etcd 3.5 takes the version before its own, and etcd 3.4 does not know the call.\n\n\

@@ -10,7 +10,7 @@ use super::memory::Memory;
 use super::mix::mixed;
 
 /// Every so many entries there is one. The numbers between them tell the kinds of statements apart.
-const EVERY: u64 = 64;
+pub(crate) const DIGEST_EVERY: u64 = 64;
 /// So many are remembered.
 const MOST: usize = 64;
 
@@ -23,7 +23,7 @@ impl Memory {
     /// digest.
     pub(super) fn note_checkpoint(&mut self) {
         let index = self.state.applied.index;
-        if !index.is_multiple_of(EVERY) || self.forgetting.is_some() {
+        if !index.is_multiple_of(DIGEST_EVERY) || self.forgetting.is_some() {
             return;
         }
         let digest = self.digest();

@@ -67,6 +67,7 @@ mod values;
 mod whole;
 mod write;
 
+pub(crate) use checkpoints::DIGEST_EVERY;
 pub use cluster::Cluster;
 pub use complete::Walk;
 pub use contents::{Contents, Reader};

@@ -72,6 +72,15 @@ impl Audit {
             Finding::Nothing
         }
     }
+
+    /// Whether all voters have spoken of an entry, and no quorum of them agrees.
+    pub(super) fn is_undecided(&self, index: Index, voters: &[NodeId]) -> bool {
+        let said = |voter| self.heard.get(&index)?.get(voter);
+        voters.iter().map(said).collect::<Option<Vec<_>>>().is_some_and(|digests| {
+            let agree_on = |digest| digests.iter().filter(|other| *other == digest).count();
+            digests.iter().all(|digest| agree_on(digest) <= voters.len() / 2)
+        })
+    }
 }
 
 #[cfg(test)]
@@ -124,6 +133,20 @@ mod tests {
         assert_eq!(outcome(&[7, 8]), [0; 0], "nobody can tell who is right");
         assert_eq!(outcome(&[7, 8, 9]), [0; 0]);
         assert_eq!(outcome(&[7]), [0; 0]);
+    }
+
+    #[test]
+    fn only_the_word_of_all_voters_shows_that_no_quorum_agrees() {
+        let is_undecided = |digests: &[u64], voters: &[NodeId]| {
+            let mut audit = Audit::new(1, voters.len());
+            for (member, digest) in (1..).zip(digests) {
+                audit.hear(Statement::after(member, 64, *digest), None);
+            }
+            audit.is_undecided(64, voters)
+        };
+        assert!(is_undecided(&[7, 8], &[1, 2]) && is_undecided(&[7, 8, 9], &[1, 2, 3]));
+        assert!(!is_undecided(&[7, 8, 7], &[1, 2, 3]) && !is_undecided(&[7], &[1]));
+        assert!(!is_undecided(&[7, 8, 9], &[1, 2, 4]), "member 3 is a learner");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The event loop: an event comes in, the core steps, and what it wants done is handed out.
 
 mod applied;
+mod comparing;
 mod members;
 mod mending;
 mod proposed;
@@ -17,6 +18,7 @@ use tokio::sync::mpsc;
 use super::admissions::Admissions;
 use super::audit::Audit;
 use super::backlog::Backlog;
+use super::checks::Checks;
 use super::cutting::Cutting;
 use super::event::Event;
 use super::handle::Shared;
@@ -33,11 +35,9 @@ use crate::consensus::Core;
 use crate::consensus::types::{Index, Role};
 use crate::peer::{Allowance, Peers};
 use crate::{planted, probe};
+use comparing::AUDIT_TICKS;
 use members::Changes;
 use snapshots::Beside;
-
-/// A leader says what its state adds up to every so many heartbeats.
-const AUDIT_TICKS: u32 = 100;
 
 /// The loop's own state.
 pub struct EventLoop {
@@ -53,6 +53,7 @@ pub struct EventLoop {
     audit: Audit,
     /// Until a leader says again what its state adds up to.
     ticks_to_audit: u32,
+    checks: Checks,
     backlog: Backlog,
     /// The leader's log, or the way to it, has no room for a proposal: the next try is at the next
     /// tick, or when something was applied.
@@ -93,6 +94,7 @@ impl EventLoop {
         let reads = Reads::new(shared.identity.member_id, start, retry_ticks, limits.waiting_reads);
         let cutting = Cutting::new(&shared.config, applied);
         let audit = Audit::new(shared.identity.member_id, shared.config.initial_cluster.len());
+        let checks = Checks::new(limits.checks, shared.config.heartbeat_interval, 2 * retry_ticks);
         let commit = core.status().commit;
         let first_repair = shared.metrics.repairs.under_way().map(|means| (means, commit));
         EventLoop {
@@ -107,6 +109,7 @@ impl EventLoop {
             admissions: Admissions::default(),
             audit,
             ticks_to_audit: AUDIT_TICKS,
+            checks,
             backlog,
             is_way_full: false,
             ending: None,
@@ -189,13 +192,7 @@ impl EventLoop {
         self.admissions.tick(self.core.role() == Role::Leader);
         self.tell_health();
         self.promote_learner();
-        self.ticks_to_audit = self.ticks_to_audit.saturating_sub(1);
-        if self.ticks_to_audit == 0 && self.core.role() == Role::Leader {
-            self.ticks_to_audit = AUDIT_TICKS;
-            if let Some(statement) = self.audit.begin(self.shared.store().newest_digest()) {
-                self.tell_state(statement);
-            }
-        }
+        self.compare_states();
     }
 
     fn on_event(&mut self, event: Event) {

@@ -31,6 +31,7 @@ mod audit;
 mod backlog;
 pub mod ballast;
 pub mod ballasted;
+mod checks;
 pub mod compactor;
 mod connections;
 mod cutting;

@@ -7,7 +7,7 @@ use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::plan::Plan;
 use mettle_scenarios::settings::LimitSettings;
 use mettle_server::config::{Config, InitialMember, Retention};
-use mettle_server::limits::{Limits, StoreLimits, WatchLimits};
+use mettle_server::limits::{CorruptionChecks, Limits, StoreLimits, WatchLimits};
 use mettle_server::mvcc::StoreError;
 use mettle_server::node::Fatal;
 use mettle_server::probe::NAMES;
@@ -203,6 +203,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
 
 fn limits(drawn: &LimitSettings) -> Limits {
     let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let has_checks = drawn.corruption_checks == 1;
     Limits {
         append_bytes: count(drawn.append_bytes),
         inflight_appends: count(drawn.inflight_appends),
@@ -224,6 +225,11 @@ fn limits(drawn: &LimitSettings) -> Limits {
         // Short, since whoever comes back later needs a snapshot.
         absence_max: Duration::from_secs(2),
         note_after: NOTE_AFTER,
+        checks: CorruptionChecks {
+            at_start: has_checks,
+            every: has_checks.then_some(Duration::from_secs(3)),
+            after_compaction: has_checks.then_some(Duration::from_secs(1)),
+        },
         store: StoreLimits {
             compaction_step_records: count(drawn.compaction_step),
             snapshot_chunk_bytes: count(drawn.chunk_bytes),

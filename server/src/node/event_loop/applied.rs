@@ -1,15 +1,11 @@
-//! What the applier brings back: answers, what members said of their states, and how far the log may go.
-
-use tokio::sync::oneshot;
+//! What the applier brings back: answers, and how far the log may go.
 
 use super::EventLoop;
-use crate::command::{Applied, Body, Draft, Header, ProposalId, Rejected, Statement};
+use crate::command::{Applied, ProposalId, Rejected};
 use crate::consensus::types::{Index, Role, SnapshotMark};
-use crate::node::audit::Finding;
-use crate::node::event::Proposal;
 use crate::node::handle::Shared;
 use crate::node::repairs::Means;
-use crate::node::{Fatal, applier, writer};
+use crate::node::{applier, writer};
 use crate::{planted, probe};
 
 impl EventLoop {
@@ -20,48 +16,21 @@ impl EventLoop {
     ) {
         self.note_applied(index);
         for (id, answer) in answers {
+            let is_own = id.member == self.shared.identity.member_id
+                && id.boot == self.shared.beginning.life.boot;
             match answer {
                 Ok(Applied::Rejoin(member)) => self.core.forget(member),
                 Ok(Applied::Member(())) => self.follow_members(),
-                Ok(Applied::Audit(statement)) => self.on_statement(statement),
+                Ok(Applied::Audit(statement)) => self.on_statement(statement, is_own),
                 _ => {}
             }
-            if id.member == self.shared.identity.member_id
-                && id.boot == self.shared.beginning.life.boot
-            {
+            if is_own {
                 self.proposals.answer(id, answer);
             }
         }
         if self.cutting.is_due(self.applied, self.core.log_bytes()) {
             let _ = self.applier.send(applier::Job::Flush);
         }
-    }
-
-    /// A member has said what its state adds up to.
-    fn on_statement(&mut self, said: Statement) {
-        let digest = self.shared.store().digest_after(said.entry());
-        if digest.is_some_and(|own| own != said.digest) {
-            self.shared.metrics.digests_differed.add(1);
-        }
-        match self.audit.hear(said, digest) {
-            Finding::Nothing => {}
-            Finding::Speak(statement) => {
-                tracing::error!(
-                    index = said.entry(),
-                    said_by = format_args!("{:x}", said.member),
-                    "the members' states differ after this entry"
-                );
-                self.tell_state(statement);
-            }
-            Finding::Wrong { index } => self.ending = Some(Fatal::Differs { index }),
-        }
-    }
-
-    /// Says through the log what the state adds up to. Nobody waits for that, and it may get lost.
-    pub(super) fn tell_state(&mut self, statement: Statement) {
-        let draft = Draft::new(Header::of(ProposalId::default()), &Body::Audit(statement));
-        let (reply, _) = oneshot::channel();
-        self.proposals.join(Proposal { draft, reply });
     }
 
     pub(super) fn note_applied(&mut self, index: Index) {

@@ -129,18 +129,23 @@ impl Cluster {
     ) -> Cluster {
         let mut cluster = Cluster::declare(program, size);
         for n in 0..size {
-            let program = match tool {
-                Program::Mettled | Program::Earlier => program.path(),
-                Program::Etcd => on_path("etcdctl").expect("asked before"),
-            };
-            let mut restore = Command::new(program);
-            restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore", file]);
-            let restored = restore.args(flags).args(cluster.identity(n)).output().unwrap();
-            assert!(restored.status.success(), "{restored:?}");
+            cluster.restore_member(n, tool, file, flags);
             cluster.start_member(n);
         }
         cluster.wait_until_serving();
         cluster
+    }
+
+    /// Makes the directory of a member that has not started yet.
+    pub(crate) fn restore_member(&self, n: usize, tool: Program, file: &str, flags: &[&str]) {
+        let program = match tool {
+            Program::Mettled | Program::Earlier => self.program.path(),
+            Program::Etcd => on_path("etcdctl").expect("asked before"),
+        };
+        let mut restore = Command::new(program);
+        restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore", file]);
+        let restored = restore.args(flags).args(self.identity(n)).output().unwrap();
+        assert!(restored.status.success(), "{restored:?}");
     }
 
     /// A cluster of which no member runs.

@@ -8,6 +8,7 @@
 
 mod adopted;
 mod backup;
+mod checks;
 mod cluster;
 mod dashboard;
 mod disk_lost;
