@@ -27,9 +27,17 @@ const SNAPSHOT_COUNT: u64 = 10_000;
 /// What `--version` says; scripts look for the second line.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\netcd Version: ", etcd_version!());
 
+/// The end of `--help`. `main` takes these words before the flags are read, so clap does not know them.
+const COMMANDS: &str = "\
+Commands (`mettled snapshot` says more):
+  mettled snapshot save FILE --data-dir DIR          Save the state of a member that does not run
+  mettled snapshot restore FILE [OPTIONS]            Make a data directory of a snapshot
+  mettled snapshot status FILE                       Say what a snapshot holds
+  mettled export FILE --format etcd --data-dir DIR   The same as `snapshot save`";
+
 /// An etcd-compatible key-value server.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "mettled", version = VERSION, max_term_width = 100)]
+#[command(name = "mettled", version = VERSION, max_term_width = 100, after_help = COMMANDS)]
 pub struct Flags {
     /// File with the flags in YAML; nothing else counts then
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]

@@ -8,6 +8,7 @@ mod etcdctl;
 mod gateway;
 mod gzip;
 mod health;
+mod help;
 mod panics;
 mod ports;
 mod ranges;
