@@ -28,6 +28,7 @@ mod size;
 mod slow_clients;
 mod sockets;
 mod tls;
+mod tls_setups;
 
 pub(crate) use cluster::wait_until;
 use cluster::{Cluster, Program, etcd_missing, etcdctl_missing};

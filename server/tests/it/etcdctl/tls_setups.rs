@@ -1,0 +1,107 @@
+//! Other ways to TLS than flags with files: certificates that members make up, and variables of the environment.
+
+use std::fs::File;
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use super::cluster::{etcdctl_missing, on_path, wait_until};
+use super::tls::{Members, authority, certify};
+use crate::boot::folder;
+use crate::ports::free_addrs;
+
+/// A member that serves clients at an https URL. Its data and its log lie in `dir`.
+fn member(dir: &Path, name: &str, client: SocketAddr, peer: &str) -> Command {
+    let client = format!("https://{client}");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mettled"));
+    command
+        .env_clear()
+        .args(["--name", name, "--data-dir"])
+        .arg(dir.join(name))
+        .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
+        .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
+        .stdout(Stdio::null())
+        .stderr(File::create(dir.join(format!("{name}.log"))).unwrap());
+    command
+}
+
+/// Asks over TLS until etcdctl prints what is expected. `trust` is the flag that says whom etcdctl believes.
+fn is_answered(addr: SocketAddr, trust: &str, words: &[&str], expected: &str) {
+    let mut last = None;
+    let answered = wait_until(|| {
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        etcdctl.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints=https://{addr}"));
+        etcdctl.args([trust, "--insecure-transport=false", "--dial-timeout=5s"]).args(words);
+        last.insert(etcdctl.output().unwrap()).stdout == expected.as_bytes()
+    });
+    assert_eq!(answered, Ok(()), "{words:?} at {addr}: {last:?}");
+}
+
+/// The port ends a connection that speaks in the clear, and gives no answer of HTTP. Silence is no refusal.
+fn refuses_plaintext(addr: SocketAddr) {
+    let mut connection = TcpStream::connect(addr).unwrap();
+    connection.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
+    connection.write_all(b"GET /version HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n").unwrap();
+    let mut answer = Vec::new();
+    if let Err(error) = connection.read_to_end(&mut answer) {
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{addr}");
+    }
+    assert!(!answer.starts_with(b"HTTP/"), "{addr}: {}", String::from_utf8_lossy(&answer));
+}
+
+#[test]
+fn three_members_make_up_their_certificates() {
+    const ANYBODY: &str = "--insecure-skip-tls-verify";
+    if etcdctl_missing() {
+        return;
+    }
+    let dir = folder(&format!("auto-tls-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).unwrap();
+    let addrs = free_addrs(6);
+    let (clients, peers) = addrs.split_at(3);
+    let cluster: Vec<String> = (0..3).map(|n| format!("m{n}=https://{}", peers[n])).collect();
+    let start = |n: usize| {
+        member(&dir, &format!("m{n}"), clients[n], &format!("https://{}", peers[n]))
+            .args(["--initial-cluster", &cluster.join(","), "--auto-tls", "--peer-auto-tls"])
+            .spawn()
+            .unwrap()
+    };
+    let members = Members((0..3).map(start).collect());
+    // Each member takes a write, and the next one has it.
+    for (n, client) in clients.iter().enumerate() {
+        let key = format!("k{n}");
+        is_answered(*client, ANYBODY, &["put", &key, "v"], "OK\n");
+        is_answered(clients[(n + 1) % 3], ANYBODY, &["get", &key], &format!("{key}\nv\n"));
+    }
+    for addr in &addrs {
+        refuses_plaintext(*addr);
+    }
+    drop(members);
+    let _ = std::fs::remove_dir_all(dir);
+}
+
+#[test]
+fn the_environment_names_the_certificate_for_clients() {
+    if etcdctl_missing() {
+        return;
+    }
+    let dir = folder(&format!("environment-tls-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).unwrap();
+    certify(&dir, "member", &authority(&dir, "ca"));
+    let addrs = free_addrs(2);
+    let members = Members(vec![
+        member(&dir, "m", addrs[0], &format!("http://{}", addrs[1]))
+            .env("ETCD_CERT_FILE", dir.join("member.pem"))
+            .env("ETCD_KEY_FILE", dir.join("member.key"))
+            .spawn()
+            .unwrap(),
+    ]);
+    // etcdctl believes this authority alone, so the member shows the certificate of the variable.
+    let trust = format!("--cacert={}", dir.join("ca.pem").display());
+    is_answered(addrs[0], &trust, &["put", "k", "v"], "OK\n");
+    refuses_plaintext(addrs[0]);
+    drop(members);
+    let _ = std::fs::remove_dir_all(dir);
+}
