@@ -1,4 +1,6 @@
 //! The same random requests to `mettled` and to a real etcd: answer for answer, event for event.
+//!
+//! The requests are the same in every run, unless `METTLE_SEED` gives a number to draw others from.
 
 mod answers;
 mod calls;
@@ -10,7 +12,7 @@ use std::path::Path;
 
 use mettle_server::platform::{Platform, real};
 use proptest::strategy::{Strategy as _, ValueTree as _};
-use proptest::test_runner::TestRunner;
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use super::cluster::{Cluster, Program, etcd_missing};
 use answers::{Answer, ask};
@@ -18,6 +20,41 @@ use calls::{Call, call};
 use others::{Other, knows_downgrade};
 
 const CALLS: usize = 10_000;
+
+/// The variable of the environment that has another seed.
+const SEED: &str = "METTLE_SEED";
+
+/// The command that runs the test of random requests.
+const AGAIN: &str = "cargo test -p mettle-server --test it random_requests_are_answered";
+
+/// What the requests are drawn from; without a number, the fixed seed of proptest. A test that fails tells it.
+struct Seed(Option<u64>);
+
+impl Seed {
+    fn of_environment() -> Seed {
+        let given = std::env::var(SEED).ok().filter(|text| !text.is_empty());
+        Seed(given.map(|text| text.parse().unwrap_or_else(|_| panic!("{SEED}={text}: no number"))))
+    }
+
+    fn runner(&self) -> TestRunner {
+        self.0.map_or_else(TestRunner::deterministic, |seed| {
+            TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() })
+        })
+    }
+}
+
+impl Drop for Seed {
+    #[expect(clippy::print_stderr, reason = "for who runs the tests")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let again = match self.0 {
+                Some(seed) => format!("the seed was {seed}; to repeat: {SEED}={seed} {AGAIN}"),
+                None => format!("the seed was the default; to repeat, without {SEED}: {AGAIN}"),
+            };
+            eprintln!("{again}");
+        }
+    }
+}
 
 #[tokio::test]
 async fn random_requests_are_answered_as_etcd_does() {
@@ -28,7 +65,8 @@ async fn random_requests_are_answered_as_etcd_does() {
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
     let clusters = [Program::Mettled, Program::Etcd].map(|program| Cluster::start(program, 1));
     let channels = [0, 1].map(|n: usize| clusters[n].channel(0, &net, &clock));
-    let mut random = TestRunner::deterministic();
+    let seed = Seed::of_environment();
+    let mut random = seed.runner();
     let calls = call();
     let mut compacted = 0;
     let has_downgrade = knows_downgrade(&channels[1]).await;
