@@ -2,7 +2,8 @@
 //!
 //! Order matters: the data directory is locked and the ports are bound before anything is written,
 //! what the last process found damaged is mended, log and state are read and checked, a member without a log asks its peers whether it may begin, the
-//! core is built from log and state, and only then is anybody served.
+//! core is built from log and state, and only then is anybody served. Probes on the addresses for metrics are
+//! answered from the first.
 
 mod listeners;
 mod opened;
@@ -164,7 +165,7 @@ async fn begin(
 ) -> Result<(Running, mpsc::Receiver<Event>), Fatal> {
     config.check_times()?;
     platform.disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
-    let listeners = Listeners::bind(&config, &platform).await?;
+    let listeners = Listeners::bind(&config, &platform, &tasks).await?;
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast"))?);
     platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));

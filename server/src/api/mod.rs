@@ -29,6 +29,7 @@ mod lease;
 mod long_answer;
 mod maintenance;
 mod metrics;
+mod pages;
 mod range_stream;
 mod reflection;
 mod require_leader;
@@ -60,6 +61,7 @@ use crate::transport::{Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
 pub use calls::{Calls, Counted};
 pub use gzip::Gzip;
+pub use pages::Pages;
 pub use require_leader::RequireLeader;
 pub use short_way::ShortWay;
 pub use status::Refusal;
@@ -142,11 +144,6 @@ pub fn routes(
     let routes = LimitLayer::new(limit, calls.received_bytes().clone()).layer(routes);
     let routes = RequireLeader::new(routes, node.clone());
     Counted::new(DeadlineLayer::new(clock.clone()).layer(routes), calls.clone(), clock.clone())
-}
-
-/// What is asked without gRPC, alone.
-pub fn pages(node: &Handle, calls: &Arc<Calls>) -> Routes {
-    Routes::from(http::routes(node, calls)).prepare()
 }
 
 /// What a browser asks before it sends JSON, and a balancer to see whether anybody is there.

@@ -1,30 +1,57 @@
-//! Binds every address on which a member listens, and serves the peers.
+//! Binds every address on which a member listens, and serves the peers and the probes.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use mettle_api::peer::peer_server::PeerServer;
 use tonic::service::Routes;
 
 use super::ok;
-use crate::api;
+use crate::api::{self, Pages};
 use crate::config::Config;
 use crate::node::{Entrance, Fatal, Tasks};
 use crate::peer::PeerService;
 use crate::platform::{Listener, Platform};
-use crate::transport::{Settings, serve};
+use crate::transport::{Settings, SlowClients, serve};
 
 pub(super) struct Listeners {
     pub(super) client: Vec<Box<dyn Listener>>,
-    pub(super) metrics: Vec<Box<dyn Listener>>,
+    /// These addresses are served already.
+    pub(super) metrics: Vec<Pages>,
     pub(super) peer: Vec<Box<dyn Listener>>,
 }
 
 impl Listeners {
-    pub(super) async fn bind(config: &Config, platform: &Platform) -> Result<Listeners, Fatal> {
+    pub(super) async fn bind(
+        config: &Config,
+        platform: &Platform,
+        tasks: &Tasks,
+    ) -> Result<Listeners, Fatal> {
         let client = bind_all(platform, &config.listen_client, "client").await?;
         let peer = bind_all(platform, &config.listen_peer, "peer").await?;
-        let metrics = bind_all(platform, &config.listen_metrics, "metrics").await?;
+        let mut metrics = Vec::new();
+        for listener in bind_all(platform, &config.listen_metrics, "metrics").await? {
+            let (pages, clock) = (Pages::default(), platform.clock.clone());
+            let served = serve(listener, pages.clone(), clock, client_settings(config));
+            tasks.spawn_lasting("listener for metrics", ok(served));
+            metrics.push(pages);
+        }
         Ok(Listeners { client, metrics, peer })
+    }
+}
+
+/// How an address for clients or for metrics keeps its connections.
+pub(super) fn client_settings(config: &Config) -> Settings {
+    let limits = &config.limits;
+    let patience = Duration::from_secs(limits.slow_client_seconds as u64);
+    let slow = SlowClients { patience, streams: api::STREAMS };
+    let addresses = config.listen_client.len() + config.listen_metrics.len();
+    Settings {
+        // Each address has its share.
+        max_connections: limits.client_connections / addresses.max(1),
+        max_concurrent_streams: limits.client_streams,
+        slow_clients: (!patience.is_zero()).then_some(slow),
+        ..Settings::client_api()
     }
 }
 

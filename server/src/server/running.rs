@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, RwLock};
-use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 
+use super::listeners::client_settings;
 use super::opened::Storage;
 use super::{Listening, ok};
+use crate::api::Pages;
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::identity::Identity;
@@ -22,7 +23,7 @@ use crate::node::{
 };
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Listener, Platform, timeout};
-use crate::transport::{Settings, SlowClients, serve};
+use crate::transport::serve;
 use crate::watch::Hub;
 
 /// Questions about leases that wait for an answer.
@@ -125,32 +126,17 @@ impl Running {
         Running { tasks, event_loop, handle: Handle::new(shared) }
     }
 
-    pub(super) fn serve_clients(
-        &self,
-        listeners: Vec<Box<dyn Listener>>,
-        metrics: Vec<Box<dyn Listener>>,
-    ) {
+    pub(super) fn serve_clients(&self, listeners: Vec<Box<dyn Listener>>, metrics: Vec<Pages>) {
         let clock = &self.handle.platform().clock;
-        let limits = &self.handle.config().limits;
-        let patience = Duration::from_secs(limits.slow_client_seconds as u64);
-        let slow = SlowClients { patience, streams: crate::api::STREAMS };
-        let settings = Settings {
-            // Each address has its share.
-            max_connections: limits.client_connections / (listeners.len() + metrics.len()).max(1),
-            max_concurrent_streams: limits.client_streams,
-            slow_clients: (!patience.is_zero()).then_some(slow),
-            ..Settings::client_api()
-        };
+        let settings = client_settings(self.handle.config());
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
         for listener in listeners {
             let routes = crate::api::routes(&self.handle, &calls);
             let served = serve(listener, routes, clock.clone(), settings.clone());
             self.tasks.spawn_lasting("listener for clients", ok(served));
         }
-        for listener in metrics {
-            let pages = crate::api::pages(&self.handle, &calls);
-            let served = serve(listener, pages, clock.clone(), settings.clone());
-            self.tasks.spawn_lasting("listener for metrics", ok(served));
+        for pages in metrics {
+            pages.open(&self.handle, &calls);
         }
         self.tasks.spawn_lasting("compactor", compactor::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));

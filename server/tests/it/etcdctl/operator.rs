@@ -39,6 +39,20 @@ fn a_member_without_a_quorum_lives_and_is_not_ready() {
     assert!(is("/livez", "200") && is("/readyz?exclude=linearizable_read", "200"));
 }
 
+/// A kubelet must not end a founder because the others come late.
+#[test]
+fn a_founder_that_waits_for_its_peers_lives_and_is_not_ready() {
+    let (mut cluster, probes) = (Cluster::start_some(Program::Mettled, 3, 0), free_addr());
+    cluster.start_member_with(0, &[&format!("--listen-metrics-urls=http://{probes}")]);
+    wait_until(|| cluster.log(0).contains("waiting for more members")).expect("it waits");
+    let is = |path: &str, code: &str| get(probes, path).starts_with(&format!("HTTP/1.1 {code}"));
+    assert!(is("/livez", "200") && is("/readyz", "503") && is("/health", "503"));
+    cluster.start_member(1);
+    for path in ["/readyz", "/health", "/livez", "/metrics"] {
+        wait_until(|| is(path, "200")).expect(path);
+    }
+}
+
 /// The election timeout is longer than the test waits.
 #[test]
 fn a_member_alone_leads_at_once() {

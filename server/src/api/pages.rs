@@ -1,0 +1,63 @@
+//! What an address of `--listen-metrics-urls` answers, from the moment it is bound.
+//!
+//! A start may take long: a founder waits for its peers, and a damaged member for its state. A restart does not help
+//! then. So the member lives, and is not ready.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request, Response, StatusCode};
+use tonic::body::Body;
+use tonic::service::Routes;
+use tower_service::Service;
+
+use super::Calls;
+use crate::node::Handle;
+use crate::platform::BoxFuture;
+
+/// What is asked without gRPC, alone. All clones are opened together.
+#[derive(Clone, Default)]
+pub struct Pages(Arc<OnceLock<Routes>>);
+
+impl Pages {
+    /// The member has started: it answers from now on, also on connections that are open.
+    pub fn open(&self, node: &Handle, calls: &Arc<Calls>) {
+        self.0.get_or_init(|| Routes::from(super::http::routes(node, calls)).prepare());
+    }
+}
+
+impl Service<Request<Body>> for Pages {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        // Routes are always ready.
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        match self.0.get() {
+            Some(routes) => Box::pin(routes.clone().call(request)),
+            None => Box::pin(ready(Ok(starting(request.uri().path())))),
+        }
+    }
+}
+
+/// The answer of a member that has not started yet.
+fn starting(path: &str) -> Response<Body> {
+    const TEXT: &str = "text/plain; charset=utf-8";
+    const UNHEALTHY: &str = r#"{"health":"false","reason":"RAFT NO LEADER"}"#;
+    let (code, kind, said) = match path {
+        "/livez" | "/livez/serializable_read" => (StatusCode::OK, TEXT, "ok\n"),
+        "/health" => (StatusCode::SERVICE_UNAVAILABLE, "application/json", UNHEALTHY),
+        _ => (StatusCode::SERVICE_UNAVAILABLE, TEXT, "the member has not started yet\n"),
+    };
+    let mut answer = Response::new(Body::new(said.to_owned()));
+    *answer.status_mut() = code;
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    answer
+}
