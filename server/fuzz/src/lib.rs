@@ -2,13 +2,16 @@
 //!
 //! Checksums are no obstacle: where a format has them, the target writes the right ones over what the fuzzer made.
 
+mod calls;
+mod changes;
 mod given;
 mod member;
 mod peers;
 mod seeds;
 mod stored;
 
-pub use member::{calls, gateway};
+pub use calls::{calls, gateway};
+pub use changes::changes;
 pub use peers::peer;
 pub use seeds::seeds;
 pub use stored::{command, etcd_file, etcd_log, flags, log, snapshot};

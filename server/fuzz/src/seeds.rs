@@ -4,13 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::calls::METHODS;
+use crate::changes::CHANGES;
 use crate::given::MemoryFile;
-use crate::member::METHODS;
 use crate::peers::PEER_METHODS;
 use mettle_api::etcdserverpb::{
-    Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp,
-    TxnRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, compare, request_op,
-    watch_request,
+    AlarmRequest, Compare, DeleteRangeRequest, DowngradeRequest, LeaseGrantRequest,
+    MemberAddRequest, MemberUpdateRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, compare, request_op, watch_request,
 };
 use mettle_server::apply::apply_batch;
 use mettle_server::command::{Body, Command, Header, KeyValue, ProposalId};
@@ -27,9 +28,19 @@ const YAML: &str = "\0name: m1\ndata-dir: /x\nlisten-client-urls: http://a:1,htt
 
 const WORDS: &str = "--name=m1\0--initial-cluster\0m1=http://a:1,m2=http://b:2\0-data-dir\0/x\0--quota-backend-bytes=9";
 
+/// Each question of reflection: the services, a file, a symbol, an extension, and the extensions of a type.
+const QUESTIONS: [&[u8]; 5] = [
+    b"\x0a\x01h\x3a\x00",
+    b"\x1a\x0fmvccpb/kv.proto",
+    b"\x22\x0fetcdserverpb.KV",
+    b"\x2a\x10\x0a\x0cmvccpb.Event\x10\x01",
+    b"\x32\x0cmvccpb.Event",
+];
+
 /// Writes all of them.
 pub fn seeds() {
     calls();
+    changes();
     write(
         "gateway",
         "range",
@@ -95,7 +106,8 @@ fn txn() -> Txn {
 /// A store with one key, as etcd saves it.
 fn saved() -> Vec<u8> {
     let identity = Identity { cluster_id: 1, member_id: 1 };
-    let store = Store::open(Box::<MemoryFile>::default(), identity, StoreLimits::default()).expect("an empty store");
+    let store = Store::open(Box::<MemoryFile>::default(), identity, StoreLimits::default())
+        .expect("an empty store");
     let id = ProposalId { member: 1, boot: 1, sequence: 1 };
     let command = Command { header: Header::of(id), body: Body::Put(put()) }.encode();
     apply_batch(&store, &[Entry { term: 1, index: 1, payload: Payload::Command(command) }])
@@ -149,6 +161,10 @@ fn calls() {
             "Txn" => vec![txn.encode_to_vec()],
             "Watch" => watch.to_vec(),
             "LeaseGrant" => vec![lease.encode_to_vec()],
+            "Downgrade" => {
+                vec![DowngradeRequest { action: 1, version: "3.5".into() }.encode_to_vec()]
+            }
+            "ServerReflectionInfo" => QUESTIONS.map(<[u8]>::to_vec).into(),
             _ => vec![vec![8, 7]],
         };
         let pieces = messages.iter().flat_map(|message| piece(message));
@@ -156,6 +172,39 @@ fn calls() {
             "calls",
             &name[1..].replace('/', "."),
             &std::iter::once(number as u8).chain(pieces).collect::<Vec<u8>>(),
+        );
+    }
+}
+
+fn changes() {
+    let call = |name: &str, message: &[u8]| {
+        let method = CHANGES.iter().position(|path| path.ends_with(name)).expect("a method");
+        piece(&[&[method as u8][..], message].concat())
+    };
+    let urls = |port: u16| vec![format!("http://127.0.0.1:{port}"), format!("https://a:{port}")];
+    let add = |is_learner: bool| {
+        call("MemberAdd", &MemberAddRequest { peer_urls: urls(1), is_learner }.encode_to_vec())
+    };
+    let update = |id: u64| {
+        call("MemberUpdate", &MemberUpdateRequest { id, peer_urls: urls(2) }.encode_to_vec())
+    };
+    // The id 1 stands for the member itself, and 2 for the learner.
+    let of_learner =
+        ["MemberPromote", "MoveLeader", "MemberRemove"].map(|name| call(name, &[8, 2]));
+    write("changes", "learner", &[add(true), update(2), of_learner.concat()].concat());
+    write("changes", "voter", &add(false));
+    let own = [update(1), call("MemberRemove", &[8, 1]), call("MemberList", &[8, 1])];
+    write("changes", "own", &own.concat());
+    let put = PutRequest { key: "a".into(), ..PutRequest::default() }.encode_to_vec();
+    for (name, alarm) in [("nospace", 1), ("corrupt", 2)] {
+        let [get, raise, clear] = [0, 1, 2].map(|action| {
+            call("Alarm", &AlarmRequest { action, member_id: 1, alarm }.encode_to_vec())
+        });
+        let meanwhile = ["Status", "Defragment", "Snapshot"].map(|name| call(name, &[]));
+        write(
+            "changes",
+            name,
+            &[raise, get, call("Put", &put), meanwhile.concat(), clear].concat(),
         );
     }
 }
