@@ -66,6 +66,8 @@ pub(super) struct Leader {
     pub(super) changes_after: Index,
     /// Members that were removed and have not been told so. Their progress is kept as long.
     pub(super) leaving: BTreeSet<NodeId>,
+    /// This leader has left a joint membership, and has no vote in the new one.
+    pub(super) is_retiring: bool,
 }
 
 /// Why a proposal was not taken.
@@ -171,6 +173,8 @@ impl Core {
                 self.check_quorum();
             }
             self.age_transfer();
+            self.retire();
+            self.leave_joint();
             if is_time_to_speak {
                 self.send_heartbeats();
                 self.hand_over();

@@ -191,7 +191,7 @@ impl Core {
             _ => return,
         };
         votes.entry(from).or_insert(granted);
-        match self.membership.tally(|id| votes.get(&id).copied()) {
+        match self.membership.deciding(&self.log).tally(|id| votes.get(&id).copied()) {
             Tally::Won => {
                 if is_late {
                     probe!("consensus late votes elected a leader");
@@ -205,7 +205,7 @@ impl Core {
 
     fn count_pre_votes(&mut self) {
         if let RoleState::PreCandidate { votes, .. } = &self.role_state {
-            match self.membership.tally(|id| votes.get(&id).copied()) {
+            match self.membership.deciding(&self.log).tally(|id| votes.get(&id).copied()) {
                 Tally::Won => self.ask_for_votes(false),
                 Tally::Lost => {
                     probe!("consensus pre-vote refused by a quorum");
@@ -227,6 +227,7 @@ impl Core {
             transfer: None,
             changes_after: last + 1,
             leaving: BTreeSet::new(),
+            is_retiring: false,
         });
         self.leader = self.config.id;
         self.restart_clock();
@@ -267,7 +268,7 @@ impl Core {
         let is_active = |id| progress.get(&id).is_none_or(|follower| follower.active);
         let learners = &self.membership.learners;
         let resigns = resigns || planted!("M52") && !learners.iter().all(|id| is_active(*id));
-        if resigns || !self.membership.quorum_is(is_active) && !planted!("C8") {
+        if resigns || !self.membership.deciding(&self.log).quorum_is(is_active) && !planted!("C8") {
             probe!("consensus leader without a quorum stepped down");
             return self.become_follower(self.term, 0);
         }

@@ -6,6 +6,7 @@
 //! - A leader and a candidate voted for themselves; nobody but a leader calls itself the leader.
 //! - The log holds no entry of a term above this member's.
 //! - Of the changes of membership in the log at most one is not committed.
+//! - Only its exit follows a joint membership, and only a leader without a vote retires.
 //! - A leader holds the first entry of its term, or has compacted it.
 //! - No follower holds more of the leader's log than there is, nor was told of a higher commit index.
 //! - The leader keeps the progress of everyone else in the cluster, and of members that were removed and have
@@ -38,6 +39,7 @@ impl Core {
         self.log.check_invariants();
         self.outbox.check_invariants();
         self.check_role();
+        self.check_joint();
         let (me, last_term) = (self.config.id, self.log.last_term());
         assert!(last_term <= self.term, "log of term {last_term} in term {}", self.term);
         let shortest = self.config.election_timeout_ticks;

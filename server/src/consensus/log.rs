@@ -316,6 +316,12 @@ impl Log {
         self.memberships().next().map(|(_, membership)| membership)
     }
 
+    /// The change of membership that is not committed.
+    pub(super) fn open_membership(&self) -> Option<&Membership> {
+        let last = self.memberships().next();
+        last.filter(|(index, _)| *index > self.commit).map(|(_, membership)| membership)
+    }
+
     /// The last one that is committed, and not applied.
     pub(super) fn committed_membership(&self) -> Option<&Membership> {
         let mut committed = self.memberships().filter(|(index, _)| *index <= self.commit);

@@ -11,6 +11,8 @@
 //!
 //! A member that is removed still hears that its removal is committed, and then nothing more.
 //!
+//! A change of several voters takes such steps too: into a joint membership, and out of it (`joint`).
+//!
 //! # Source
 //! Raft's dissertation, section 4.1; etcd's `raft` brings changes into force when they are applied.
 
@@ -67,14 +69,15 @@ impl Membership {
         }
     }
 
-    /// CRC32C of voters and learners.
+    /// CRC32C of voters and learners, and of the outgoing voters of a joint membership.
     pub(super) fn checksum(&self) -> u32 {
         let ids = self.voters.iter().chain(&[0]).chain(&self.learners);
-        ids.fold(0, |crc, id| crc32c::crc32c_append(crc, &id.to_le_bytes()))
+        let outgoing = self.is_joint().then_some(&0).into_iter().chain(&self.outgoing);
+        ids.chain(outgoing).fold(0, |crc, id| crc32c::crc32c_append(crc, &id.to_le_bytes()))
     }
 
     /// Voters that only one of the two memberships has.
-    fn voters_apart(&self, other: &Membership) -> usize {
+    pub(super) fn voters_apart(&self, other: &Membership) -> usize {
         let apart = |a: &Membership, b: &Membership| {
             a.voters.iter().filter(|id| !b.voters.contains(id)).count()
         };
@@ -87,7 +90,9 @@ impl Core {
     pub fn may_change_membership(&self) -> bool {
         match &self.role_state {
             RoleState::Leader(leader) => {
-                leader.transfer.is_none() && leader.changes_after <= self.log.applied_index()
+                let is_busy =
+                    leader.transfer.is_some() || leader.is_retiring || self.membership.is_joint();
+                !is_busy && leader.changes_after <= self.log.applied_index()
             }
             _ => false,
         }
@@ -95,8 +100,11 @@ impl Core {
 
     /// Proposes a membership, with the command that asks for it.
     ///
+    /// If more than one voter changes, the entry holds a joint membership. The leader leaves that by itself, with an
+    /// entry whose command is empty.
+    ///
     /// # Errors
-    /// When this member does not lead, hands over, or the last change is not applied here.
+    /// When this member does not lead, hands over, or the last change is not complete and applied here.
     pub fn propose_membership(
         &mut self,
         membership: Membership,
@@ -105,23 +113,24 @@ impl Core {
         if !self.may_change_membership() {
             return Err(ProposeError::Changing);
         }
-        let apart = self.membership.voters_apart(&membership);
-        assert!(
-            apart <= 1,
-            "{apart} voters change at once: {:?} to {membership:?}",
-            self.membership
-        );
+        assert!(!membership.is_joint(), "{membership:?} is proposed, and is joint");
+        let is_one_step = self.membership.voters_apart(&membership) <= 1;
+        let next = if is_one_step { membership } else { self.membership.joint_with(membership) };
+        self.append_change(Payload::Membership { membership: Box::new(next), command });
+        self.check_after_event();
+        Ok(())
+    }
+
+    /// A leader appends an entry for which the next change has to wait.
+    pub(super) fn append_change(&mut self, payload: Payload) {
         let (term, index) = (self.term, self.log.last_index() + 1);
         let leader = self.role_state.expect_leader();
         leader.needs_broadcast = true;
         leader.changes_after = index;
-        let payload = Payload::Membership { membership: Box::new(membership), command };
         self.log.push(Entry { term, index, payload });
         if cfg!(debug_assertions) {
             self.log.check_changes();
         }
-        self.check_after_event();
-        Ok(())
     }
 
     /// Tells the observer which members are in force here.
@@ -145,7 +154,7 @@ impl Core {
     /// A membership is committed: it counts from now on.
     pub(super) fn begin_membership(&mut self, membership: Membership) {
         probe!("consensus membership changed");
-        self.membership = membership;
+        let before = std::mem::replace(&mut self.membership, membership);
         let (others, last_index) = (self.others(), self.log.last_index());
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         for id in &others {
@@ -153,6 +162,11 @@ impl Core {
         }
         leader.leaving = leader.progress.keys().copied().collect();
         leader.leaving.retain(|id| !others.contains(id));
+        if self.membership.is_joint() {
+            self.begin_joint();
+        } else if before.is_joint() {
+            self.end_joint();
+        }
         // A smaller quorum may have answered.
         self.confirm_reads();
     }

@@ -28,6 +28,7 @@
 //! A follower asks the leader for such an index and serves the read itself.
 //!
 //! **Membership.** One member is added, promoted or removed at a time, through the log (`membership`).
+//! Several voters change at once by way of a joint membership, which needs the old majority and the new (`joint`).
 //!
 //! # What the event loop owes
 //!
@@ -60,8 +61,7 @@
 //!
 //! # Deliberately absent
 //!
-//! Changes of several members at once (joint quorums are here), reads by clock alone, limits on what is not
-//! committed yet (the event loop's business).
+//! Reads by clock alone, limits on what is not committed yet (the event loop's business).
 
 pub mod types;
 
@@ -76,6 +76,7 @@ mod election;
 mod quorum;
 mod random;
 
+mod joint;
 mod log;
 mod membership;
 mod progress;

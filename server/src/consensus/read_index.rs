@@ -109,7 +109,11 @@ impl Core {
         if commit < leader.first_index && !planted!("C3") {
             probe!("consensus read held until the term's first commit");
             leader.reads.held.push((from, context));
-        } else if self.membership.quorum_is(|id| id == self.config.id || id == from) {
+        } else if self
+            .membership
+            .deciding(&self.log)
+            .quorum_is(|id| id == self.config.id || id == from)
+        {
             self.answer_read(from, context, commit);
         } else {
             leader.reads.ask((from, context), commit);
@@ -148,7 +152,7 @@ impl Core {
     pub(super) fn confirm_reads(&mut self) {
         let me = self.config.id;
         let reads = &mut self.role_state.expect_leader().reads;
-        let confirmed = self.membership.reached_by_quorum(|id| {
+        let confirmed = self.membership.deciding(&self.log).reached_by_quorum(|id| {
             if id == me || planted!("C7") {
                 reads.round
             } else {

@@ -243,7 +243,7 @@ impl Core {
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let own = if planted!("R2") { self.log.last_index() } else { self.log.stable() };
         let (me, progress) = (self.config.id, &leader.progress);
-        let reached = self.membership.reached_by_quorum(|id| {
+        let reached = self.membership.deciding(&self.log).reached_by_quorum(|id| {
             if id == me { own } else { progress.get(&id).map_or(0, |follower| follower.matched) }
         });
         let is_own_term = self.log.term_at(reached) == Some(self.term);
@@ -255,6 +255,7 @@ impl Core {
                 // A smaller quorum may hold more.
                 self.advance_commit();
             }
+            self.leave_joint();
         }
     }
 

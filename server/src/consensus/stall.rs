@@ -99,7 +99,7 @@ impl Core {
         let RoleState::Leader(leader) = &self.role_state else { return false };
         let stable = self.log.stable();
         self.storage_hangs()
-            && self.membership.quorum_is(|id| {
+            && self.membership.deciding(&self.log).quorum_is(|id| {
                 leader.progress.get(&id).is_some_and(|follower| {
                     let waits = matches!(follower.state, ProgressState::Snapshot { .. });
                     follower.matched > stable || waits && follower.active && !planted!("S35")

@@ -35,19 +35,23 @@ impl Core {
     /// # Errors
     /// When this member does not lead, or `to` cannot.
     pub fn transfer(&mut self, to: NodeId) -> Result<(), TransferError> {
-        let is_voter = self.membership.is_voter(to);
-        let RoleState::Leader(leader) = &mut self.role_state else {
+        if !matches!(self.role_state, RoleState::Leader(_)) {
             return Err(TransferError::NotLeader);
-        };
-        if !is_voter {
+        }
+        if !self.membership.deciding(&self.log).is_voter(to) {
             return Err(TransferError::NotVoter);
         }
         if to != self.config.id {
-            leader.transfer = Some(Transfer { to, ticks: 0 });
+            self.begin_transfer(to);
             self.hand_over();
         }
         self.check_after_event();
         Ok(())
+    }
+
+    /// Notes to whom this leader hands over.
+    pub(super) fn begin_transfer(&mut self, to: NodeId) {
+        self.role_state.expect_leader().transfer = Some(Transfer { to, ticks: 0 });
     }
 
     /// Whether leadership is being handed over.
@@ -56,10 +60,10 @@ impl Core {
     }
 
     /// The follower that would lead soonest: a voter that answers, and holds the most of the log. Of equals it is the
-    /// next one after whoever was asked last.
+    /// next one after whoever was asked last. An outgoing voter is none: it would soon hand over again.
     pub fn successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
-        let voters = leader.progress.iter().filter(|(id, _)| self.membership.is_voter(**id));
+        let voters = leader.progress.iter().filter(|(id, _)| self.membership.voters.contains(id));
         let alive = voters.filter(|(_, follower)| follower.active);
         let turn = |id: NodeId| (id < self.stall.asked, id);
         alive.max_by_key(|(id, follower)| (follower.matched, turn(**id))).map(|(id, _)| *id)

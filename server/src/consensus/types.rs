@@ -27,7 +27,7 @@ pub struct Entry {
 /// What an entry carries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry, which commits what came before.
+    /// Nothing: a new leader's first entry, which commits what came before, or the barrier of a joint membership.
     Empty,
     /// A command of the state machine.
     Command(Bytes),
@@ -35,7 +35,7 @@ pub enum Payload {
     Membership {
         /// Who belongs to the cluster from now on; apart, since every entry would have room for it.
         membership: Box<Membership>,
-        /// The command that asked for it.
+        /// The command that asked for it; empty in the entry that leaves a joint membership.
         command: Bytes,
     },
 }
@@ -87,7 +87,7 @@ impl Payload {
     }
 }
 
-/// Who belongs to the cluster. `outgoing` is room for joint consensus.
+/// Who belongs to the cluster. The membership is joint while `outgoing` is not empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Membership {
     /// Voters, sorted.

@@ -11,8 +11,10 @@ pub(super) fn entry(entry: &Entry) -> String {
         Payload::Empty => "-".into(),
         Payload::Command(command) => String::from_utf8_lossy(command),
         Payload::Membership { membership, .. } => {
-            let Membership { voters, learners, .. } = &**membership;
-            format!("voters {voters:?} learners {learners:?}").into()
+            let Membership { voters, outgoing, learners } = &**membership;
+            let joint =
+                if outgoing.is_empty() { String::new() } else { format!(" outgoing {outgoing:?}") };
+            format!("voters {voters:?}{joint} learners {learners:?}").into()
         }
     };
     format!("{}@{} {payload}", entry.index, entry.term)

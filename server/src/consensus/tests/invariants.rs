@@ -3,7 +3,7 @@
 use super::bench::Bench;
 use crate::consensus::core::{Core, RoleState};
 use crate::consensus::progress::{Progress, ProgressState};
-use crate::consensus::types::AppendToken;
+use crate::consensus::types::{AppendToken, Payload};
 
 /// The leader of three, which has heard of nobody yet.
 fn leader() -> Core {
@@ -80,6 +80,22 @@ fn a_follower_of_no_membership_is_noticed() {
         let leader = core.role_state.expect_leader();
         leader.progress.insert(9, Progress::new(1));
     });
+}
+
+#[test]
+#[should_panic(expected = "follows the joint")]
+fn a_change_in_a_joint_membership_is_noticed() {
+    broken(|core| {
+        core.membership.outgoing = vec![1, 2];
+        let (membership, command) = (Box::default(), bytes::Bytes::new());
+        core.append_change(Payload::Membership { membership, command });
+    });
+}
+
+#[test]
+#[should_panic(expected = "retires")]
+fn a_voter_that_retires_is_noticed() {
+    broken(|core| core.role_state.expect_leader().is_retiring = true);
 }
 
 #[test]

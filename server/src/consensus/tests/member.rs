@@ -94,6 +94,13 @@ impl Member {
         !is_in(&self.membership()) && self.memberships().any(is_in)
     }
 
+    /// Whether the state machine knows that this member was removed by the exit of a joint membership.
+    pub(super) fn has_left_a_joint_membership(&self) -> bool {
+        let mut known = self.memberships();
+        let last_in = known.find(|known| known.everyone().contains(&self.config.id));
+        last_in.is_some_and(Membership::is_joint) && self.is_removed()
+    }
+
     /// The membership that the state machine knows.
     fn membership(&self) -> Membership {
         self.memberships().next().expect("there is one from the start").clone()

@@ -1,6 +1,8 @@
 //! Random runs of a cluster: messages are dropped, doubled and reordered, disks are slow, members
 //! lose power with writes in flight; the watchman looks on. At the end all is healed, and the
-//! cluster must agree and go on.
+//! cluster must agree and go on. The runs of `joint` also change several voters at once.
+
+mod joint;
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -27,13 +29,15 @@ pub(super) enum Event {
     Compact(u64),
     Unreachable { at: u64, id: u64 },
     Change { id: u64, pick: usize },
+    Replace(usize),
+    Round { compacts: bool },
     Cut { from: u64, to: u64 },
     Heal,
     Stabilize,
 }
 
-fn event() -> impl Strategy<Value = Event> {
-    let id = || 0..5_u64;
+fn event(members: u64) -> impl Strategy<Value = Event> {
+    let id = || 0..members;
     prop_oneof![
         6 => (id(), 1..12_u8).prop_map(|(id, ticks)| Event::Tick { id, ticks }),
         20 => id().prop_map(Event::Ready),
@@ -65,6 +69,22 @@ struct Run {
 }
 
 impl Run {
+    /// A cluster that the first member leads.
+    fn begin(setup: &Setup) -> Self {
+        let members = setup.voters + setup.spares;
+        let mut run =
+            Run { cluster: Cluster::new(setup), members, founders: setup.voters, asked: 0 };
+        run.cluster.core(1).campaign();
+        run.cluster.stabilize();
+        run
+    }
+
+    fn end(&mut self) {
+        Watchman::match_logs(self.cluster.members.values());
+        self.converge();
+        Watchman::match_logs(self.cluster.members.values());
+    }
+
     fn id(&self, number: u64) -> NodeId {
         number % self.members + 1
     }
@@ -126,6 +146,8 @@ impl Run {
                 self.cluster.core(id).unreachable(other);
             }
             Event::Change { pick, .. } => self.change(id, pick),
+            Event::Replace(pick) => self.replace(pick),
+            Event::Round { compacts } => self.round(compacts),
             Event::Cut { to, .. } => {
                 let to = self.id(to);
                 self.cluster.cut.insert((id, to));
@@ -143,6 +165,9 @@ impl Run {
         for id in self.cluster.ids() {
             let member = self.cluster.member(id);
             if member.is_up && member.is_removed() {
+                if member.has_left_a_joint_membership() {
+                    member.flushed = member.state.len();
+                }
                 member.crash();
                 self.cluster.lose(|message| message.to == id);
             }
@@ -221,6 +246,7 @@ impl Run {
         assert!(expected.last().is_some_and(|last| last.ends_with("last")));
         let membership = self.cluster.core(leader).membership().clone();
         assert!(membership.voters.contains(&leader), "n{leader} leads a cluster without itself");
+        assert!(!membership.is_joint(), "n{leader} stays in {membership:?}");
         for id in membership.everyone() {
             assert_eq!(self.cluster.commands(id), expected, "n{id} and the leader n{leader}");
         }
@@ -246,22 +272,17 @@ pub(super) fn story() -> impl Strategy<Value = Story> {
             append_bytes_max,
             seed,
         });
-    (setup, prop::collection::vec(event(), 0..600))
+    (setup, prop::collection::vec(event(5), 0..600))
 }
 
 /// Plays one run; panics when a promise is broken.
 pub(super) fn play(story: Story) {
     let (setup, events) = story;
-    let members = setup.voters + setup.spares;
-    let mut run = Run { cluster: Cluster::new(&setup), members, founders: setup.voters, asked: 0 };
-    run.cluster.core(1).campaign();
-    run.cluster.stabilize();
+    let mut run = Run::begin(&setup);
     for event in events {
         run.happen(event);
     }
-    Watchman::match_logs(run.cluster.members.values());
-    run.converge();
-    Watchman::match_logs(run.cluster.members.values());
+    run.end();
 }
 
 proptest! {

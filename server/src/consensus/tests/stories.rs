@@ -7,7 +7,7 @@
 //!
 //! - `cluster [voters=3] [learners=0] [window=16] [bytes=1048576]`: a fresh cluster.
 //! - `change ID add=ID|learner=ID|promote=ID|remove=ID`: what a shell asks of a leader; `cluster spares=1` has a
-//!   member that may come.
+//!   member that may come. `change ID voters=IDS` names all voters anew.
 //! - `campaign ID`, `propose ID COMMAND...`, `read ID CONTEXT`, `transfer ID to=ID`: what a shell asks.
 //! - `hand ID to=ID`: the last message of a transfer, out of the blue.
 //! - `tick ID [TICKS]`: time passes at one member, nothing else moves.
@@ -21,7 +21,7 @@
 //! - `partition IDS IDS...`, `cut from=ID to=ID`, `heal`: links.
 //! - `crash IDS` (power loss: what is not durable is gone), `restart IDS`.
 //! - `compact ID INDEX`: flush the state, forget the log up to there.
-//! - `status`, `log IDS`, `wire`: what is.
+//! - `status`, `log IDS`, `members IDS`, `wire`: what is.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ use goldenscript::{Command, Context, Runner};
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup, message};
 use super::draw;
 use super::watchman::Watchman;
-use crate::consensus::{MembershipChange, Message, MessageBody, NodeId};
+use crate::consensus::{Membership, MembershipChange, Message, MessageBody, NodeId};
 
 struct Story(Cluster);
 
@@ -130,15 +130,7 @@ impl Story {
             }
             "change" => {
                 let id = words.number()?;
-                let (adds, removes) = (words.key("add")?, words.key("remove")?);
-                let change = match (adds, words.key("learner")?, words.key("promote")?, removes) {
-                    (Some(id), ..) => MembershipChange::AddVoter(id),
-                    (_, Some(id), ..) => MembershipChange::AddLearner(id),
-                    (_, _, Some(id), _) => MembershipChange::Promote(id),
-                    (.., Some(id)) => MembershipChange::Remove(id),
-                    _ => return Err("add=, learner=, promote= or remove=".into()),
-                };
-                let changed = cluster.core(id).membership().with(change);
+                let changed = changed(cluster.core(id).membership(), words)?;
                 let proposed = cluster.core(id).propose_membership(changed, Bytes::new());
                 if let Err(error) = proposed {
                     cluster.say(format!("n{id} takes no change: {error}"));
@@ -280,6 +272,13 @@ impl Story {
                     cluster.say(format!("n{id} {line}"));
                 }
             }
+            "members" => {
+                for id in words.ids()? {
+                    let line =
+                        format!("n{id} goes by {:?}", cluster.members[&id].core.membership());
+                    cluster.say(line);
+                }
+            }
             "wire" => {
                 for packet in cluster.wire.clone() {
                     cluster.say(draw::packet(&packet, true));
@@ -289,6 +288,21 @@ impl Story {
         }
         Ok(true)
     }
+}
+
+/// Reads the membership that `change` asks for.
+fn changed(now: &Membership, words: &mut Words) -> Outcome<Membership> {
+    if let Some(voters) = words.key::<String>("voters")? {
+        return Ok(Membership { voters: list(&voters)?, ..Membership::default() });
+    }
+    let (adds, removes) = (words.key("add")?, words.key("remove")?);
+    Ok(now.with(match (adds, words.key("learner")?, words.key("promote")?, removes) {
+        (Some(id), ..) => MembershipChange::AddVoter(id),
+        (_, Some(id), ..) => MembershipChange::AddLearner(id),
+        (_, _, Some(id), _) => MembershipChange::Promote(id),
+        (.., Some(id)) => MembershipChange::Remove(id),
+        _ => return Err("voters=, add=, learner=, promote= or remove=".into()),
+    }))
 }
 
 /// Reads `from=` and `to=`; a message is meant when it fits those given.

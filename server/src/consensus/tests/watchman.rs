@@ -27,6 +27,12 @@ pub(super) struct Watchman {
     pub(super) confirmed: usize,
 }
 
+/// Counts by hand, so that a fault in the arithmetic of the core shows.
+fn is_quorum(members: &Membership, is: impl Fn(NodeId) -> bool) -> bool {
+    let most = |ids: &[NodeId]| 2 * ids.iter().filter(|id| is(**id)).count() > ids.len();
+    most(&members.voters) && (members.outgoing.is_empty() || most(&members.outgoing))
+}
+
 impl Watchman {
     /// Looks at everyone, after anything happened.
     pub(super) fn watch<'a>(&mut self, members: impl Iterator<Item = &'a Member> + Clone) {
@@ -71,6 +77,8 @@ impl Watchman {
         // A change of membership is committed by the quorum before it.
         let now = member.core.membership();
         let before = self.memberships.get(&id).unwrap_or(now);
+        // The new majority decides alone once the log holds the exit of a joint membership.
+        let exit = member.core.log.last_membership().filter(|_| now.is_joint()).unwrap_or(now);
         let from = member.core.first_index().max(1);
         for index in from..=status.commit {
             let term = member.core.term_at(index).expect("what is committed is in the log");
@@ -82,7 +90,7 @@ impl Watchman {
                     all.find(|m| m.config.id == other).is_some_and(|m| m.holds_durably(index, term))
                 };
                 assert!(
-                    now.quorum_is(holds) || before.quorum_is(holds),
+                    [now, before, exit].into_iter().any(|members| is_quorum(members, holds)),
                     "n{id} commits {index}@{term}, which is not on the disks of a quorum"
                 );
             }

@@ -1,0 +1,148 @@
+//! Random runs in which several voters change at once. They count what they meet, so that they prove something.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use proptest::test_runner::{Config, TestRunner};
+
+use super::{Event, Run, Story, event};
+use crate::consensus::tests::cluster::Setup;
+use crate::consensus::{Membership, NodeId, Role, Term};
+
+/// Founders and spares together.
+const MEMBERS: u64 = 7;
+
+/// What the runs must have met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Met {
+    Joint,
+    NewLeader,
+    OutgoingLeader,
+    Restart,
+    Snapshot,
+    Retirement,
+}
+
+impl Run {
+    /// The leader proposes any voters at least two apart from its own; the bits of `pick` choose them.
+    pub(super) fn replace(&mut self, pick: usize) {
+        let Some(leader) = self.cluster.leader() else { return };
+        let member = &self.cluster.members[&leader];
+        if !member.core.may_change_membership() {
+            return;
+        }
+        let now = member.core.membership();
+        let was_in = |id: &NodeId| member.memberships().any(|known| known.everyone().contains(id));
+        let eligible = (1..=self.members).filter(|id| now.everyone().contains(id) || !was_in(id));
+        let (voters, rest): (Vec<_>, Vec<_>) = eligible.partition(|id| pick >> id & 1 == 1);
+        let is_learner = |id: &NodeId| pick >> (MEMBERS + 2 * id) & 3 == 3;
+        let learners = rest.into_iter().filter(is_learner).collect();
+        let wanted = Membership { voters, outgoing: Vec::new(), learners };
+        if wanted.voters.is_empty() || now.voters_apart(&wanted) < 2 {
+            return;
+        }
+        self.cluster.say(format!("n{leader} proposes {wanted:?}"));
+        let command = Bytes::from_static(b"replace");
+        self.cluster.core(leader).propose_membership(wanted, command).expect("it may");
+    }
+
+    /// Every member acts once, and the messages arrive: a change goes one step on, and not to its end.
+    pub(super) fn round(&mut self, compacts: bool) {
+        for id in self.cluster.ids() {
+            self.cluster.ready(id);
+            while self.cluster.persist(id) {}
+            self.cluster.ready(id);
+            let member = self.cluster.member(id);
+            if compacts && member.is_up {
+                member.compact(member.applied());
+            }
+        }
+        for packet in std::mem::take(&mut self.cluster.wire) {
+            self.cluster.deliver(packet);
+        }
+    }
+
+    /// What shows of joint memberships after an event. `led` has the terms that had a leader before.
+    fn meets(&self, restarted: Option<NodeId>, led: &mut BTreeSet<Term>) -> Vec<Met> {
+        let mut met = Vec::new();
+        let snapshots =
+            self.cluster.members.values().filter_map(|member| {
+                member.writing.iter().find_map(|batch| batch.snapshot.as_ref())
+            });
+        met.extend(snapshots.filter(|mark| mark.membership.is_joint()).map(|_| Met::Snapshot));
+        for (id, member) in &self.cluster.members {
+            let (membership, leads) =
+                (member.core.membership(), member.core.role() == Role::Leader);
+            let is_new = leads && led.insert(member.core.status().term);
+            let is_joint = member.is_up && membership.is_joint();
+            let all = [
+                (is_joint, Met::Joint),
+                (is_joint && is_new, Met::NewLeader),
+                (is_joint && leads && !membership.voters.contains(id), Met::OutgoingLeader),
+                (is_joint && restarted == Some(*id), Met::Restart),
+                (member.has_left_a_joint_membership(), Met::Retirement),
+            ];
+            met.extend(all.into_iter().filter(|(is, _)| *is).map(|(_, what)| what));
+        }
+        met
+    }
+}
+
+fn story() -> impl Strategy<Value = Story> {
+    let bytes = prop_oneof![Just(1_usize), Just(40), Just(1 << 20)];
+    let setup = (1..5_u64, 1..4_usize, bytes, any::<u64>()).prop_map(
+        |(voters, inflight_max, append_bytes_max, seed)| {
+            let spares = MEMBERS - voters;
+            Setup { voters, learners: 0, spares, append_bytes_max, inflight_max, seed }
+        },
+    );
+    let id = || 0..MEMBERS;
+    let event = prop_oneof![
+        60 => event(MEMBERS),
+        5 => any::<usize>().prop_map(Event::Replace),
+        16 => prop::bool::weighted(0.2).prop_map(|compacts| Event::Round { compacts }),
+        2 => id().prop_map(Event::Overthrow),
+        2 => (id(), any::<bool>()).prop_map(|(id, flush)| Event::Crash { id, flush }),
+        5 => id().prop_map(Event::Restart),
+        5 => id().prop_map(Event::Compact),
+        2 => (id(), id()).prop_map(|(from, to)| Event::Cut { from, to }),
+    ];
+    (setup, prop::collection::vec(event, 100..300))
+}
+
+/// Plays one run, and says what it met.
+fn play((setup, events): Story) -> BTreeSet<Met> {
+    let mut run = Run::begin(&setup);
+    let (mut met, mut led) = (BTreeSet::new(), BTreeSet::from([1]));
+    for event in events {
+        let is_restart = matches!(event, Event::Restart(_));
+        let restarted = run.live_target(&event).filter(|_| is_restart);
+        run.happen(event);
+        met.extend(run.meets(restarted, &mut led));
+    }
+    run.end();
+    met
+}
+
+#[test]
+fn several_voters_change_at_once_whatever_happens() {
+    let config = Config { failure_persistence: None, ..Config::default() };
+    let (cases, runs) = (config.cases, RefCell::new(BTreeMap::<Met, u32>::new()));
+    let outcome = TestRunner::new(config).run(&story(), |story| {
+        for met in play(story) {
+            *runs.borrow_mut().entry(met).or_default() += 1;
+        }
+        Ok(())
+    });
+    if let Err(failure) = outcome {
+        panic!("{failure}");
+    }
+    let runs = runs.into_inner();
+    println!("of {cases} runs: {runs:?}");
+    let in_joint = [Met::NewLeader, Met::OutgoingLeader, Met::Restart, Met::Snapshot];
+    for wanted in [Met::Joint, Met::Retirement].into_iter().chain(in_joint) {
+        assert!(runs.contains_key(&wanted), "none of {cases} runs met {wanted:?}: {runs:?}");
+    }
+}
