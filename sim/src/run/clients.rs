@@ -40,12 +40,8 @@ pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
         spawn(Box::pin(retention::watch(run.clone(), kept_ns)));
     }
     #[cfg(madsim)]
-    if traffic.calls.questions > 0 {
+    if traffic.calls.questions > 0 || traffic.calls.wrong_questions > 0 {
         tasks.push(spawn(Box::pin(ask(run.clone()))));
-    }
-    #[cfg(madsim)]
-    if traffic.calls.wrong_questions > 0 {
-        tasks.push(spawn(Box::pin(super::wrong_questions::ask(run.clone()))));
     }
     if traffic.evidence {
         for member in Member::all(run.plan.members) {

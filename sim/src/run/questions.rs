@@ -2,11 +2,13 @@
 
 mod rules;
 
+use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::health::health_check_response::ServingStatus;
 use tonic::{Code, Status};
 
 use super::choices::drawn;
+use super::wrong_questions;
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -24,11 +26,18 @@ const TERM: &str = "a term is told only when durable";
 /// No etcd has ever had this version.
 const NO_VERSION: &str = "1.7.0";
 
-/// Asks until the traffic is over.
+/// Asks until the traffic is over. Sound and wrong questions share one client: a second would boot the host anew.
 pub(super) async fn ask(run: RunContext) {
     let client = run.client(ClientNumber::ASKER);
+    join(ask_sound(&run, &client), wrong_questions::ask(&run, &client)).await;
+}
+
+async fn ask_sound(run: &RunContext, client: &Client) {
+    if run.plan.traffic.calls.questions == 0 {
+        return;
+    }
     let mut rules = Rules::new(&run.plan);
-    let gap_ns = SECOND_NS / run.plan.traffic.calls.questions.max(1);
+    let gap_ns = SECOND_NS / run.plan.traffic.calls.questions;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
@@ -46,13 +55,13 @@ pub(super) async fn ask(run: RunContext) {
                 }
                 told.map(|_| Answer::GoesBack)
             }
-            _ => question(&run, &client, member, &mut stream).await,
+            _ => question(run, client, member, &mut stream).await,
         };
         // A member that is down or cut off answers with an error, and so does one without a leader.
         let Ok(answer) = answer else { continue };
         run.recorder.count(Count::QuestionsAnswered);
         #[cfg(madsim)]
-        is_term_durable(&run, member, &answer);
+        is_term_durable(run, member, &answer);
         let most = 1 + run.recorder.writes();
         for rule in rules.judges(&answer) {
             run.looked(rule);

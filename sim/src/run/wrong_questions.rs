@@ -3,8 +3,7 @@
 use tonic::{Code, Status};
 
 use super::choices::drawn;
-use crate::client::WRONG;
-use crate::host::ClientNumber;
+use crate::client::{Client, WRONG};
 use crate::run_context::RunContext;
 
 const RULE: &str = "a wrong request gets its own refusal";
@@ -12,9 +11,11 @@ const RULE: &str = "a wrong request gets its own refusal";
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// Asks until the traffic is over.
-pub(super) async fn ask(run: RunContext) {
-    let client = run.client(ClientNumber::ASKER);
-    let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions.max(1);
+pub(super) async fn ask(run: &RunContext, client: &Client) {
+    if run.plan.traffic.calls.wrong_questions == 0 {
+        return;
+    }
+    let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
