@@ -224,6 +224,17 @@ impl Run {
         (self.cluster.members[&id].is_up == wants_up).then_some(id)
     }
 
+    /// Where each member stands, a line each.
+    fn standings(&self) -> String {
+        let lines = self.cluster.members.iter().map(|(id, member)| {
+            let (core, runs) = (&member.core, if member.is_up { "up" } else { "down" });
+            let (status, last) = (core.status(), core.last_index());
+            let (now, open) = (core.membership(), core.log.open_membership());
+            format!("n{id} is {runs}: {status:?}, log to {last}, goes by {now:?}, holds {open:?}")
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
     /// Everything works again: a leader is found, and what it commits is applied by all.
     fn converge(&mut self) {
         self.cluster.cut.clear();
@@ -236,7 +247,9 @@ impl Run {
             self.cluster.pass(10);
             self.retire();
         }
-        let leader = self.cluster.leader().expect("a leader is found when all is well");
+        let Some(leader) = self.cluster.leader() else {
+            panic!("all is well, and nobody leads:\n{}", self.standings());
+        };
         assert!(self.cluster.propose(leader, "last"));
         self.cluster.read(leader, "last");
         let confirmed = self.cluster.watchman.confirmed;

@@ -34,7 +34,10 @@ impl Run {
             return;
         }
         let now = member.core.membership();
-        let was_in = |id: &NodeId| member.memberships().any(|known| known.everyone().contains(id));
+        // A leader that came later has seen no membership with a founder that the first change removed.
+        let was_in = |id: &NodeId| {
+            *id <= self.founders || member.memberships().any(|known| known.everyone().contains(id))
+        };
         let eligible = (1..=self.members).filter(|id| now.everyone().contains(id) || !was_in(id));
         let (voters, rest): (Vec<_>, Vec<_>) = eligible.partition(|id| pick >> id & 1 == 1);
         let is_learner = |id: &NodeId| pick >> (MEMBERS + 2 * id) & 3 == 3;
