@@ -3,6 +3,8 @@
 //! Every so often the leader says what its state adds up to after an entry. A member whose own state adds up to
 //! something else says so, and then everybody who can does. Whoever finds a quorum in agreement against
 //! itself has a wrong state, takes another member's, and nobody has to act.
+//!
+//! Only voters make a quorum. A learner's state is often a copy of the leader's, damage included.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,6 @@ const ENTRIES_MAX: usize = 16;
 /// What members said of their states.
 pub(super) struct Audit {
     own: NodeId,
-    quorum: usize,
     heard: BTreeMap<Index, BTreeMap<NodeId, u64>>,
     /// The last entry of which this member has said something by itself.
     said: Index,
@@ -36,25 +37,25 @@ pub(super) enum Finding {
 }
 
 impl Audit {
-    /// For the member `own` of so many.
-    pub(super) fn new(own: NodeId, members: usize) -> Audit {
-        Audit { own, quorum: members / 2 + 1, heard: BTreeMap::new(), said: 0 }
-    }
-
-    /// So many members vote now.
-    pub(super) fn counts(&mut self, members: usize) {
-        self.quorum = members / 2 + 1;
+    /// For the member `own`.
+    pub(super) fn new(own: NodeId) -> Audit {
+        Audit { own, heard: BTreeMap::new(), said: 0 }
     }
 
     /// What a leader is to say now, if there is news: `newest` is the last entry with a digest.
     pub(super) fn begin(&mut self, newest: Option<(Index, u64)>) -> Option<Statement> {
-        let (index, digest) = newest.filter(|(index, _)| *index > self.said && self.quorum > 1)?;
+        let (index, digest) = newest.filter(|(index, _)| *index > self.said)?;
         self.said = index;
         Some(Statement::after(self.own, index, digest))
     }
 
     /// A statement was applied; `digest` is this member's own after the same entry, if known.
-    pub(super) fn hear(&mut self, said: Statement, digest: Option<u64>) -> Finding {
+    pub(super) fn hear(
+        &mut self,
+        said: Statement,
+        digest: Option<u64>,
+        voters: &[NodeId],
+    ) -> Finding {
         let index = said.entry();
         while self.heard.len() > ENTRIES_MAX {
             self.heard.pop_first();
@@ -63,8 +64,7 @@ impl Audit {
         heard.insert(said.member, said.digest);
         let Some(own) = digest else { return Finding::Nothing };
         let differ = heard.values().any(|other| *other != own);
-        let agree_on = |digest: u64| heard.values().filter(|other| **other == digest).count();
-        if heard.values().any(|other| *other != own && agree_on(*other) >= self.quorum) {
+        if agreed(heard, voters).is_some_and(|agreed| agreed != own) {
             Finding::Wrong { index }
         } else if differ && !heard.contains_key(&self.own) {
             Finding::Speak(Statement::after(self.own, index, own))
@@ -75,12 +75,16 @@ impl Audit {
 
     /// Whether all voters have spoken of an entry, and no quorum of them agrees.
     pub(super) fn is_undecided(&self, index: Index, voters: &[NodeId]) -> bool {
-        let said = |voter| self.heard.get(&index)?.get(voter);
-        voters.iter().map(said).collect::<Option<Vec<_>>>().is_some_and(|digests| {
-            let agree_on = |digest| digests.iter().filter(|other| *other == digest).count();
-            digests.iter().all(|digest| agree_on(digest) <= voters.len() / 2)
+        self.heard.get(&index).is_some_and(|heard| {
+            voters.iter().all(|voter| heard.contains_key(voter)) && agreed(heard, voters).is_none()
         })
     }
+}
+
+/// The digest that a quorum of the voters has said.
+fn agreed(heard: &BTreeMap<NodeId, u64>, voters: &[NodeId]) -> Option<u64> {
+    let digests = || voters.iter().filter_map(|voter| heard.get(voter).copied());
+    digests().find(|digest| digests().filter(|other| other == digest).count() > voters.len() / 2)
 }
 
 #[cfg(test)]
@@ -91,6 +95,8 @@ mod tests {
     use crate::mvcc::Store;
     use crate::mvcc::tests::checkpoints::store_after;
 
+    const THREE: &[NodeId] = &[1, 2, 3];
+
     /// A store at entry 64 that has one lease and no record.
     fn with_lease(ttl: i64) -> Store {
         store_after(StoreLimits::default(), vec![Body::LeaseGrant(LeaseGrant { id: 7, ttl })]).0
@@ -98,10 +104,13 @@ mod tests {
 
     /// Members that all hear everything that is said; each knows its digest after entry 64.
     fn outcome(digests: &[u64]) -> Vec<NodeId> {
-        let mut members: Vec<(Audit, u64)> = (1..)
-            .zip(digests)
-            .map(|(id, digest)| (Audit::new(id, digests.len()), *digest))
-            .collect();
+        outcome_among(digests, &(1..=digests.len() as NodeId).collect::<Vec<_>>())
+    }
+
+    /// The same where only some members vote.
+    fn outcome_among(digests: &[u64], voters: &[NodeId]) -> Vec<NodeId> {
+        let mut members: Vec<(Audit, u64)> =
+            (1..).zip(digests).map(|(id, digest)| (Audit::new(id), *digest)).collect();
         let (leader, digest) = &mut members[0];
         let mut log: Vec<Statement> = leader.begin(Some((64, *digest))).into_iter().collect();
         assert_eq!(leader.begin(Some((64, *digest))), None, "it was said");
@@ -109,7 +118,7 @@ mod tests {
         for at in 0.. {
             let Some(said) = log.get(at).copied() else { break };
             for (audit, digest) in &mut members {
-                match audit.hear(said, Some(*digest)) {
+                match audit.hear(said, Some(*digest), voters) {
                     Finding::Nothing => {}
                     Finding::Speak(statement) => log.push(statement),
                     Finding::Wrong { index } => {
@@ -136,11 +145,16 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_leader_and_its_learner_do_not_outvote_the_others() {
+        assert_eq!(outcome_among(&[8, 7, 7, 8], THREE), [1, 4]);
+    }
+
+    #[test]
     fn only_the_word_of_all_voters_shows_that_no_quorum_agrees() {
         let is_undecided = |digests: &[u64], voters: &[NodeId]| {
-            let mut audit = Audit::new(1, voters.len());
+            let mut audit = Audit::new(1);
             for (member, digest) in (1..).zip(digests) {
-                audit.hear(Statement::after(member, 64, *digest), None);
+                audit.hear(Statement::after(member, 64, *digest), None, voters);
             }
             audit.is_undecided(64, voters)
         };
@@ -151,10 +165,10 @@ mod tests {
 
     #[test]
     fn without_a_digest_of_its_own_a_member_says_nothing() {
-        let mut audit = Audit::new(1, 3);
+        let mut audit = Audit::new(1);
         let said = |member| Statement::after(member, 64, member);
-        assert_eq!(audit.hear(said(2), None), Finding::Nothing);
-        assert_eq!(audit.hear(said(3), None), Finding::Nothing);
+        assert_eq!(audit.hear(said(2), None, THREE), Finding::Nothing);
+        assert_eq!(audit.hear(said(3), None, THREE), Finding::Nothing);
         assert_eq!(audit.begin(None), None);
     }
 
@@ -166,9 +180,9 @@ mod tests {
 
     #[test]
     fn a_quorum_of_the_program_before_is_ignored() {
-        let (store, mut audit) = (with_lease(10), Audit::new(1, 3));
+        let (store, mut audit) = (with_lease(10), Audit::new(1));
         let other = !store.digest_after(64).unwrap();
-        let mut hear = |said: Statement| audit.hear(said, store.digest_after(said.entry()));
+        let mut hear = |said: Statement| audit.hear(said, store.digest_after(said.entry()), THREE);
         for member in [2, 3] {
             assert_eq!(hear(Statement { member, index: 64, digest: other }), Finding::Nothing);
         }
@@ -181,8 +195,8 @@ mod tests {
     fn the_program_before_has_no_digest_for_what_this_one_says() {
         let store = with_lease(10);
         let newest = store.newest_digest();
-        let begun = Audit::new(1, 3).begin(newest).unwrap();
-        let Finding::Speak(answer) = Audit::new(2, 3).hear(begun, Some(!begun.digest)) else {
+        let begun = Audit::new(1).begin(newest).unwrap();
+        let Finding::Speak(answer) = Audit::new(2).hear(begun, Some(!begun.digest), THREE) else {
             panic!("it differs, and says so")
         };
         for said in [begun, answer] {
@@ -193,9 +207,9 @@ mod tests {
 
     #[test]
     fn statements_without_a_digest_to_compare_do_not_pile_up() {
-        let mut audit = Audit::new(1, 3);
+        let mut audit = Audit::new(1);
         for round in 1..100 {
-            audit.hear(Statement { member: 2, index: 64 * round, digest: 7 }, None);
+            audit.hear(Statement { member: 2, index: 64 * round, digest: 7 }, None, THREE);
         }
         assert_eq!(audit.heard.len(), ENTRIES_MAX + 1);
     }

@@ -93,7 +93,7 @@ impl EventLoop {
         let proposals = Proposals::new(limits.waiting_proposals, first);
         let reads = Reads::new(shared.identity.member_id, start, retry_ticks, limits.waiting_reads);
         let cutting = Cutting::new(&shared.config, applied);
-        let audit = Audit::new(shared.identity.member_id, shared.config.initial_cluster.len());
+        let audit = Audit::new(shared.identity.member_id);
         let checks = Checks::new(limits.checks, shared.config.heartbeat_interval, 2 * retry_ticks);
         let commit = core.status().commit;
         let first_repair = shared.metrics.repairs.under_way().map(|means| (means, commit));

@@ -19,14 +19,14 @@ impl EventLoop {
     pub(super) fn compare_states(&mut self) {
         let (store, status) = (self.shared.store(), self.core.status());
         let (leads, newest) = (status.role == Role::Leader, store.newest_digest());
+        let can_compare = status.leader != 0 && self.core.membership().voters.len() > 1;
         self.ticks_to_audit = self.ticks_to_audit.saturating_sub(1);
         if self.ticks_to_audit == 0 && leads {
             self.ticks_to_audit = AUDIT_TICKS;
-            if let Some(statement) = self.audit.begin(newest) {
+            if can_compare && let Some(statement) = self.audit.begin(newest) {
                 self.tell(&Body::Audit(statement));
             }
         }
-        let can_compare = status.leader != 0 && self.core.membership().voters.len() > 1;
         let (applied, compacted) = (self.applied, store.compact_revision());
         let own = self.shared.identity.member_id;
         match self.checks.tick(Standing { leads, can_compare, applied, compacted, newest }) {
@@ -53,7 +53,7 @@ impl EventLoop {
         if digest.is_some_and(|own| own != said.digest) {
             self.shared.metrics.digests_differed.add(1);
         }
-        match self.audit.hear(said, digest) {
+        match self.audit.hear(said, digest, &self.core.membership().voters) {
             Finding::Nothing => self.raise_alarm_if_undecided(said.entry()),
             Finding::Speak(statement) => {
                 tracing::error!(

@@ -179,8 +179,6 @@ impl EventLoop {
             return;
         }
         let own = self.shared.identity.member_id;
-        let voters = members.known.values().filter(|member| !member.is_learner).count();
-        self.audit.counts(voters);
         let net = &*self.shared.platform.net;
         self.peers.follow(&others(net, members.known.values(), own));
         self.shared.register.remove(&members.removed);
