@@ -76,7 +76,7 @@ pub fn calls(bytes: &[u8]) {
     let path = METHODS[usize::from(*method) % METHODS.len()];
     let messages: Vec<Vec<u8>> = pieces(messages).map(<[u8]>::to_vec).collect();
     if let Err(status) = MEMBER.ask(path, &messages) {
-        assert!(!is_fault(&status), "{status:?} to {path} {messages:?}");
+        assert!(!is_fault(path, &status), "{status:?} to {path} {messages:?}");
     }
 }
 

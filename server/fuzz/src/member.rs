@@ -33,8 +33,13 @@ const ANSWERS: usize = 8;
 /// What tonic says of a call that has not the one message that its method takes.
 const MALFORMED: [&str; 2] = ["Missing request message.", "More than one request message."];
 
-/// Refusals of a wrong request that have the code Unknown, as in etcd.
-const WITHOUT_CODE: [Refusal; 2] = [Refusal::UnknownMethod, Refusal::NotEnoughStarted];
+/// Refusals of a wrong request that have the code Unknown, as in etcd, and the methods that may give them.
+const WITHOUT_CODE: [(Refusal, &str); 4] = [
+    (Refusal::UnknownMethod, "/Downgrade"),
+    (Refusal::NotEnoughStarted, "/MemberAdd"),
+    (Refusal::NotEnoughStarted, "/MemberRemove"),
+    (Refusal::NotEnoughStarted, "/MemberPromote"),
+];
 
 /// The only member of a cluster.
 pub(crate) struct Member {
@@ -130,12 +135,14 @@ pub(crate) fn is(status: &Status, refusal: Refusal) -> bool {
     (status.code(), status.message()) == refusal.code_and_text()
 }
 
-/// Whether a refusal puts the blame on the server.
-pub(crate) fn is_fault(status: &Status) -> bool {
+/// Whether the refusal of a method puts the blame on the server.
+pub(crate) fn is_fault(path: &str, status: &Status) -> bool {
     let is_ours = matches!(status.code(), Code::Internal | Code::Unknown | Code::DataLoss);
     let is_malformed =
         MALFORMED.contains(&status.message()) || status.message().contains("failed to decode");
-    is_ours && !is_malformed && !WITHOUT_CODE.iter().any(|refusal| is(status, *refusal))
+    let is_as_in_etcd =
+        WITHOUT_CODE.iter().any(|(refusal, method)| path.ends_with(method) && is(status, *refusal));
+    is_ours && !is_malformed && !is_as_in_etcd
 }
 
 /// A network that listens, and connects to nobody: the fuzzer makes up the URLs of peers.
