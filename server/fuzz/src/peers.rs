@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::Full;
 use mettle_api::peer::peer_server::{Peer, PeerServer, SERVICE_NAME};
-use mettle_api::peer::{Frame, Head};
+use mettle_api::peer::{Frame, Head, LeaseRequest};
 use mettle_server::identity::Identity;
 use mettle_server::peer::{
     Allowance, Closed, Inbox, PEER_FORMAT_VERSION, PeerService, Received, Register,
@@ -57,11 +57,14 @@ pub fn peer(bytes: &[u8]) {
         body.extend(framed(&frame.encode_to_vec()));
     }
     let beside = Frame { head: Some(head()), payload: sealed(messages).into(), number: 0 };
+    let questions = sealed(messages).into();
+    let leases = LeaseRequest { head: Some(head()), questions, ..LeaseRequest::default() };
     let (runtime, platform) = &*WORLD;
     runtime.block_on(async {
         ask(platform, method, body).await;
         ask(platform, method, framed(messages)).await;
         ask(platform, method, framed(&beside.encode_to_vec())).await;
+        ask(platform, method, framed(&leases.encode_to_vec())).await;
     });
 }
 

@@ -15,6 +15,7 @@
 //! etcd `lease/lessor.go`: the extension at promotion, the looks twice a second, the notes every five minutes.
 
 mod questions;
+mod relay;
 mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +63,19 @@ pub struct Ask {
 ///
 /// # Errors
 /// None.
-pub(crate) async fn run(node: Handle, mut words: mpsc::Receiver<Word>) -> Result<(), Fatal> {
+pub(crate) async fn run(
+    node: Handle,
+    words: mpsc::Receiver<Word>,
+    for_the_leader: mpsc::Receiver<Ask>,
+) -> Result<(), Fatal> {
+    tokio::select! {
+        biased;
+        () = keep_times(node.clone(), words) => Ok(()),
+        () = relay::run(node, for_the_leader) => Ok(()),
+    }
+}
+
+async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
     let clock = node.platform().clock.clone();
     let mut lessor = Lessor {
         noted_at: clock.now(),
@@ -116,7 +129,7 @@ pub(crate) async fn run(node: Handle, mut words: mpsc::Receiver<Word>) -> Result
             // Meanwhile more come, and are confirmed together.
             taken = words.recv_many(&mut heard, HEARD_MAX), if lessor.confirmed.is_empty() => {
                 if taken == 0 {
-                    return Ok(());
+                    return;
                 }
             }
         }

@@ -271,12 +271,14 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<LeaseRequest>,
     ) -> Result<Response<LeaseResponse>, Status> {
-        let LeaseRequest { head, id, renews } = request.into_inner();
-        self.asks(head)?;
-        let (reply, time) = oneshot::channel();
-        self.give(Received::AsksLessor { id, renews, reply }).await?;
-        let time = time.await.map_err(|_| Status::unavailable("the member does not lead"))?;
-        Ok(Response::new(lease::answer(time)))
+        let (request, mut replies) = (request.into_inner(), Vec::new());
+        self.asks(request.head)?;
+        for lease::LeaseQuestion { id, renews } in lease::questions(&request)? {
+            let (reply, time) = oneshot::channel();
+            self.give(Received::AsksLessor { id, renews, reply }).await?;
+            replies.push(time);
+        }
+        lease::answer(&request, &lease::replies(&*self.clock, replies).await).map(Response::new)
     }
 
     async fn records(

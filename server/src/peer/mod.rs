@@ -52,7 +52,7 @@ mod whereabouts;
 pub use allowance::{Allowance, Share};
 pub use head::{PEER_FORMAT_VERSION, Speaker};
 pub use inbound::PeerService;
-pub use lease::LeaseTime;
+pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuestion, LeaseTime};
 pub use links::Spawn;
 pub use members::{Roster, ask as ask_members};
 pub use received::{Closed, Inbox, Received, Snapshot};

@@ -49,9 +49,9 @@ pub(super) fn crc_of_standing(standing: &StandingResponse) -> u32 {
     crc_of(&[empty.into(), known_incarnation, known_boot])
 }
 
-/// The checksum over the other fields of an answer about a lease.
+/// The checksum over the plain fields of an answer about a lease.
 pub(super) fn crc_of_lease(lease: &LeaseResponse) -> u32 {
-    let LeaseResponse { found, granted, left_ms, crc: _ } = *lease;
+    let LeaseResponse { found, granted, left_ms, crc: _, answers: _ } = *lease;
     crc_of(&[found.into(), granted as u64, left_ms])
 }
 

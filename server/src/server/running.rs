@@ -94,6 +94,7 @@ impl Running {
         // It returns when the loop is gone.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
+        let (relay, relayed) = mpsc::channel(LEASES_ASKED_MAX);
         let shared = Arc::new(Shared {
             identity,
             beginning,
@@ -110,6 +111,7 @@ impl Running {
             inbox,
             proposed: Allowance::new(config.limits.inbox_bytes),
             lessor,
+            relay,
             metrics: metrics.clone(),
             traffic,
             peers: peers.clone(),
@@ -117,13 +119,12 @@ impl Running {
             platform,
             ballast,
         });
-        let leases = lessor::run(Handle::new(shared.clone()), asked);
-        tasks.spawn_lasting("lessor", leases);
-        let applies = applier::run(shared.clone(), applier_jobs, tasks.clone());
+        let handle = Handle::new(shared.clone());
+        tasks.spawn_lasting("lessor", lessor::run(handle.clone(), asked, relayed));
         // It returns at a stop, before the loop has heard of that.
-        tasks.spawn("applier", applies);
-        let event_loop = EventLoop::new(core, shared.clone(), peers, allowance, writer, applier);
-        Running { tasks, event_loop, handle: Handle::new(shared) }
+        tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
+        let event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
+        Running { tasks, event_loop, handle }
     }
 
     pub(super) fn serve_clients(&self, listeners: Vec<Box<dyn Listener>>, metrics: Vec<Pages>) {

@@ -42,7 +42,11 @@ impl Handle {
 
     /// Asks another member, for as long as that leads.
     async fn ask_lessor(&self, leader: NodeId, id: i64, renews: bool) -> Option<Option<LeaseTime>> {
-        let mut asked = pin!(self.0.peers.ask_lessor(leader, id, renews));
+        let mut asked = pin!(async {
+            let (reply, time) = oneshot::channel();
+            let _ = self.0.relay.send(Ask { id, renews, reply }).await;
+            time.await
+        });
         while self.status().leader == leader {
             tokio::select! {
                 biased;

@@ -13,7 +13,7 @@ use crate::mvcc::Store;
 use crate::node::Findings;
 use crate::node::ballast::Ballast;
 use crate::node::event::Event;
-use crate::node::lessor::Word;
+use crate::node::lessor::{Ask, Word};
 use crate::node::metrics::Metrics;
 use crate::peer::{Allowance, Beginning, Peers, Register, Traffic};
 use crate::platform::Platform;
@@ -31,6 +31,8 @@ pub(crate) struct Shared {
     /// Bytes of clients' proposals on their way to the loop.
     pub(crate) proposed: Allowance,
     pub(crate) lessor: mpsc::Sender<Word>,
+    /// Questions about leases, for the leader.
+    pub(crate) relay: mpsc::Sender<Ask>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traffic: Traffic,
     pub(crate) peers: Peers,

@@ -1,0 +1,73 @@
+//! Questions about leases reach this program and an earlier one, and no flipped bit changes an answer.
+
+use std::cell::Cell;
+use std::future::ready;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::*;
+
+const ASKED: [LeaseQuestion; 3] = [
+    LeaseQuestion { id: 7, renews: true },
+    LeaseQuestion { id: -1, renews: true },
+    LeaseQuestion { id: 9, renews: false },
+];
+
+/// A lessor whose answer shows what it was asked. Only positive ids have leases.
+fn found(LeaseQuestion { id, renews }: LeaseQuestion) -> Found {
+    (id > 0).then(|| LeaseTime { granted: id, left: Duration::from_secs(renews.into()) })
+}
+
+fn leader(request: LeaseRequest) -> Result<LeaseResponse, Status> {
+    let answers: Vec<_> = questions(&request)?.into_iter().map(found).map(Some).collect();
+    answer(&request, &answers)
+}
+
+#[tokio::test]
+async fn this_program_takes_one_call_and_an_earlier_one_a_call_for_each_question() {
+    for (is_earlier, expected_calls) in [(false, 1), (true, 1 + ASKED.len())] {
+        let calls = Cell::new(0);
+        let call = |request: LeaseRequest| {
+            calls.set(calls.get() + 1);
+            let questions = if is_earlier { Bytes::new() } else { request.questions.clone() };
+            ready(leader(LeaseRequest { questions, ..request }))
+        };
+        assert_eq!(ask(&ASKED, call).await.unwrap(), ASKED.map(found).map(Some));
+        assert_eq!(calls.get(), expected_calls);
+    }
+}
+
+#[tokio::test]
+async fn no_flipped_bit_of_a_question_changes_an_answer() {
+    for bit in 0..8 * (2 + seal(&ASKED.to_vec()).len()) {
+        let call = |request: LeaseRequest| {
+            let mut bytes = request.encode_to_vec();
+            if let Some(byte) = bytes.get_mut(bit / 8) {
+                *byte ^= 1 << (bit % 8);
+            }
+            ready(LeaseRequest::decode(&bytes[..]).map_err(|_| damaged("call")).and_then(leader))
+        };
+        if let Ok(answers) = ask(&ASKED, call).await {
+            assert_eq!(answers, ASKED.map(found).map(Some), "bit {bit}");
+        }
+    }
+}
+
+#[test]
+fn a_call_has_a_bounded_number_of_questions() {
+    let taken = |id, count| {
+        let sealed = seal(&vec![LeaseQuestion { id, renews: true }; count]);
+        questions(&LeaseRequest { questions: sealed.into(), ..LeaseRequest::default() })
+    };
+    assert!(taken(i64::MIN, LEASE_QUESTIONS_MAX).is_ok());
+    assert_eq!(taken(1, LEASE_QUESTIONS_MAX + 1).unwrap_err().code(), tonic::Code::InvalidArgument);
+}
+
+#[tokio::test]
+async fn a_reply_that_does_not_come_is_left_out() {
+    let clock = crate::platform::real::platform(&std::env::temp_dir()).unwrap().clock;
+    let ((_silent, slow), (reply, quick)) = (oneshot::channel(), oneshot::channel());
+    reply.send(None).unwrap();
+    assert_eq!(replies(&*clock, vec![slow, quick]).await, [None, Some(None)]);
+}
