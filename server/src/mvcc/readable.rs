@@ -4,9 +4,9 @@
 //! batch only while somebody reads, and else the [`Facts`] alone. The first to read after a while takes the state
 //! from the writer, between two batches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::checkpoints::Checkpoints;
 use super::index::Index;
@@ -87,6 +87,8 @@ pub(super) struct Shown {
     now: RwLock<(Facts, Option<Arc<Readable>>)>,
     /// All leases, at least as new as the facts.
     leases: RwLock<BTreeMap<i64, Lease>>,
+    /// Those that came, changed or went, until somebody takes this.
+    changed_leases: Mutex<BTreeSet<i64>>,
     /// Somebody read since the last batch.
     is_read: AtomicBool,
 }
@@ -95,7 +97,8 @@ impl Shown {
     pub(super) fn new(memory: &mut Memory) -> Shown {
         let now = (Facts::of(memory), Some(Arc::new(Readable::new(memory))));
         let (now, is_read) = (RwLock::new(now), AtomicBool::new(false));
-        let shown = Shown { now, leases: RwLock::default(), is_read };
+        let shown =
+            Shown { now, leases: RwLock::default(), changed_leases: Mutex::default(), is_read };
         shown.show_leases(memory);
         shown
     }
@@ -122,7 +125,9 @@ impl Shown {
             return;
         }
         let mut leases = self.leases.write().expect("nobody panics here");
+        let mut news = self.changed_leases.lock().expect("nobody panics here");
         for (id, lease) in changed {
+            news.insert(id);
             match lease {
                 Some(lease) => drop(leases.insert(id, lease)),
                 None => drop(leases.remove(&id)),
@@ -133,6 +138,10 @@ impl Shown {
     /// All leases as of the last batch, by id.
     pub(super) fn leases(&self) -> RwLockReadGuard<'_, BTreeMap<i64, Lease>> {
         self.leases.read().expect("nobody panics here")
+    }
+
+    pub(super) fn take_changed_leases(&self) -> BTreeSet<i64> {
+        std::mem::take(&mut self.changed_leases.lock().expect("nobody panics here"))
     }
 
     pub(super) fn fact<T>(&self, of: impl FnOnce(&Facts) -> T) -> T {

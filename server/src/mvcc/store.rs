@@ -6,7 +6,7 @@ mod storing;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -157,6 +157,11 @@ impl Store {
     /// All leases by id.
     pub fn leases(&self) -> BTreeMap<i64, Lease> {
         self.shown.leases().clone()
+    }
+
+    /// The leases that came, changed or went since the last call; at the first call, all leases. For the lessor alone.
+    pub(crate) fn take_changed_leases(&self) -> BTreeSet<i64> {
+        self.shown.take_changed_leases()
     }
 
     /// What the state added up to after an entry, if that is remembered. Equal on all members.

@@ -14,6 +14,7 @@
 //! # Source
 //! etcd `lease/lessor.go`: the extension at promotion, the looks twice a second, the notes every five minutes.
 
+mod ends;
 mod questions;
 mod relay;
 mod times;
@@ -31,11 +32,14 @@ use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
 use crate::{planted, probe};
+use ends::Ends;
 
 /// Between two looks for leases that ran out.
 const LOOK_AFTER: Duration = Duration::from_millis(500);
 /// Most ends of leases that are under way at a time.
 const ENDED_MAX: usize = 500;
+/// Most leases of one note: an entry of some 200 KB.
+const NOTED_MAX: usize = 10_000;
 /// Most words that are heard together.
 const HEARD_MAX: usize = 1024;
 
@@ -81,7 +85,7 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
         noted_at: clock.now(),
         node,
         term: 0,
-        ends: BTreeMap::new(),
+        ends: Ends::default(),
         ending: BTreeMap::new(),
         unsure: BTreeMap::new(),
         proposals: 0,
@@ -140,8 +144,7 @@ struct Lessor {
     node: Handle,
     /// The term for which `ends` holds; 0 while another member leads.
     term: Term,
-    /// When each lease runs out, with the entry that granted it.
-    ends: BTreeMap<i64, (u64, Instant)>,
+    ends: Ends,
     /// Leases whose end is under way, each with the number of that proposal.
     ending: BTreeMap<i64, u64>,
     /// Leases whose end or whose note was proposed, and nobody knows yet, or ever, what became of that. Each with the
@@ -190,7 +193,7 @@ impl Lessor {
         if planted!("X9") && store.installed() > 0 {
             return;
         }
-        let due = self.ends.iter().filter(|(_, (_, end))| *end <= now);
+        let due = self.ends.due(now);
         let asks = heard.iter().filter_map(|word| match word {
             Word::Asked(ask) if ask.renews => Some(ask.id),
             Word::Asked(_) | Word::Granted(_) => None,
@@ -200,7 +203,7 @@ impl Lessor {
         let due = due.filter(|(id, _)| !self.ending.contains_key(id) && !is_asked(id));
         // The id may have been granted again meanwhile.
         let as_known = |id: i64, known: u64| store.lease(id).filter(|lease| lease.granted == known);
-        let seen = due.filter_map(|(id, (known, _))| Some((*id, as_known(*id, *known)?.mark())));
+        let seen = due.filter_map(|(id, end)| Some((id, as_known(id, end.granted)?.mark())));
         let seen: Vec<_> = seen.take(ENDED_MAX.saturating_sub(self.ending.len())).collect();
         let last = seen.last().copied().filter(|_| planted!("X10"));
         for (id, seen) in seen {
@@ -222,8 +225,8 @@ impl Lessor {
         let (term, store) = (self.term, self.node.store());
         let left = self
             .ends
-            .iter()
-            .map(|(id, (known, end))| (*id, *known, end.saturating_duration_since(now)));
+            .all()
+            .map(|(id, end)| (id, end.granted, end.at.saturating_duration_since(now)));
         let long = left.filter(|(.., left)| *left > note_after);
         let long = long.filter(|(_, known, _)| !planted!("X4") || *known > self.inherited);
         let noted = |(id, known, left): (i64, u64, Duration)| {
@@ -232,7 +235,7 @@ impl Lessor {
             Some((id, lease.mark(), left.as_nanos().div_ceil(1_000_000_000) as i64))
         };
         let remaining: Vec<(i64, LeaseMark, i64)> = long.filter_map(noted).collect();
-        if !remaining.is_empty() {
+        for remaining in remaining.chunks(NOTED_MAX).map(<[_]>::to_vec) {
             let ids = remaining.iter().map(|(id, ..)| *id).collect();
             self.propose(LeaseNote { remaining, term }, ids, Vec::new());
         }

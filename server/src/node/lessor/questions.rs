@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::ends::End;
 use super::times::seconds;
 use super::{Ask, Lessor, Word};
 use crate::command::{LeaseMark, LeaseNote};
@@ -53,15 +54,14 @@ impl Lessor {
             let is_stale = planted!("X6") && ask.renews;
             let lease = if is_stale { self.looked_up.remove(&ask.id).or(lease) } else { lease };
             let time = lease.map(|Lease { ttl, granted, .. }| {
-                let anew = (granted, now + seconds(ttl));
-                let known = self.ends.entry(ask.id).or_insert(anew);
-                if ask.renews || known.0 != granted {
-                    *known = anew;
-                }
+                let known =
+                    self.ends.get(ask.id).filter(|end| !ask.renews && end.granted == granted);
+                let end = known.unwrap_or(End { granted, at: now + seconds(ttl) });
+                self.ends.set(ask.id, end);
                 self.node.metrics().leases_renewed.add(u64::from(ask.renews));
                 // No more than a new leader would give it.
                 let most = seconds(ttl) + extension;
-                let left = known.1.saturating_duration_since(now).min(most);
+                let left = end.at.saturating_duration_since(now).min(most);
                 LeaseTime { granted: ttl, left }
             });
             let _ = ask.reply.send(time);

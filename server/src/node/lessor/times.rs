@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::{LOOK_AFTER, Lessor, Looked};
+use super::ends::{End, Ends};
+use super::{ENDED_MAX, LOOK_AFTER, Lessor, Looked};
 use crate::mvcc::Lease;
 use crate::{planted, probe};
 
@@ -16,7 +17,7 @@ impl Lessor {
         if term != self.term {
             self.term = term;
             if !planted!("M59") {
-                self.ends.clear();
+                self.ends = Ends::default();
             }
             self.unsure.clear();
             if term != 0 {
@@ -36,10 +37,10 @@ impl Lessor {
         }
         for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
             let left = if remaining > 0 { remaining } else { ttl };
-            if planted!("M59") && self.ends.contains_key(&id) {
+            if planted!("M59") && self.ends.get(id).is_some() {
                 continue;
             }
-            self.ends.insert(id, (granted, now + seconds(left) + extension));
+            self.ends.set(id, End { granted, at: now + seconds(left) + extension });
         }
     }
 
@@ -48,22 +49,32 @@ impl Lessor {
             && let Some(Lease { ttl, granted, .. }) = self.node.store().lease(id)
         {
             let now = self.node.platform().clock.now();
-            self.ends.insert(id, (granted, now + seconds(ttl)));
+            self.ends.set(id, End { granted, at: now + seconds(ttl) });
         }
     }
 
-    /// Learns of leases that came and went.
+    /// Learns of leases that came and went. The other leases cost nothing.
     pub(super) fn look(&mut self) {
+        let store = self.node.store();
+        let mut changed = store.take_changed_leases();
         if !self.holds_office() {
             return;
         }
-        let (now, leases) = (self.node.platform().clock.now(), self.node.store().leases());
-        let is_there =
-            |id: &i64, granted: u64| leases.get(id).is_some_and(|lease| lease.granted == granted);
-        self.ends.retain(|id, (granted, _)| is_there(id, *granted));
-        self.unsure.retain(|id, _| self.ends.contains_key(id));
-        for (id, Lease { ttl, granted, .. }) in leases {
-            self.ends.entry(id).or_insert_with(|| (granted, now + seconds(ttl)));
+        let now = self.node.platform().clock.now();
+        // A store that has replaced another does not tell which leases went in that one.
+        changed.extend(self.ends.due(now).take(2 * ENDED_MAX).map(|(id, _)| id));
+        for id in changed {
+            let lease = store.lease(id);
+            if lease.map(|lease| lease.granted) == self.ends.get(id).map(|end| end.granted) {
+                continue;
+            }
+            self.unsure.remove(&id);
+            match lease {
+                Some(Lease { ttl, granted, .. }) => {
+                    self.ends.set(id, End { granted, at: now + seconds(ttl) });
+                }
+                None => self.ends.remove(id),
+            }
         }
     }
 
@@ -84,7 +95,7 @@ impl Lessor {
             let moved_at = self.looked.moved_at;
             let began = moved_at.checked_sub(LOOK_AFTER).unwrap_or(moved_at);
             let (from, until) = (began.max(self.looked.given_until), now + LOOK_AFTER);
-            self.ends.values_mut().for_each(|(_, end)| *end += until - from);
+            self.ends.put_off(until - from);
             self.looked.given_until = until;
         }
         true
