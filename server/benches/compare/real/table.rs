@@ -71,7 +71,8 @@ All servers run on one machine, with the clients. For a row each server is asked
 - **Clients**: they share four connections, which go to the members in turn. The first goes to the leader, so one client asks the leader.
 - **CPU**: processor time of all members together for a call. Below 1 the ratio is in our favour. What a server spends between its turns counts too.
 - **Calls**: above 1 the ratio is in our favour.
-- **Syncs**: how often the leader made its log durable, for a call. No server acknowledges a write that is not synced.
+- **Syncs**: how often the leader made its log durable, for a call. A single member of etcd 3.5 before 3.5.5 answers a write while its sync still runs (etcd's issue 14370), so its latency leaves the sync out. With every sync delayed by 500 ms (`strace -e inject=fdatasync:delay_enter=500000`), 3.5.1 answered a put in 5 ms; 3.4.23 and `mettled` took over 500 ms.
+- **Keep-alive**: `mettled` has a quorum confirm the leader before it answers a renewal. With three members and one client, that is a round of messages for each call.
 - **Bars**: the first three below a table are for put, compare and swap, and range, at 16, 64 and 256 clients. The bar of leases is for all rows of grant and keep-alive. A row that misses a bar stands as `work members/clients (ratio)`.
 "
     );
