@@ -74,6 +74,8 @@ pub struct Limits {
     pub reads_bytes: usize,
     /// Bytes of answers to reads that clients have not taken yet, those of all clients together.
     pub answers_bytes: usize,
+    /// Percent of the processors' time that the reading of pages takes, while clients write.
+    pub pages_percent: usize,
     /// Bytes set aside on the disk for the time when it is full.
     pub ballast_bytes: usize,
     /// Entries that wait together are written as one batch of the log, up to so many bytes.
@@ -124,6 +126,7 @@ impl Default for Limits {
             client_streams: u32::MAX,
             reads_bytes: 128 << 20,
             answers_bytes: 256 << 20,
+            pages_percent: 20,
             ballast_bytes: 16 << 20,
             wal_reads_back: false,
             wal_batch_bytes: 512 << 10,

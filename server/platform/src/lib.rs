@@ -288,6 +288,10 @@ pub trait Clock: Send + Sync + 'static {
         let _ = events;
         None
     }
+    /// How many processors share the member's work. A simulated machine has one.
+    fn cores(&self) -> usize {
+        1
+    }
     /// A timer from now.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Sleep>> {
         self.sleep_until(self.now() + duration)

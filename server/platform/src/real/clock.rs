@@ -23,6 +23,10 @@ impl Clock for RealClock {
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn Sleep>> {
         Box::pin(RealSleep(Box::pin(tokio::time::sleep_until(deadline.into()))))
     }
+
+    fn cores(&self) -> usize {
+        std::thread::available_parallelism().map_or(1, usize::from)
+    }
 }
 
 struct RealSleep(Pin<Box<tokio::time::Sleep>>);

@@ -1,6 +1,7 @@
 //! Ranges, and transactions that only read: a request takes a share until it is read, and its answer takes room.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::Extensions;
 use tonic::Status;
@@ -54,18 +55,25 @@ impl Kv {
         }
         let (asked, reader, encodes) = (request.clone(), node.clone(), self.may_be_long);
         let long_bytes = LONG_PIECES * piece_bytes;
-        // Either the answer and what it takes along, or how many bytes it will have.
+        // Either the answer, and how long it took if it is a page; or how many bytes it will have.
         let looked = read(node, move |store| {
+            let clock = &reader.platform().clock;
+            let began = clock.now();
             let bytes = store.weigh(&asked)?;
             let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
             let room = fits.then(|| Room::take(reader.answers(), bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
-            Ok(store.range(&asked)?.map(|found| Ok(with_room(&reader, found, room, encodes))))
+            let answer = store.range(&asked)?.map(|found| with_room(&reader, found, room, encodes));
+            Ok(answer.map(|answer| Ok((answer, fits.then(|| clock.now() - began)))))
         });
         let bytes = match looked.await? {
-            Ok(answer) => return Ok(answer),
+            Ok((answer, None)) => return Ok(answer),
+            Ok((page, Some(took))) => {
+                self.wait_for_turn(took).await;
+                return Ok(page);
+            }
             Err(bytes) => bytes,
         };
         if self.may_be_long && bytes > long_bytes && range_stream::check(&request).is_ok() {
@@ -75,6 +83,15 @@ impl Kv {
         }
         let room = Room::wait(node, bytes).await?;
         Ok((read(node, move |store| store.range(&request)).await?, along(Some(room))))
+    }
+
+    /// Waits until a page may leave whose reading `took` so long.
+    async fn wait_for_turn(&self, took: Duration) {
+        let (clock, revision) = (&self.node.platform().clock, self.node.store().revision());
+        let wait = self.pace.lock().expect("no holder panics").wait(took, revision, clock.now());
+        if !wait.is_zero() {
+            clock.sleep(wait).await;
+        }
     }
 
     /// Runs a transaction that only reads, once there is room for its answer. Also says what the response takes along.

@@ -54,6 +54,13 @@ pub(super) static BOUNDS: &[Bound] = &[
         beyond: "`etcdserver: too many requests`; a request that is larger than all runs alone",
     },
     Bound {
+        flag: "bound-pages-percent",
+        what: "percent of all cores' time for reading pages (answers of 64 KiB to 4 MiB) while clients write, on one address; 100 sets no bound",
+        takes: 1..=100,
+        field: |limits| &mut limits.pages_percent,
+        beyond: "pages leave in turns; none waits for more than 250 ms",
+    },
+    Bound {
         flag: "bound-answers-bytes",
         what: "bytes of answers to reads that clients have not taken; answers of up to 64 KiB do not count",
         takes: 1..=3 * GIB,
