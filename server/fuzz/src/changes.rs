@@ -58,7 +58,10 @@ fn is_changed_by(member: &Member, bytes: &[u8]) -> bool {
             Ok(answers) => answers.into_iter().next().unwrap_or_default(),
             Err(status) => {
                 let is_asked_for = was_alarmed && is(&status, Refusal::Corrupt);
-                assert!(is_asked_for || !is_fault(path, &status), "{status:?} to {path} {message:?}");
+                assert!(
+                    is_asked_for || !is_fault(path, &status),
+                    "{status:?} to {path} {message:?}"
+                );
                 // A change that has timed out may still be made.
                 is_changed |= status.code() == Code::Unavailable;
                 continue;
