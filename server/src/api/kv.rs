@@ -1,9 +1,6 @@
 //! Range and RangeStream, Put, DeleteRange, Txn and Compact.
 
-mod pace;
 mod reads;
-
-use std::sync::Mutex;
 
 use http::Extensions;
 use mettle_api::etcdserverpb as pb;
@@ -22,21 +19,17 @@ use crate::command::{
 };
 use crate::node::Handle;
 use crate::planted;
-use pace::Pace;
 
 /// The KV service of a member.
 pub(super) struct Kv {
     node: Handle,
     /// Whoever writes the responses can write long answers, and encoded ones.
     may_be_long: bool,
-    pace: Mutex<Pace>,
 }
 
 impl Kv {
     pub(super) fn new(node: Handle, may_be_long: bool) -> Self {
-        let (clock, percent) = (&node.platform().clock, node.config().limits.pages_percent);
-        let pace = Pace::new(percent, clock.cores(), node.store().revision(), clock.now());
-        Kv { node, may_be_long, pace: Mutex::new(pace) }
+        Kv { node, may_be_long }
     }
 
     fn bounded(&self, request: &impl Message) -> Result<(), Refusal> {

@@ -54,6 +54,7 @@ pub mod handle;
 pub mod lessor;
 pub(crate) mod members_file;
 pub mod metrics;
+pub(crate) mod pace;
 mod promoter;
 pub mod proposals;
 pub mod reads;

@@ -18,6 +18,7 @@ use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
+use crate::node::pace::Pace;
 use crate::node::{
     Findings, Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer,
 };
@@ -72,14 +73,7 @@ impl Running {
         let ways = tasks.clone();
         let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
         let own = Speaker { identity, beginning };
-        // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
-        let settings = WaySettings {
-            outbox_messages: config.limits.outbox_messages,
-            outbox_bytes: config.limits.outbox_bytes,
-            silence_max: config.election_timeout,
-            traffic: traffic.clone(),
-            own_url: config.own_peer_url(),
-        };
+        let settings = way_settings(&config, &traffic);
         let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
@@ -95,6 +89,8 @@ impl Running {
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
         let (relay, relayed) = mpsc::channel(LEASES_ASKED_MAX);
+        let (cores, now) = (platform.clock.cores(), platform.clock.now());
+        let pace = Pace::new(config.limits.pages_percent, cores, store.revision(), now);
         let shared = Arc::new(Shared {
             identity,
             beginning,
@@ -104,6 +100,7 @@ impl Running {
             hub_work: Notify::new(),
             reads: Allowance::new(config.limits.reads_bytes),
             answers: Allowance::new(config.limits.answers_bytes),
+            pace: Mutex::new(pace),
             store: RwLock::new(Arc::new(store)),
             findings: Findings::default(),
             status: RwLock::new(NodeStatus::default()),
@@ -158,5 +155,16 @@ impl Running {
             }
             Ok(())
         });
+    }
+}
+
+fn way_settings(config: &Config, traffic: &Traffic) -> WaySettings {
+    WaySettings {
+        outbox_messages: config.limits.outbox_messages,
+        outbox_bytes: config.limits.outbox_bytes,
+        // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
+        silence_max: config.election_timeout,
+        traffic: traffic.clone(),
+        own_url: config.own_peer_url(),
     }
 }

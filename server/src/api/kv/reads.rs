@@ -88,7 +88,8 @@ impl Kv {
     /// Waits until a page may leave whose reading `took` so long.
     async fn wait_for_turn(&self, took: Duration) {
         let (clock, revision) = (&self.node.platform().clock, self.node.store().revision());
-        let wait = self.pace.lock().expect("no holder panics").wait(took, revision, clock.now());
+        let pace = &self.node.shared().pace;
+        let wait = pace.lock().expect("no holder panics").wait(took, revision, clock.now());
         if !wait.is_zero() {
             clock.sleep(wait).await;
         }

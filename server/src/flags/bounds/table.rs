@@ -55,7 +55,7 @@ pub(super) static BOUNDS: &[Bound] = &[
     },
     Bound {
         flag: "bound-pages-percent",
-        what: "percent of all cores' time for reading pages (answers of 64 KiB to 4 MiB) while clients write, on one address; 100 sets no bound",
+        what: "percent of all cores' time for reading pages (answers of 64 KiB to 4 MiB) while clients write; 100 sets no bound",
         takes: 1..=100,
         field: |limits| &mut limits.pages_percent,
         beyond: "pages leave in turns; none waits for more than 250 ms",

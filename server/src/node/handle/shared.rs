@@ -15,6 +15,7 @@ use crate::node::ballast::Ballast;
 use crate::node::event::Event;
 use crate::node::lessor::{Ask, Word};
 use crate::node::metrics::Metrics;
+use crate::node::pace::Pace;
 use crate::peer::{Allowance, Beginning, Peers, Register, Traffic};
 use crate::platform::Platform;
 use crate::watch::Hub;
@@ -45,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) reads: Allowance,
     /// Bytes of answers that clients have not taken yet.
     pub(crate) answers: Allowance,
+    /// The turns of the pages of lists.
+    pub(crate) pace: Mutex<Pace>,
     pub(crate) status: RwLock<NodeStatus>,
     /// Whether the member can serve: somebody leads, and what is committed is applied here.
     pub(crate) serves: watch::Sender<bool>,

@@ -14,7 +14,7 @@ const READING_MAX: Duration = Duration::from_millis(10);
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// See the head of the file.
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// The share, in hundredths of one core. Nothing when pages may take all cores.
     share: Option<u32>,
     /// The newest revision that was seen.
@@ -27,13 +27,13 @@ pub(super) struct Pace {
 
 impl Pace {
     /// For so many percent of so many cores, and a store that stands at `revision`.
-    pub(super) fn new(percent: usize, cores: usize, revision: i64, now: Instant) -> Pace {
+    pub(crate) fn new(percent: usize, cores: usize, revision: i64, now: Instant) -> Pace {
         let share = (percent < 100).then_some((percent * cores) as u32);
         Pace { share, revision, until: now, free_at: now }
     }
 
     /// How long a page waits whose reading `took` so long. The store stands at `revision`.
-    pub(super) fn wait(&mut self, took: Duration, revision: i64, now: Instant) -> Duration {
+    pub(crate) fn wait(&mut self, took: Duration, revision: i64, now: Instant) -> Duration {
         if revision > self.revision {
             (self.revision, self.until) = (revision, now + WRITES_COUNT_FOR);
         }
