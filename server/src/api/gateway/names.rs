@@ -16,7 +16,7 @@ pub(super) fn told() -> DescriptorPool {
     let mut set =
         FileDescriptorSet::decode(mettle_api::DESCRIPTORS).expect("the protos were compiled");
     for message in set.file.iter_mut().flat_map(|file| &mut file.message_type) {
-        let is_in_camel_case = message.name() == "StatusResponse";
+        let is_in_camel_case = ["StatusResponse", "DowngradeInfo"].contains(&message.name());
         for field in &mut message.field {
             if !is_in_camel_case && !is_named(field) {
                 field.json_name = field.name.clone();
@@ -52,6 +52,7 @@ mod tests {
         assert_eq!(called("AlarmMember"), "memberID alarm");
         assert_eq!(called("Member"), "ID name peerURLs clientURLs isLearner");
         assert_eq!(called("LeaseTimeToLiveResponse"), "header ID TTL grantedTTL keys");
+        assert_eq!(called("DowngradeInfo"), "enabled targetVersion");
         assert!(called("StatusResponse").starts_with("header version dbSize leader raftIndex"));
     }
 }
