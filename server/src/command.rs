@@ -9,6 +9,7 @@ use crate::planted;
 
 mod about_member;
 mod answer;
+mod downgrade;
 mod draft;
 #[cfg(test)]
 mod golden;
@@ -23,6 +24,7 @@ pub use about_member::{Alarm, Attributes, Corruption, Rejoin, Statement};
 pub use answer::{
     Applied, DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };
+pub use downgrade::Downgrade;
 pub use draft::Draft;
 pub use image::{ImageError, VERSION};
 pub use lease::{Granted, LeaseExpire, LeaseGrant, LeaseMark, LeaseNote, LeaseRevoke};

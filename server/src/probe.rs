@@ -79,6 +79,7 @@ pub const NAMES: &[&str] = &[
     "lessor is not confirmed as the leader",
     "link to the leader broke",
     "log cut",
+    "log cut for a downgrade",
     "log is behind, proposals wait before it",
     "log kept for a follower",
     "log restarts after the installed snapshot",

@@ -13,8 +13,8 @@ use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, Uri};
 
 use super::calls::Calls;
-use super::maintenance::ETCD_VERSION;
 use super::metrics;
+use super::versions::{SERVER, Versions};
 use crate::node::Handle;
 use crate::platform::timeout;
 
@@ -32,7 +32,7 @@ pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
     };
     let mut router = Router::new()
         .route("/health", with(node, health))
-        .route("/version", with(node, async |_, _| version()))
+        .route("/version", with(node, async |node, _| version(&node)))
         .route("/metrics", with(node, metrics));
     for (path, checks) in [("/livez", &LIVE[..]), ("/readyz", &READY[..])] {
         let all = async move |node, uri| checked(&node, checks, &uri).await;
@@ -74,8 +74,10 @@ fn json(code: StatusCode, said: String) -> Answer {
     (code, [(CONTENT_TYPE, "application/json")], said)
 }
 
-fn version() -> Answer {
-    let versions = format!(r#"{{"etcdserver":"{ETCD_VERSION}","etcdcluster":"{ETCD_VERSION}"}}"#);
+fn version(node: &Handle) -> Answer {
+    let Versions { cluster, storage } = Versions::of(node);
+    let versions =
+        format!(r#"{{"etcdserver":"{SERVER}","etcdcluster":"{cluster}","storage":"{storage}"}}"#);
     json(StatusCode::OK, versions)
 }
 

@@ -6,26 +6,16 @@ use std::sync::Arc;
 use futures_util::{Stream, stream};
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::etcdserverpb::maintenance_server;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
 use super::answer::{header, header_in, read, read_on};
+use super::versions::{self, Versions};
 use crate::command::{Alarm, Corruption};
 use crate::etcd_file::Writer;
 use crate::node::Handle;
 use crate::planted;
-
-/// The version of etcd whose API this server speaks, as Maintenance.Status tells it.
-///
-/// Kubernetes asks for progress of a watch only from 3.5.13 on, and for streamed ranges from 3.7 on.
-pub(super) const ETCD_VERSION: &str = etcd_version!();
-
-/// The first two numbers of [`ETCD_VERSION`]: cluster and storage are of that version once all members are.
-pub(super) fn minor_version() -> &'static str {
-    ETCD_VERSION.rsplit_once('.').map_or(ETCD_VERSION, |(minor, _)| minor)
-}
 
 /// The version of the file that Maintenance.Snapshot sends.
 const STORAGE_VERSION: &str = "3.5.0";
@@ -53,8 +43,7 @@ impl maintenance_server::Maintenance for Maintenance {
     type SnapshotStream = Pin<Box<dyn Stream<Item = Result<pb::SnapshotResponse, Status>> + Send>>;
 
     /// # Source
-    /// etcd 3.6 `v3rpc/maintenance.go`, `Status`: the storage has the version of the cluster, and `downgrade_info` is
-    /// there without a downgrade, too.
+    /// etcd 3.6 `v3rpc/maintenance.go`, `Status`: `downgrade_info` is there without a downgrade, too.
     async fn status(
         &self,
         _: Request<pb::StatusRequest>,
@@ -77,10 +66,11 @@ impl maintenance_server::Maintenance for Maintenance {
         if planted!("M44") {
             (size, in_use) = (in_use, size);
         }
+        let versions = Versions::of(&self.node);
         Ok(Response::new(pb::StatusResponse {
             raft_term: header.raft_term,
             header: Some(header),
-            version: ETCD_VERSION.to_owned(),
+            version: versions::SERVER.to_owned(),
             db_size: size,
             leader: if planted!("M36") { own } else { leader },
             raft_index: if planted!("M58") { status.applied_index } else { status.commit_index },
@@ -88,9 +78,9 @@ impl maintenance_server::Maintenance for Maintenance {
             errors,
             db_size_in_use: in_use,
             is_learner: self.node.is_learner(),
-            storage_version: format!("{}.0", minor_version()),
+            storage_version: versions.storage.to_owned(),
             db_size_quota: self.node.config().quota_backend_bytes as i64,
-            downgrade_info: Some(pb::DowngradeInfo::default()),
+            downgrade_info: Some(versions.downgrade_info()),
         }))
     }
 
@@ -194,19 +184,14 @@ impl maintenance_server::Maintenance for Maintenance {
         Ok(Response::new(pb::MoveLeaderResponse::default()))
     }
 
-    /// No older version reads this state, so there is nothing to go back to.
     async fn downgrade(
         &self,
         request: Request<pb::DowngradeRequest>,
     ) -> Result<Response<pb::DowngradeResponse>, Status> {
-        let request = request.into_inner();
-        let refusal = match DowngradeAction::try_from(request.action) {
-            Err(_) => Refusal::UnknownMethod,
-            Ok(DowngradeAction::Cancel) => Refusal::NoDowngrade,
-            Ok(_) if is_version(&request.version) => Refusal::BadDowngradeTarget,
-            Ok(_) => Refusal::BadVersionFormat,
-        };
-        Err(refusal.into())
+        versions::downgrade(&self.node, request.get_ref()).await?;
+        let header = Some(header(&self.node, self.node.store().revision()));
+        let version = Versions::of(&self.node).short_cluster().to_owned();
+        Ok(Response::new(pb::DowngradeResponse { header, version }))
     }
 }
 
@@ -219,10 +204,4 @@ fn alarms(node: &Handle, kind: pb::AlarmType) -> Vec<pb::AlarmMember> {
         members.into_iter().map(move |member_id| pb::AlarmMember { member_id, alarm: of.into() })
     });
     told.collect()
-}
-
-/// Whether a text is `3.5` or `3.5.1`.
-fn is_version(text: &str) -> bool {
-    let parts: Vec<_> = text.split('.').collect();
-    matches!(parts.len(), 2 | 3) && parts.iter().all(|part| part.parse::<u32>().is_ok())
 }

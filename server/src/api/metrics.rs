@@ -6,7 +6,7 @@ mod page;
 mod process;
 
 use super::calls::Calls;
-use super::maintenance::{ETCD_VERSION, minor_version};
+use super::versions::{self, Versions};
 use crate::node::Handle;
 use crate::node::metrics::Metrics;
 use crate::peer::Counts;
@@ -50,13 +50,13 @@ fn tell_of_the_cluster(page: &mut Page, node: &Handle) {
             "etcd_server_version",
             "1 for the version of the API that is served.",
             "server_version",
-            ETCD_VERSION.to_owned(),
+            versions::SERVER.to_owned(),
         ),
         (
             "etcd_cluster_version",
             "1 for the version that all members serve.",
             "cluster_version",
-            minor_version().to_owned(),
+            Versions::of(node).short_cluster().to_owned(),
         ),
     ] {
         page.family(name, about, "gauge");

@@ -37,6 +37,7 @@ mod room;
 mod short_way;
 mod status;
 mod validate;
+mod versions;
 mod watch;
 
 use std::sync::Arc;

@@ -1,5 +1,9 @@
 //! The one table from a refusal to its gRPC code and etcd's exact text; clients match on both.
 
+use tonic::Code::{
+    DataLoss, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
+    Unavailable,
+};
 use tonic::{Code, Status};
 
 use crate::command::Rejected;
@@ -87,6 +91,8 @@ pub enum Refusal {
     BadDowngradeTarget,
     /// There is no downgrade to be cancelled.
     NoDowngrade,
+    /// A downgrade is enabled already.
+    DowngradeUnderWay,
     /// An action of a downgrade that does not exist.
     UnknownMethod,
     /// No answer from the cluster in time.
@@ -105,7 +111,7 @@ pub enum Refusal {
 
 impl Refusal {
     /// All of them. Clients match on their codes and texts: change one only when etcd does.
-    pub const ALL: [Refusal; 41] = [
+    pub const ALL: [Refusal; 42] = [
         Refusal::EmptyKey,
         Refusal::KeyNotFound,
         Refusal::ValueProvided,
@@ -140,6 +146,7 @@ impl Refusal {
         Refusal::BadVersionFormat,
         Refusal::BadDowngradeTarget,
         Refusal::NoDowngrade,
+        Refusal::DowngradeUnderWay,
         Refusal::UnknownMethod,
         Refusal::Timeout,
         Refusal::Stopped,
@@ -151,10 +158,6 @@ impl Refusal {
 
     /// The code and the text.
     pub const fn code_and_text(self) -> (Code, &'static str) {
-        use Code::{
-            DataLoss, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
-            Unavailable,
-        };
         match self {
             Refusal::EmptyKey => (InvalidArgument, "etcdserver: key is not provided"),
             Refusal::KeyNotFound => (InvalidArgument, "etcdserver: key not found"),
@@ -212,6 +215,9 @@ impl Refusal {
                 (InvalidArgument, "etcdserver: invalid downgrade target version")
             }
             Refusal::NoDowngrade => (FailedPrecondition, "etcdserver: no inflight downgrade job"),
+            Refusal::DowngradeUnderWay => {
+                (FailedPrecondition, "etcdserver: cluster has a downgrade job in progress")
+            }
             Refusal::UnknownMethod => (Code::Unknown, "etcdserver: unknown method"),
             Refusal::Timeout => (Unavailable, "etcdserver: request timed out"),
             Refusal::Stopped => (Unavailable, "etcdserver: server stopped"),
@@ -316,6 +322,7 @@ mod tests {
             InvalidArgument: etcdserver: wrong downgrade target version format
             InvalidArgument: etcdserver: invalid downgrade target version
             FailedPrecondition: etcdserver: no inflight downgrade job
+            FailedPrecondition: etcdserver: cluster has a downgrade job in progress
             Unknown: etcdserver: unknown method
             Unavailable: etcdserver: request timed out
             Unavailable: etcdserver: server stopped

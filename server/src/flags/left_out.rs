@@ -171,7 +171,7 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
         "false",
         Warn("reads are answered while the state is defragmented"),
     ),
-    value("downgrade-check-time", "5s", Warn("there is no older version to go back to")),
+    value("downgrade-check-time", "5s", Warn("a downgrade ends only when it is cancelled")),
     value("proxy", "off", NO_PROXY),
     value("proxy-failure-wait", "5000", NO_PROXY),
     value("proxy-refresh-interval", "30000", NO_PROXY),
@@ -229,8 +229,10 @@ mod tests {
             while it is compared; etcd's waits. Of `--feature-gates`, `InitialCorruptCheck` and `CompactHashCheck` are \
             acted on, and each other gate is warned of.\n\n\
             ## Downgrade\n\n\
-            No older version reads this state: `etcdctl downgrade` answers `invalid downgrade target version` for every \
-            version. etcd 3.5 takes the version before its own, and etcd 3.4 does not know the call.\n\n\
+            The one target is 3.6. It names the storage of an earlier `mettled` ([the steps](README.md#another-version)), \
+            not that of etcd 3.6: the way to etcd is a snapshot. A downgrade stays enabled until it is cancelled; etcd ends \
+            it when all members run the target. Cancelling without a downgrade is refused, as in etcd 3.5; etcd 3.6 \
+            answers OK. etcd 3.4 does not know the call.\n\n\
             ## Hashes and snapshots\n\n\
             `Hash` and `HashKV` answer other numbers than etcd, which hashes the records of its bbolt file. Compare the \
             numbers among the members of one cluster.\n\n\

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Members;
-use crate::command::{Attributes, Rejoin};
+use crate::command::{Attributes, Downgrade, Rejoin};
 use crate::consensus::types::Membership;
 use crate::identity::Life;
 
@@ -14,7 +14,7 @@ use crate::identity::Life;
 pub struct Cluster {
     /// The membership last applied; empty while it never changed.
     pub membership: Membership,
-    /// What members published, by id.
+    /// What members published, by id. The id 0 holds the [`Downgrade`].
     pub published: BTreeMap<u64, Attributes>,
     /// Members that have no space.
     pub alarms: BTreeSet<u64>,
@@ -25,9 +25,14 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Whether the members write what the earlier program reads.
+    pub fn downgrade(&self) -> Downgrade {
+        Downgrade::among(&self.published)
+    }
+
     /// The life that each member published last.
     pub fn lives(&self) -> impl Iterator<Item = (u64, Life)> {
-        self.published.iter().map(|(&member, said)| (member, said.life))
+        self.published.range(1..).map(|(&member, said)| (member, said.life))
     }
 
     /// Notes what a member says of itself, unless it has begun another life since.
@@ -64,6 +69,20 @@ mod tests {
     fn said(incarnation: u64, boot: u64) -> Attributes {
         let life = Life { incarnation, boot };
         Attributes { member: 3, name: "m3".to_owned(), life, ..Attributes::default() }
+    }
+
+    #[test]
+    fn a_late_proposal_of_a_downgrade_changes_nothing() {
+        let mut cluster = Cluster::default();
+        let enabled = cluster.downgrade().switched();
+        let cancelled = enabled.switched();
+        let proposed = [enabled, enabled, cancelled, enabled, cancelled.switched(), cancelled];
+        let after = proposed.map(|downgrade| {
+            cluster.publish(&downgrade.attributes());
+            cluster.downgrade().is_enabled()
+        });
+        assert_eq!(after, [true, true, false, false, true, true]);
+        assert_eq!(cluster.lives().count(), 0, "the setting is no member");
     }
 
     #[test]

@@ -68,6 +68,11 @@ impl Cutting {
         is_due
     }
 
+    /// The state is durable up to here at least.
+    pub(super) fn durable(&self) -> Index {
+        self.durable
+    }
+
     /// The cluster has so many members.
     pub(super) fn among(&mut self, members: usize) {
         self.spared_bytes = if members > 1 { SPARED_BYTES_MAX } else { ALONE_BYTES_MAX };

@@ -3,7 +3,7 @@
 use tokio::sync::{mpsc, oneshot};
 
 use super::Fatal;
-use crate::command::{Applied, Draft, ProposalId, Rejected};
+use crate::command::{Applied, Downgrade, Draft, ProposalId, Rejected};
 use crate::consensus::TransferError;
 use crate::consensus::types::{AppendToken, Index, Message, NodeId};
 use crate::mvcc::Store;
@@ -125,6 +125,13 @@ pub enum Event {
     LogDamaged,
     /// The log is durably cut behind the state, and its old segments are gone.
     LogMended,
+    /// The log writes the earlier format.
+    LogDowngraded {
+        /// The setting that asked for it.
+        downgrade: Downgrade,
+        /// Whether no segment of the newer format is left.
+        is_done: bool,
+    },
     /// The member is asked to stop.
     Stop,
     /// The applier has flushed the state and is gone.

@@ -2,6 +2,7 @@
 
 mod applied;
 mod comparing;
+mod downgrading;
 mod members;
 mod mending;
 mod proposed;
@@ -36,6 +37,7 @@ use crate::consensus::types::{Index, Role};
 use crate::peer::{Allowance, Peers};
 use crate::{planted, probe};
 use comparing::AUDIT_TICKS;
+use downgrading::Downgrading;
 use members::Changes;
 use snapshots::Beside;
 
@@ -62,6 +64,7 @@ pub struct EventLoop {
     ending: Option<Fatal>,
     applied: Index,
     cutting: Cutting,
+    downgrading: Downgrading,
     beside: Beside,
     /// Proposals of peers that wait for the end of a handover, or for their turn to change members.
     held: Held,
@@ -115,6 +118,7 @@ impl EventLoop {
             ending: None,
             applied,
             cutting,
+            downgrading: Downgrading::default(),
             beside: Beside::default(),
             held: Held::default(),
             stopping: Stopping::default(),
@@ -139,6 +143,7 @@ impl EventLoop {
             self.core.campaign();
         }
         self.follow_members();
+        self.follow_downgrade();
         self.process_all()?;
         loop {
             let handled = tokio::select! {
@@ -193,6 +198,7 @@ impl EventLoop {
         self.tell_health();
         self.promote_learner();
         self.compare_states();
+        self.follow_downgrade();
     }
 
     fn on_event(&mut self, event: Event) {
@@ -224,6 +230,9 @@ impl EventLoop {
             Event::StateDamaged => self.on_damaged(Means::StateFromMemory),
             Event::LogDamaged => self.on_damaged(Means::LogCut),
             Event::LogMended => self.tell_whole(Means::LogCut),
+            Event::LogDowngraded { downgrade, is_done } => {
+                self.on_log_downgraded(downgrade, is_done);
+            }
             Event::Transfer { to, reply } => {
                 let _ = reply.send(self.core.transfer(to));
             }

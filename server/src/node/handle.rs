@@ -43,6 +43,8 @@ pub struct NodeStatus {
     pub commit_index: Index,
     /// Highest index applied.
     pub applied_index: Index,
+    /// Whether the earlier program can read this member's storage.
+    pub is_downgraded: bool,
 }
 
 impl NodeStatus {

@@ -18,6 +18,7 @@ use super::event::Event;
 use super::gathered::Gathered;
 use super::metrics::Metrics;
 use super::sweeper::Sweeper;
+use crate::command::Downgrade;
 use crate::consensus::types::{AppendBatch, AppendToken, SnapshotMark};
 use crate::platform::Platform;
 use crate::wal::Wal;
@@ -36,6 +37,8 @@ pub enum Job {
     Cut(SnapshotMark),
     /// The same, and a start would refuse a damaged segment before here. So the old segments go before the next append.
     CutDamage(SnapshotMark),
+    /// Write the format that this setting asks for. An enabled one is answered by [`Event::LogDowngraded`].
+    Follow(Downgrade),
 }
 
 /// Works until the loop is gone.
@@ -68,18 +71,19 @@ fn pause(has_space: bool) -> Duration {
     if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER }
 }
 
-/// The cuts that came with a group.
+/// What came with a group, and is done after its appends.
 #[derive(Default)]
-struct Cuts {
-    /// The one that cuts most.
-    last: Option<SnapshotMark>,
+struct Upkeep {
+    /// The cut that cuts most.
+    cut: Option<SnapshotMark>,
     has_damage: bool,
+    downgrade: Option<Downgrade>,
 }
 
-impl Cuts {
+impl Upkeep {
     fn add(&mut self, mark: SnapshotMark) {
-        if self.last.as_ref().is_none_or(|last| last.index < mark.index) {
-            self.last = Some(mark);
+        if self.cut.as_ref().is_none_or(|cut| cut.index < mark.index) {
+            self.cut = Some(mark);
         }
     }
 }
@@ -102,8 +106,8 @@ impl Writer {
         while let Some(first) = self.next().await? {
             self.wait_for_space().await?;
             // Nobody waits for a cut: what is durable was said first.
-            let Cuts { last, has_damage } = self.write(first).await?;
-            if let Some(mark) = last {
+            let Upkeep { cut, has_damage, downgrade } = self.write(first).await?;
+            if let Some(mark) = cut {
                 self.wal.cut(&mark).await?;
                 self.sealed = false;
             }
@@ -111,7 +115,21 @@ impl Writer {
                 self.clear_out().await?;
                 let _ = self.inbox.send(Event::LogMended).await;
             }
+            if let Some(downgrade) = downgrade {
+                self.follow(downgrade).await?;
+            }
         }
+        Ok(())
+    }
+
+    async fn follow(&mut self, downgrade: Downgrade) -> Result<(), Fatal> {
+        if !downgrade.is_enabled() {
+            self.wal.resume_recycling();
+            return Ok(());
+        }
+        self.sweeper.finish(&mut self.wal).await?;
+        let is_done = self.wal.stop_recycling().await?;
+        let _ = self.inbox.send(Event::LogDowngraded { downgrade, is_done }).await;
         Ok(())
     }
 
@@ -182,9 +200,9 @@ impl Writer {
     }
 
     /// Writes all that waits now, and tells the loop as soon as something is durable: after one sync,
-    /// or earlier where the log began a new segment. Answers where to cut.
-    async fn write(&mut self, first: Job) -> Result<Cuts, Fatal> {
-        let (mut last, mut cuts) = (None, Cuts::default());
+    /// or earlier where the log began a new segment. Answers what is left to do.
+    async fn write(&mut self, first: Job) -> Result<Upkeep, Fatal> {
+        let (mut last, mut upkeep) = (None, Upkeep::default());
         let mut waiting = if planted!("S15") { usize::MAX } else { self.jobs.len() };
         let mut next = Some(first);
         while let Some(job) = next {
@@ -194,10 +212,11 @@ impl Writer {
                         self.append(&batch, &mut last).await?;
                     }
                 }
-                Job::Cut(mark) => cuts.add(mark),
+                Job::Follow(downgrade) => upkeep.downgrade = Some(downgrade),
+                Job::Cut(mark) => upkeep.add(mark),
                 Job::CutDamage(mark) => {
-                    cuts.add(mark);
-                    cuts.has_damage = true;
+                    upkeep.add(mark);
+                    upkeep.has_damage = true;
                 }
             }
             next = if waiting > 0 { self.jobs.try_recv().ok() } else { None };
@@ -213,7 +232,7 @@ impl Writer {
                 self.wal.roll_ahead().await?;
             }
         }
-        Ok(cuts)
+        Ok(upkeep)
     }
 
     /// Appends a batch. Where that began a segment, `last`, the batch before, became durable.

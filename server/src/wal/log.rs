@@ -60,6 +60,8 @@ pub struct Wal {
     segments: Vec<Segment>,
     /// Files for the next segments.
     spares: Vec<spares::Spare>,
+    /// So many spares are kept; none while a downgrade is enabled.
+    spares_max: usize,
     sweeps: sweep::Sweeps,
     file: Arc<dyn File>,
     /// Of the last segment.

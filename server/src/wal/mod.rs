@@ -26,6 +26,7 @@
 //! A segment that was cut off may stay as a spare, `<16 hex digits>.wal.spare`, and a new segment is written over it.
 //! Such a segment has format version 3, and its batches have a magic that the old bytes cannot know. Zeros are written
 //! over the last old bytes before the next segment begins, so only the last segment holds any. A start removes all spares.
+//! Before a downgrade the log recycles no more, and gets rid of such segments ([`Wal::stop_recycling`]).
 //!
 //! # Recovery
 //! `durable_to` says how far the log was known synced when a batch was written. At the first batch
@@ -61,7 +62,7 @@ pub use error::{Damage, WalError};
 pub use log::{Options, Sweep, Swept, Wal};
 pub use recover::Recovered;
 pub use scan::{Scan, damage_in};
-pub use segment::{own_paths, owner, segment_paths};
+pub use segment::{is_recycled, own_paths, owner, segment_paths};
 
 /// Where a member's log lies in its data directory.
 pub const DIR: &str = "wal";

@@ -181,7 +181,8 @@ impl Reader<'_> {
             (self.end.sequence, self.end.crc) = (sequence, batch.crc);
             at = start + batch.len();
         }
-        self.end.segments.push(Segment { number, highest: self.end.content.highest() });
+        let highest = self.end.content.highest();
+        self.end.segments.push(Segment { number, highest, is_recycled: header.is_recycled });
         self.end.at = at as u64;
         if last {
             self.refuse_if_proven(number, &bytes[at..], at)?;

@@ -18,6 +18,8 @@ pub(super) struct Segment {
     pub(super) number: u64,
     /// Highest index of an entry in the segment, 0 when it holds no entry.
     pub(super) highest: Index,
+    /// Whether it was written over an old one, and so has format version 3.
+    pub(super) is_recycled: bool,
 }
 
 /// The file of segment `number`.
@@ -59,4 +61,9 @@ pub async fn owner(disk: &dyn Disk) -> io::Result<Option<Identity>> {
     let Some(first) = paths.first() else { return Ok(None) };
     let head = disk.open(first, Open::Existing).await?.read_at(0, SEGMENT_HEADER_LEN).await?;
     Ok(SegmentHeader::decode(&head).ok().map(|header| header.identity))
+}
+
+/// Whether the bytes of a segment have format version 3, which the earlier program refuses.
+pub fn is_recycled(bytes: &[u8]) -> bool {
+    SegmentHeader::decode(bytes).is_ok_and(|header| header.is_recycled)
 }

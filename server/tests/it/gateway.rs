@@ -31,7 +31,7 @@ fn send(to: SocketAddr, what: &str, headers: &str, body: &str) -> TcpStream {
 }
 
 /// The code and the body, without the numbers that differ from run to run.
-fn ask(to: SocketAddr, path: &str, body: &str) -> String {
+pub(crate) fn ask(to: SocketAddr, path: &str, body: &str) -> String {
     heard(post(to, path, body))
 }
 

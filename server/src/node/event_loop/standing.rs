@@ -54,6 +54,7 @@ impl EventLoop {
             durable_term: self.core.durable_term(),
             commit_index: commit,
             applied_index: self.applied,
+            is_downgraded: self.downgrading.is_done(),
         }
     }
 

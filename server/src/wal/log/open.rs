@@ -60,6 +60,7 @@ impl Wal {
             options,
             segments: end.segments,
             spares: Vec::new(),
+            spares_max: options.spare_segments,
             sweeps: Sweeps::default(),
             file,
             stamp: end.stamp,

@@ -56,7 +56,7 @@ impl Wal {
         Ok(())
     }
 
-    async fn roll(&mut self) -> Result<(), WalError> {
+    pub(super) async fn roll(&mut self) -> Result<(), WalError> {
         self.sync().await?;
         self.clear_old_bytes().await?;
         let number = self.active().number + 1;
@@ -94,7 +94,7 @@ impl Wal {
         (self.written, self.filled, self.old_end) = (0, len, len);
         self.stamp = header.stamp();
         self.buffer = header.encode();
-        self.segments.push(Segment { number, highest: 0 });
+        self.segments.push(Segment { number, highest: 0, is_recycled: header.is_recycled });
         let head = RecordRef {
             hard_state: Some(self.hard_state),
             start: Some(&self.start),

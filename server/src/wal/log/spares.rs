@@ -18,6 +18,37 @@ pub(super) struct Spare {
 }
 
 impl Wal {
+    /// Writes only segments of format version 2 from now on, and removes all segments that are cut off. Answers whether no
+    /// recycled segment is left. If one is, the caller cuts the log and asks again.
+    ///
+    /// No sweep may be under way.
+    pub async fn stop_recycling(&mut self) -> Result<bool, WalError> {
+        assert!(!self.is_sweeping(), "a sweep could bring a spare");
+        if !planted!("M67") {
+            self.spares_max = 0;
+        }
+        self.remove_spares().await?;
+        // The earlier program would never remove a spare that a power loss brings back.
+        let synced = self.directory.sync().await;
+        self.checked("sync", &self.active_path(), synced)?;
+        if self.active().is_recycled {
+            self.roll().await?;
+        }
+        self.sync().await?;
+        // An idle log may never be cut again. So a cut of an earlier process counts, and overwritten entries do not.
+        (self.cut, self.next_cut) = (self.start.index, self.start.index);
+        for segment in &mut self.segments {
+            segment.highest = segment.highest.min(self.last_index);
+        }
+        while self.remove_oldest(false).await? {}
+        Ok(planted!("M66") || self.segments.iter().all(|segment| !segment.is_recycled))
+    }
+
+    /// Undoes [`Wal::stop_recycling`].
+    pub fn resume_recycling(&mut self) {
+        self.spares_max = self.options.spare_segments;
+    }
+
     /// Gives the space of all spares back. A spare that a power loss brings back goes at the next start.
     ///
     /// A sweep that is under way may bring another one, so the caller ends that first.

@@ -83,7 +83,7 @@ impl Wal {
             return Ok(None);
         }
         self.sweeps.is_under_way = true;
-        let wants_spare = has_space && self.spares.len() < self.options.spare_segments;
+        let wants_spare = has_space && self.spares.len() < self.spares_max;
         Ok(Some(Sweep {
             disk: self.disk.clone(),
             directory: self.directory.clone(),

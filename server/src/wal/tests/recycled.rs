@@ -171,3 +171,38 @@ fn spares_are_few_and_small_and_go_at_a_start_or_on_a_full_disk() {
         assert_eq!((spares(&started), spares(&disk)), (0, 0));
     }
 }
+
+fn has_recycled(disk: &MemoryDisk) -> bool {
+    disk.names().iter().any(|name| crate::wal::is_recycled(&disk.bytes(name)))
+}
+
+#[test]
+fn a_log_that_stops_recycling_keeps_its_entries_until_they_are_cut() {
+    let (disk, mut wal, _) = recycled(b"old");
+    assert!(!now(wal.stop_recycling()).unwrap());
+    assert_eq!(reopen(&disk.copy()).unwrap().entries.len(), 7);
+    now(wal.cut(&mark(12, 1))).unwrap();
+    assert!(now(wal.stop_recycling()).unwrap());
+    let ever_recycles = |wal: &mut Wal| {
+        (0..20).any(|_| {
+            put(wal, 3).unwrap();
+            cut(wal, &mark(wal.last_index(), 1));
+            has_recycled(&disk)
+        })
+    };
+    assert!(!ever_recycles(&mut wal));
+    wal.resume_recycling();
+    assert!(ever_recycles(&mut wal));
+}
+
+#[test]
+fn overwritten_entries_and_a_restart_keep_no_recycled_segment() {
+    let (disk, mut wal, _) = recycled(b"old");
+    now(wal.append(&batch(None, vec![entry(10, 2, "instead of 10 to 12")]))).unwrap();
+    now(wal.cut(&mark(10, 2))).unwrap();
+    now(wal.sync()).unwrap();
+    let (mut wal, _) = open_with_spares(&disk, SEGMENT_BYTES, 1).unwrap();
+    assert!(has_recycled(&disk));
+    assert!(now(wal.stop_recycling()).unwrap() && !has_recycled(&disk));
+    assert_eq!(reopen(&disk).unwrap().last_index(), 10);
+}

@@ -1,8 +1,9 @@
-//! A cluster goes from an earlier `mettled` to today's, one member at a time, and serves all the while.
+//! A cluster goes from an earlier `mettled` to today's or back, one member at a time, and serves all the while.
 //!
 //! `METTLE_EARLIER` names the earlier program. `../versions/README.md` says which ones were tried.
 
 use super::cluster::{Cluster, Program, earlier_missing, etcdctl_missing, wait_until};
+use super::downgrade::{downgrade, wait_for_version, write_until_recycled};
 
 /// Members compare their states every hundred heartbeats.
 const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
@@ -83,4 +84,38 @@ fn a_cluster_is_upgraded_one_member_at_a_time() {
         said.iter().map(|words| cluster.log(n).matches(words).count()).sum::<usize>()
     };
     assert_eq!([0, 1, 2].map(repairs), [1, 0, 1], "only the wiped members needed a repair");
+}
+
+/// Needs a program from before recycled segments.
+#[test]
+fn a_cluster_is_downgraded_and_comes_back() {
+    if etcdctl_missing() || earlier_missing() {
+        return;
+    }
+    let mut cluster = Cluster::start(Program::Mettled, 3);
+    write_until_recycled(&cluster);
+    cluster.stop(0);
+    cluster.becomes(Program::Earlier);
+    cluster.start_member(0);
+    let refusal = cluster.last_words(0);
+    assert!(refusal.contains("has format version 3"), "{refusal}");
+    cluster.becomes(Program::Mettled);
+    cluster.start_member(0);
+    cluster.wait_until_serving();
+
+    assert!(downgrade(&cluster, 0, "ENABLE").starts_with("200"));
+    let mut keys = 0;
+    for n in 0..3 {
+        wait_for_version(&cluster, n, "3.6.0");
+        restart(&mut cluster, n, Program::Earlier, false);
+        keys += all_lead_and_write(&cluster, &n.to_string());
+        all_agree(&cluster, keys);
+    }
+    // The first member learns the setting from a state that the earlier program sends.
+    for n in 0..3 {
+        restart(&mut cluster, n, Program::Mettled, n == 0);
+        wait_for_version(&cluster, n, "3.6.0");
+    }
+    assert!(downgrade(&cluster, 0, "CANCEL").starts_with("200"));
+    all_agree(&cluster, keys);
 }

@@ -12,6 +12,7 @@ mod checks;
 mod cluster;
 mod dashboard;
 mod disk_lost;
+mod downgrade;
 mod large;
 mod load;
 mod logs;
