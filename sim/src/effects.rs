@@ -131,6 +131,13 @@ impl Ledger {
         self.state().strikes.push((usize::MAX, span));
     }
 
+    /// A member is down for a while, and gets another program.
+    #[cfg(madsim)]
+    pub fn restarted(&self, member: Member, from_ns: u64, to_ns: u64) {
+        let span = service::FaultSpan { end_ns: to_ns, ..strike::restarted(member, from_ns) };
+        self.state().strikes.push((usize::MAX, span));
+    }
+
     /// The run itself asked something of a member after which another may lead: `defragmentation of m2`.
     pub fn asked(&self, what: &str, member: Member, from_ns: u64, to_ns: u64) {
         let span = service::FaultSpan { end_ns: to_ns, ..strike::asked(what, member, from_ns) };

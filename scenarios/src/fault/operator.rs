@@ -33,6 +33,8 @@ pub enum OperatorAct {
     RetireMember,
     /// The cluster is told that a member moves to another port, and the member starts there. It moves once.
     MoveMember,
+    /// A downgrade is enabled. Members go back to the earlier format one by one, and are upgraded after the duration.
+    Downgrade,
 }
 
 /// The family.
@@ -49,6 +51,7 @@ pub(super) static FAMILY: Family = Family {
         &REPLACE_MEMBER,
         &RETIRE_MEMBER,
         &MOVE_MEMBER,
+        &DOWNGRADE,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };
@@ -166,6 +169,19 @@ static MOVE_MEMBER: Kind = Kind {
     ..Kind::USUAL
 };
 
+static DOWNGRADE: Kind = Kind {
+    word: "downgrade",
+    about: "A downgrade is enabled, once. Members restart one by one with the earlier format of the log. After the \
+            duration they are upgraded one by one, and the downgrade is cancelled.",
+    effect: "a member started with the earlier format",
+    lasts: Lasts::Usually(Draw::between(SECOND, 5 * SECOND)),
+    read: |_| Ok(OperatorAct::Downgrade.into()),
+    // Each restart is excused by itself.
+    hinders: Hinders::Nothing,
+    only_simulated: Some("a run has one program"),
+    ..Kind::USUAL
+};
+
 impl OperatorAct {
     /// Whether a member makes room for another one.
     pub fn changes_members(self) -> bool {
@@ -184,6 +200,7 @@ impl OperatorAct {
             OperatorAct::ReplaceMember => &REPLACE_MEMBER,
             OperatorAct::RetireMember => &RETIRE_MEMBER,
             OperatorAct::MoveMember => &MOVE_MEMBER,
+            OperatorAct::Downgrade => &DOWNGRADE,
         }
     }
 }

@@ -38,16 +38,17 @@ impl Client {
         Ok(maintenance.hash(asked).await?.into_inner())
     }
 
-    /// Asks whether the cluster could go back to an older version.
+    /// Validates, enables or cancels a downgrade.
     #[cfg(madsim)]
-    pub async fn may_downgrade(
+    pub async fn downgrade(
         &self,
         member: Member,
+        action: DowngradeAction,
         version: &str,
         deadline_ns: u64,
     ) -> Result<pb::DowngradeResponse, Status> {
         let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let (action, version) = (DowngradeAction::Validate.into(), version.to_owned());
+        let (action, version) = (action.into(), version.to_owned());
         let asked =
             timed(pb::DowngradeRequest { action, version }, Duration::from_nanos(deadline_ns));
         Ok(maintenance.downgrade(asked).await?.into_inner())

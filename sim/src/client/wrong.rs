@@ -40,6 +40,13 @@ pub enum Wrong {
     Service,
 }
 
+impl Wrong {
+    /// Whether the request is right while a downgrade is enabled.
+    pub fn fits_a_downgrade(self) -> bool {
+        matches!(self, Wrong::NothingToCancel)
+    }
+}
+
 /// Each wrong request, with its code and text.
 pub const WRONG: [(Wrong, Code, &str); 11] = [
     (Wrong::SortOrder, Code::InvalidArgument, "etcdserver: invalid sort option"),

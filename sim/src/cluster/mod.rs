@@ -81,24 +81,17 @@ struct MemberProcess {
     stop: Option<oneshot::Sender<()>>,
     /// The life that was told to stop.
     told_to_stop: Option<u64>,
-    /// It took the place of another member.
-    joins: bool,
-    /// It listens for its peers elsewhere than it began.
-    has_moved: bool,
-    /// The quota of its next life in bytes; `None` for no quota.
-    quota_bytes: Option<u64>,
+    /// The place that its next life has.
+    seat: Seat,
     /// The fault by which it is being removed: its process may end by itself.
     retired_by: Option<FaultId>,
 }
 
 /// What one life of a process starts with.
 struct Life {
-    number: u64,
+    seat: Seat,
     platform: Platform,
     stop: oneshot::Receiver<()>,
-    joins: bool,
-    has_moved: bool,
-    quota_bytes: Option<u64>,
 }
 
 impl Cluster {
@@ -126,6 +119,7 @@ impl Cluster {
                 plan,
                 joins: false,
                 has_moved: false,
+                is_downgraded: false,
                 quota_bytes: None,
                 life,
             };
@@ -147,17 +141,12 @@ impl Cluster {
         let environment = self.0.environment.clone();
         let node = self.0.handle.create_node().name(format!("{number}")).init(move || {
             let taken = slot.lock().expect("no holder panics").take();
-            let (system, mut seat) = (system.clone(), seat.clone());
-            let (events, environment) = (events.clone(), environment.clone());
+            let (system, events, environment) =
+                (system.clone(), events.clone(), environment.clone());
             async move {
                 // Nothing to run: this is the node's making, not a start.
-                let Some(Life { number: life, platform, stop, joins, has_moved, quota_bytes }) =
-                    taken
-                else {
-                    return;
-                };
-                (seat.joins, seat.has_moved, seat.life) = (joins, has_moved, life);
-                seat.quota_bytes = quota_bytes;
+                let Some(Life { seat, platform, stop }) = taken else { return };
+                let life = seat.life;
                 let stop = async move {
                     if stop.await.is_err() {
                         std::future::pending::<()>().await;
@@ -180,9 +169,7 @@ impl Cluster {
             next,
             stop: None,
             told_to_stop: None,
-            joins: false,
-            has_moved: false,
-            quota_bytes: None,
+            seat,
             retired_by: None,
         }
     }
@@ -213,9 +200,8 @@ impl Cluster {
         let platform = self.0.environment.boot(number);
         let (stop, told) = oneshot::channel();
         member.stop = Some(stop);
-        let (joins, has_moved, quota_bytes) = (member.joins, member.has_moved, member.quota_bytes);
-        *member.next.lock().expect("no holder panics") =
-            Some(Life { number: member.life, platform, stop: told, joins, has_moved, quota_bytes });
+        let seat = Seat { life: member.life, ..member.seat.clone() };
+        *member.next.lock().expect("no holder panics") = Some(Life { seat, platform, stop: told });
         self.note(number, format_args!("starts (life {})", member.life));
         self.0.handle.restart(member.node);
     }
@@ -235,17 +221,26 @@ impl Cluster {
 
     /// From its next start on, a member is one that joins a cluster which runs.
     pub fn joins(&self, number: Member) {
-        self.members().get_mut(&number).expect("a member of the plan").joins = true;
+        self.reseat(number, |seat| seat.joins = true);
     }
 
     /// From its next start on, a member listens for its peers on another port.
     pub fn moves(&self, number: Member) {
-        self.members().get_mut(&number).expect("a member of the plan").has_moved = true;
+        self.reseat(number, |seat| seat.has_moved = true);
     }
 
     /// From its next start on, a member has this quota, or none.
     pub fn set_quota(&self, number: Member, bytes: Option<u64>) {
-        self.members().get_mut(&number).expect("a member of the plan").quota_bytes = bytes;
+        self.reseat(number, |seat| seat.quota_bytes = bytes);
+    }
+
+    /// From its next start on, a member runs the earlier program, or today's.
+    pub fn set_program(&self, number: Member, is_earlier: bool) {
+        self.reseat(number, |seat| seat.is_downgraded = is_earlier);
+    }
+
+    fn reseat(&self, number: Member, change: impl FnOnce(&mut Seat)) {
+        change(&mut self.members().get_mut(&number).expect("a member of the plan").seat);
     }
 
     /// The cluster knows a member by another id from now on.

@@ -47,6 +47,13 @@ pub(super) fn stalled(member: Member, start_ns: u64) -> FaultSpan {
     span(&format!("long wait of {member} for its disk"), struck, start_ns)
 }
 
+/// A member is down while it gets another program.
+#[cfg(madsim)]
+pub(super) fn restarted(member: Member, start_ns: u64) -> FaultSpan {
+    let struck = Strike { group: vec![member], ..Strike::default() };
+    span(&format!("change of the program of {member}"), struck, start_ns)
+}
+
 /// The run itself asks something of a member after which another may lead.
 pub(super) fn asked(what: &str, member: Member, start_ns: u64) -> FaultSpan {
     span(&format!("{what} of {member}"), hands_over(member), start_ns)

@@ -100,7 +100,7 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
         return Err(why.to_owned());
     }
     #[cfg(madsim)]
-    if let Some(why) = operator::stays(run, planned) {
+    if let Some(why) = operator::objection(run, planned) {
         return Err(why.to_owned());
     }
     if kind.damages {

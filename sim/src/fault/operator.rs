@@ -1,8 +1,11 @@
 //! What an operator does while the cluster serves: leaders hand over, history is compacted, states are written
-//! anew, an alarm is raised and disarmed, a snapshot is saved or restored, a machine is replaced, a member moves.
+//! anew, an alarm is raised and disarmed, a snapshot is saved or restored, a machine is replaced, a member moves, the
+//! cluster is downgraded and upgraded.
 
 mod alarm;
 mod backup;
+#[cfg(madsim)]
+mod downgrade;
 #[cfg(madsim)]
 mod farewell;
 #[cfg(madsim)]
@@ -18,11 +21,10 @@ mod two_operators;
 #[cfg(madsim)]
 mod vote;
 
-#[cfg(madsim)]
-pub(super) use relocate::stays;
-
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
+#[cfg(madsim)]
+use mettle_scenarios::fault::Fault;
 use mettle_scenarios::fault::OperatorAct;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
@@ -36,6 +38,16 @@ use crate::run_context::{HANDED_OVER, RunContext};
 use crate::target::ResolvedTarget;
 
 const SECOND_NS: u64 = 1_000_000_000;
+
+/// Why an operator does not act now; nothing for every other fault.
+#[cfg(madsim)]
+pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
+    match planned.fault {
+        Fault::Operator(OperatorAct::MoveMember) => relocate::objection(run),
+        Fault::Operator(OperatorAct::Downgrade) => downgrade::objection(run, planned),
+        _ => None,
+    }
+}
 
 /// Acts, and waits for the answers.
 pub(super) async fn run(
@@ -67,9 +79,14 @@ pub(super) async fn run(
         OperatorAct::RetireMember => operator.retire(planned, resolved.group[0]).await,
         #[cfg(madsim)]
         OperatorAct::MoveMember => operator.relocate(planned, resolved.group[0]).await,
+        #[cfg(madsim)]
+        OperatorAct::Downgrade => operator.downgrade(planned, &resolved.group).await,
         #[cfg(not(madsim))]
-        OperatorAct::ReplaceMember | OperatorAct::RetireMember | OperatorAct::MoveMember => {
-            unreachable!("a real member keeps its disk and its port")
+        OperatorAct::ReplaceMember
+        | OperatorAct::RetireMember
+        | OperatorAct::MoveMember
+        | OperatorAct::Downgrade => {
+            unreachable!("a real member keeps its disk, its port and its program")
         }
     };
     if is_done {

@@ -8,6 +8,8 @@ pub(super) const NAMES: &[&str] = &[
     "a change of members is made once",
     "a change of members that costs the quorum is refused",
     "a change of members that makes no sense is refused",
+    "a downgrade is known once it is enabled",
+    "a downgraded log has the earlier format",
     "a leader hears a quorum",
     "a leader that says yes has handed over",
     "a leader that stops hands over first",

@@ -4,6 +4,7 @@ mod rules;
 
 use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::health::health_check_response::ServingStatus;
 use tonic::{Code, Status};
 
@@ -48,8 +49,8 @@ async fn ask_sound(run: &RunContext, client: &Client) {
         let answer = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
             0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(Answer::State),
             1 => {
-                let asked = client.may_downgrade(member, NO_VERSION, run.plan.traffic.deadline_ns);
-                let told = asked.await;
+                let (action, within) = (DowngradeAction::Validate, run.plan.traffic.deadline_ns);
+                let told = client.downgrade(member, action, NO_VERSION, within).await;
                 if told.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
                     run.looked(DOWNGRADE);
                 }

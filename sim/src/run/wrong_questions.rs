@@ -1,5 +1,6 @@
 //! Requests that no member may serve are sent while faults happen. Each must get its own refusal, or no answer.
 
+use mettle_scenarios::fault::OperatorAct;
 use tonic::{Code, Status};
 
 use super::choices::drawn;
@@ -16,6 +17,7 @@ pub(super) async fn ask(run: &RunContext, client: &Client) {
         return;
     }
     let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions;
+    let downgrades = run.plan.faults.iter().any(|one| one.fault == OperatorAct::Downgrade.into());
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
@@ -24,6 +26,9 @@ pub(super) async fn ask(run: &RunContext, client: &Client) {
         }
         let member = drawn(run.plan.members, &mut stream);
         let (wrong, code, text) = WRONG[stream.below(WRONG.len() as u64) as usize];
+        if downgrades && wrong.fits_a_downgrade() {
+            continue;
+        }
         let answer = client.ask_wrong(member, wrong, run.plan.traffic.deadline_ns).await;
         let Some(is_right) = is_refused(&answer, code, text) else { continue };
         run.looked(RULE);

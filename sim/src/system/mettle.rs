@@ -32,6 +32,9 @@ impl System for Mettle {
         if let Some(bytes) = seat.quota_bytes {
             config.quota_backend_bytes = bytes;
         }
+        if seat.is_downgraded {
+            config.limits.wal_spare_segments = 0;
+        }
         if seat.has_moved {
             move_to(&mut config, MOVED_PEER_PORT);
         }

@@ -61,6 +61,8 @@ pub struct Seat {
     pub joins: bool,
     /// Its peers look for it on another port than the cluster was declared with.
     pub has_moved: bool,
+    /// It writes the formats of the version before.
+    pub is_downgraded: bool,
     /// Its store may grow to so many bytes; `None` for no quota.
     pub quota_bytes: Option<u64>,
     /// Names this life of its process.

@@ -3,7 +3,6 @@
 //! # Source
 //! etcd's guide to runtime reconfiguration, "Update advertise peer URLs".
 
-use mettle_scenarios::fault::{Fault, OperatorAct};
 use mettle_scenarios::plan::PlannedFault;
 
 use super::listed::Changed;
@@ -16,14 +15,11 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// Why a member may not move now, if it may not; nothing for every other fault.
+/// Why a member may not move now, if it may not.
 ///
 /// Who loses its disk looks for the others where they were when the cluster was declared. An operator would
 /// start such a member with the new list, and the simulator's does not.
-pub(in crate::fault) fn stays(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
-    if planned.fault != Fault::Operator(OperatorAct::MoveMember) {
-        return None;
-    }
+pub(super) fn objection(run: &RunContext) -> Option<&'static str> {
     if run.plan.faults.iter().any(|other| other.fault.kind().damages) {
         return Some("a member may lose its disk, and would not find who moved");
     }
