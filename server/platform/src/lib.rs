@@ -240,6 +240,8 @@ pub trait Net: Send + Sync + 'static {
     fn secure(&self, addr: SocketAddr, host: &str) {
         let _ = (addr, host);
     }
+    /// The URL of this address asks for no TLS. That undoes [`Net::secure`] where this member has no means for TLS.
+    fn plain(&self, _addr: SocketAddr) {}
     /// Whether a connection to `addr` is encrypted.
     fn is_secure(&self, addr: SocketAddr) -> bool {
         let _ = addr;

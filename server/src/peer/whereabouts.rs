@@ -23,6 +23,8 @@ pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
     }
     if is_secure(url) {
         net.secure(addr, &host(url));
+    } else {
+        net.plain(addr);
     }
     Some(addr)
 }

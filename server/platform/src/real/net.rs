@@ -58,6 +58,10 @@ impl Net for RealNet {
         self.tls.expect(addr, host);
     }
 
+    fn plain(&self, addr: SocketAddr) {
+        self.tls.expect_plain(addr);
+    }
+
     fn is_secure(&self, addr: SocketAddr) -> bool {
         self.tls.connector(addr).is_some()
     }
@@ -72,6 +76,7 @@ impl Net for RealNet {
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
+            let proof = self.tls.connector(addr).transpose().map_err(io::Error::other)?;
             let name = self.name(addr);
             let file = name.as_deref().and_then(socket_file);
             let stream: Box<dyn Stream> = if let Some(path) = file {
@@ -84,7 +89,7 @@ impl Net for RealNet {
                 prepare(&stream)?;
                 Box::new(stream)
             };
-            Ok(match self.tls.connector(addr) {
+            Ok(match proof {
                 None => stream,
                 Some((name, tls)) => Box::new(tls.connect(name, stream).await?),
             })

@@ -8,6 +8,7 @@ mod entrance;
 mod files;
 mod guests;
 mod lazy;
+mod revoked;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use std::sync::{Arc, RwLock};
 
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -77,8 +79,8 @@ pub(super) struct Tls {
     peers: Option<TlsConnector>,
 }
 
-/// The name that somebody has to prove, and who checks that.
-type Proof = (ServerName<'static>, TlsConnector);
+/// The name that somebody has to prove, and who checks that; or why this member cannot connect.
+type Proof = Result<(ServerName<'static>, TlsConnector), &'static str>;
 
 impl Tls {
     pub(super) fn new(security: Security) -> io::Result<Tls> {
@@ -89,7 +91,7 @@ impl Tls {
         });
         let connects = connects.into_iter().map(|(addr, (name, own))| {
             let name = ServerName::try_from(name).map_err(io::Error::other)?;
-            Ok((addr, (name, connector(&own)?)))
+            Ok((addr, Ok((name, connector(&own)?))))
         });
         Ok(Tls {
             listens: listens.collect::<io::Result<_>>()?,
@@ -108,13 +110,20 @@ impl Tls {
 
     /// A peer came while the member runs. For an address that the flags name, the flags count.
     pub(super) fn expect(&self, addr: SocketAddr, host: &str) {
-        let (Some(connector), Ok(name)) = (&self.peers, ServerName::try_from(host.to_owned()))
-        else {
-            tracing::error!(%addr, host, "no certificate for peers: the connection stays in the clear");
-            return;
+        let proof = match (&self.peers, ServerName::try_from(host.to_owned())) {
+            (Some(connector), Ok(name)) => Ok((name, connector.clone())),
+            (None, _) => {
+                Err("the URL asks for TLS: start with --peer-cert-file or --peer-auto-tls")
+            }
+            (_, Err(_)) => Err("the URL asks for TLS, and no certificate can name its host"),
         };
+        self.connects.write().expect("no holder panics").entry(addr).or_insert(proof);
+    }
+
+    /// A peer's URL asks for no TLS any more. An address that this member can encrypt stays encrypted.
+    pub(super) fn expect_plain(&self, addr: SocketAddr) {
         let mut connects = self.connects.write().expect("no holder panics");
-        connects.entry(addr).or_insert_with(|| (name, connector.clone()));
+        connects.retain(|known, proof| *known != addr || proof.is_ok());
     }
 }
 
@@ -138,6 +147,10 @@ fn acceptor(own: &Credentials) -> io::Result<TlsAcceptor> {
         let (certificates, key) = made_up()?;
         builder.with_single_cert(certificates, key).map_err(io::Error::other)?
     };
+    if own.guests.trusted_ca.is_some() {
+        // A resumed session shows no certificate, and would outlive the end or the revocation of that certificate.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+    }
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

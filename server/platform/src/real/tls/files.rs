@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{RootCertStore, SignatureScheme};
@@ -53,31 +53,17 @@ pub(super) fn system_roots() -> RootCertStore {
     roots
 }
 
-/// The list of revoked certificates in a file, as PEM or DER.
-pub(super) fn revoked(path: &Path) -> io::Result<CertificateRevocationListDer<'static>> {
-    let bytes = std::fs::read(path)
-        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
-    if bytes.starts_with(b"-----BEGIN") {
-        return CertificateRevocationListDer::from_pem_slice(&bytes).map_err(of(path));
-    }
-    Ok(bytes.into())
-}
-
 /// What was read from files, and when these were written last. It is read again when they have changed.
 #[derive(Debug)]
-pub(super) struct Renewed<T>(Mutex<(Option<SystemTime>, T)>);
+struct Renewed<T>(Mutex<(Option<SystemTime>, T)>);
 
 impl<T: Clone> Renewed<T> {
-    pub(super) fn new(changed: Option<SystemTime>, read: T) -> Renewed<T> {
+    fn new(changed: Option<SystemTime>, read: T) -> Renewed<T> {
         Renewed(Mutex::new((changed, read)))
     }
 
     /// What the files hold now; what they held before, if that cannot be read.
-    pub(super) fn now(
-        &self,
-        changed: Option<SystemTime>,
-        read: impl FnOnce() -> io::Result<T>,
-    ) -> T {
+    fn now(&self, changed: Option<SystemTime>, read: impl FnOnce() -> io::Result<T>) -> T {
         let mut held = self.0.lock().expect("no holder panics");
         if changed != held.0 {
             match read() {

@@ -7,7 +7,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -16,15 +15,16 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::files::{Renewed, changed, revoked, roots};
+use super::files::roots;
 use super::provider;
+use super::revoked::Revoked;
 
 /// What is asked of those who connect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guests {
     /// Their certificates are of this authority; without one nobody is asked for a certificate.
     pub trusted_ca: Option<PathBuf>,
-    /// A list of revoked certificates, as PEM or DER. It is read again when it has changed.
+    /// A list of revoked certificates, as PEM or DER. It is read for each connection.
     pub revoked: Option<PathBuf>,
     /// Host names of which a certificate has one; all names do when the list is empty.
     pub hosts: Vec<String>,
@@ -33,21 +33,6 @@ pub struct Guests {
 }
 
 impl Guests {
-    /// When the list of revoked certificates was written last.
-    fn changed(&self) -> Option<SystemTime> {
-        self.revoked.as_deref().and_then(changed)
-    }
-
-    fn verifier(&self, authority: &Path) -> io::Result<Arc<dyn ClientCertVerifier>> {
-        let roots = Arc::new(roots(authority)?);
-        let mut builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
-        if let Some(path) = &self.revoked {
-            // Of another authority's certificates the list says nothing.
-            builder = builder.with_crls([revoked(path)?]).allow_unknown_revocation_status();
-        }
-        builder.build().map_err(io::Error::other)
-    }
-
     /// Whether a certificate has one of the names that are wanted.
     fn admits(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let wrong = || Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
@@ -62,10 +47,9 @@ impl Guests {
         }
         if !self.common_names.is_empty() {
             let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| wrong())?;
-            let mut names =
-                parsed.subject().iter_common_name().filter_map(|name| name.as_str().ok());
-            names
-                .find(|name| self.common_names.iter().any(|wanted| wanted == name))
+            // Of several common names Go knows the last, and so does an authority that is written in Go.
+            let name = parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
+            name.filter(|name| self.common_names.iter().any(|wanted| wanted == name))
                 .ok_or_else(wrong)?;
         }
         Ok(())
@@ -76,31 +60,25 @@ impl Guests {
 #[derive(Debug)]
 pub(super) struct Door {
     guests: Guests,
-    authority: PathBuf,
-    hints: Vec<DistinguishedName>,
-    verifier: Renewed<Arc<dyn ClientCertVerifier>>,
+    revoked: Option<Revoked>,
+    verifier: Arc<dyn ClientCertVerifier>,
 }
 
 impl Door {
     pub(super) fn new(guests: &Guests, authority: &Path) -> io::Result<Door> {
-        let verifier = guests.verifier(authority)?;
+        let roots = Arc::new(roots(authority)?);
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
         Ok(Door {
             guests: guests.clone(),
-            authority: authority.to_owned(),
-            hints: verifier.root_hint_subjects().to_vec(),
-            verifier: Renewed::new(guests.changed(), verifier),
+            revoked: guests.revoked.as_deref().map(Revoked::new).transpose()?,
+            verifier: verifier.map_err(io::Error::other)?,
         })
-    }
-
-    /// The verifier that goes by the list as it is now.
-    fn verifier(&self) -> Arc<dyn ClientCertVerifier> {
-        self.verifier.now(self.guests.changed(), || self.guests.verifier(&self.authority))
     }
 }
 
 impl ClientCertVerifier for Door {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.hints
+        self.verifier.root_hint_subjects()
     }
 
     fn verify_client_cert(
@@ -109,7 +87,13 @@ impl ClientCertVerifier for Door {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.verifier().verify_client_cert(certificate, chain, now)?;
+        let verified = self.verifier.verify_client_cert(certificate, chain, now)?;
+        if let Some(revoked) = &self.revoked {
+            let is_listed = revoked.lists_any(chain.iter().chain([certificate]));
+            if is_listed.map_err(|error| Error::General(error.to_string()))? {
+                return Err(CertificateError::Revoked.into());
+            }
+        }
         self.guests.admits(certificate).map(|()| verified)
     }
 
@@ -119,7 +103,7 @@ impl ClientCertVerifier for Door {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<rustls::client::danger::HandshakeSignatureValid, Error> {
-        self.verifier().verify_tls12_signature(message, certificate, signed)
+        self.verifier.verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -128,11 +112,11 @@ impl ClientCertVerifier for Door {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<rustls::client::danger::HandshakeSignatureValid, Error> {
-        self.verifier().verify_tls13_signature(message, certificate, signed)
+        self.verifier.verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier().supported_verify_schemes()
+        self.verifier.supported_verify_schemes()
     }
 }
 
@@ -145,7 +129,9 @@ mod tests {
     #[test]
     fn a_certificate_has_one_of_the_names() {
         let mut params = CertificateParams::new(vec!["m1.test".to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "member");
+        params.distinguished_name.push(DnType::CommonName, "first");
+        // A second common name.
+        params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 3]), "member");
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
         let admits = |hosts: &[&str], common_names: &[&str]| {
             let [hosts, common_names] = [hosts, common_names]
@@ -158,5 +144,6 @@ mod tests {
         assert!(!admits(&["m2.test"], &["member"]));
         assert!(!admits(&["m1.test"], &["m1.test"]));
         assert!(!admits(&["member"], &[]));
+        assert!(!admits(&[], &["first"]));
     }
 }

@@ -1,14 +1,21 @@
-//! Certificates that are replaced while the member runs.
+//! Certificates that are replaced or revoked while the member runs.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, IsCa, Issuer,
+    KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
+use crate::Net;
 use crate::real::{Syncs, secure_platform};
 
 const HOST: &str = "127.0.0.1";
+/// The serial number of every certificate here.
+const SERIAL: u64 = 7;
 
 /// Writes the authority's certificate.
 fn authority(to: &Path) -> Issuer<'static, KeyPair> {
@@ -22,51 +29,147 @@ fn authority(to: &Path) -> Issuer<'static, KeyPair> {
 /// Writes a certificate of the authority with its key.
 fn certify(files: &Files, authority: &Issuer<'_, KeyPair>) {
     let key = KeyPair::generate().unwrap();
-    let params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
-    std::fs::write(&files.certificate, params.signed_by(&key, authority).unwrap().pem()).unwrap();
-    std::fs::write(&files.key, key.serialize_pem()).unwrap();
+    let mut params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
+    params.serial_number = Some(SERIAL.into());
+    write(&files.certificate, &params.signed_by(&key, authority).unwrap().pem());
+    write(&files.key, &key.serialize_pem());
+}
+
+/// Writes the authority's list with one revoked certificate.
+fn revoke(to: &Path, serial: u64, authority: &Issuer<'_, KeyPair>) {
+    let revoked = RevokedCertParams {
+        serial_number: serial.into(),
+        revocation_time: date_time_ymd(2020, 1, 1),
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let list = CertificateRevocationListParams {
+        this_update: date_time_ymd(2020, 1, 1),
+        next_update: date_time_ymd(2999, 1, 1),
+        crl_number: serial.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![revoked],
+        key_identifier_method: KeyIdMethod::Sha256,
+    };
+    write(to, &list.signed_by(authority).unwrap().pem().unwrap());
+}
+
+/// Each write gets a later time: a file system's own clock may stand still for milliseconds.
+fn write(to: &Path, text: &str) {
+    let before = files::changed(to);
+    std::fs::write(to, text).unwrap();
+    if let Some(before) = before {
+        std::fs::File::open(to).unwrap().set_modified(before + Duration::from_secs(1)).unwrap();
+    }
+}
+
+/// A peer that listens and one that connects, with certificates of the authority that both trust.
+struct Peers {
+    dir: PathBuf,
+    trusted: Issuer<'static, KeyPair>,
+    listens: Files,
+    connects: Files,
+    net: Arc<dyn Net>,
+    addr: SocketAddr,
+}
+
+impl Peers {
+    async fn start(name: &str, dialect: Dialect) -> Peers {
+        let dir = std::env::temp_dir().join(format!("mettle-{name}-{}", std::process::id()));
+        std::fs::create_dir_all(&dir).unwrap();
+        let trusted = authority(&dir.join("trusted.pem"));
+        revoke(&dir.join("revoked.pem"), SERIAL + 1, &trusted);
+        let [listens, connects] = ["listens", "connects"].map(|name| Files {
+            certificate: dir.join(format!("{name}.pem")),
+            key: dir.join(format!("{name}.key")),
+        });
+        let credentials = |files: &Files| {
+            certify(files, &trusted);
+            let [trusted_ca, revoked] = ["trusted.pem", "revoked.pem"].map(|it| Some(dir.join(it)));
+            Credentials {
+                whose: "peer",
+                certificate: Some(files.clone()),
+                abroad: None,
+                guests: Guests { trusted_ca, revoked, ..Guests::default() },
+                dialect: dialect.clone(),
+            }
+        };
+        let addr = std::net::TcpListener::bind((HOST, 0)).unwrap().local_addr().unwrap();
+        let security = Security {
+            listens: [(addr, credentials(&listens))].into(),
+            connects: [(addr, (HOST.to_owned(), credentials(&connects)))].into(),
+            ..Security::default()
+        };
+        let net = secure_platform(&dir.join("data"), security, Syncs::Real).unwrap().net;
+        let mut listener = net.listen(addr).await.unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let _ = stream.write_all(b"!").await;
+            }
+        });
+        Peers { dir, trusted, listens, connects, net, addr }
+    }
+
+    async fn can_talk(&self) -> bool {
+        let Ok(mut stream) = self.net.connect(self.addr).await else { return false };
+        // Whoever is refused hears of that after the handshake.
+        stream.read_u8().await.is_ok()
+    }
 }
 
 #[tokio::test]
-async fn a_renewed_certificate_is_shown_where_the_member_connects() {
-    let dir = std::env::temp_dir().join(format!("mettle-renewed-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
-    let files = |name: &str| Files {
-        certificate: dir.join(format!("{name}.pem")),
-        key: dir.join(format!("{name}.key")),
-    };
-    let (old, new) = (authority(&dir.join("old.pem")), authority(&dir.join("new.pem")));
-    let (own, theirs) = (files("own"), files("theirs"));
-    certify(&own, &old);
-    certify(&theirs, &new);
-    let trusted: PathBuf = dir.join("new.pem");
-    let credentials = |files: &Files| Credentials {
-        whose: "peer",
-        certificate: Some(files.clone()),
-        abroad: None,
-        guests: Guests { trusted_ca: Some(trusted.clone()), ..Guests::default() },
-        dialect: Dialect::default(),
-    };
-    let free = std::net::TcpListener::bind((HOST, 0)).unwrap().local_addr().unwrap();
-    let security = Security {
-        listens: [(free, credentials(&theirs))].into(),
-        connects: [(free, (HOST.to_owned(), credentials(&own)))].into(),
-        ..Security::default()
-    };
-    let net = secure_platform(&dir.join("data"), security, Syncs::Real).unwrap().net;
-    let mut listener = net.listen(free).await.unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let _ = stream.write_all(b"!").await;
-        }
-    });
-    let is_welcome = async || {
-        let Ok(mut stream) = net.connect(free).await else { return false };
-        // Whoever is refused hears of that after the handshake.
-        stream.read_u8().await.is_ok()
-    };
-    assert!(!is_welcome().await, "a certificate of the old authority");
-    certify(&own, &new);
-    assert!(is_welcome().await);
+async fn both_sides_show_a_renewed_certificate() {
+    let peers = Peers::start("renewed", Dialect::default()).await;
+    let stranger = authority(&peers.dir.join("stranger.pem"));
+    for files in [&peers.connects, &peers.listens] {
+        certify(files, &stranger);
+        assert!(!peers.can_talk().await, "{files:?} are of another authority");
+        certify(files, &peers.trusted);
+        assert!(peers.can_talk().await, "{files:?}");
+    }
+    std::fs::remove_dir_all(peers.dir).unwrap();
+}
+
+#[tokio::test]
+async fn a_revoked_peer_resumes_no_session() {
+    for left_out in [Version::Tls12, Version::Tls13] {
+        let dialect = Dialect { left_out: vec![left_out], ..Dialect::default() };
+        let peers = Peers::start("revoked", dialect.clone()).await;
+        assert!(peers.can_talk().await, "{dialect:?}");
+        revoke(&peers.dir.join("revoked.pem"), SERIAL, &peers.trusted);
+        assert!(!peers.can_talk().await, "{dialect:?}");
+        std::fs::remove_dir_all(peers.dir).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn every_list_of_a_file_counts_and_a_broken_file_lets_nobody_in() {
+    let peers = Peers::start("lists", Dialect::default()).await;
+    let (file, stranger) = (peers.dir.join("revoked.pem"), peers.dir.join("stranger.pem"));
+    let harmless = std::fs::read_to_string(&file).unwrap();
+    revoke(&file, SERIAL, &authority(&stranger));
+    let listed = std::fs::read_to_string(&file).unwrap();
+    for (text, is_welcome) in [
+        (format!("words before the list\n{harmless}"), true),
+        (String::new(), false),
+        (harmless[..harmless.len() / 2].to_owned(), false),
+        (format!("{harmless}{listed}"), false),
+        (harmless, true),
+    ] {
+        std::fs::write(&file, &text).unwrap();
+        assert_eq!(peers.can_talk().await, is_welcome, "{text}");
+    }
+    std::fs::remove_dir_all(peers.dir).unwrap();
+}
+
+#[tokio::test]
+async fn a_member_without_a_certificate_does_not_speak_in_the_clear_where_tls_is_asked_for() {
+    let Peers { dir, net, .. } = Peers::start("clear", Dialect::default()).await;
+    let newcomer = std::net::TcpListener::bind((HOST, 0)).unwrap();
+    let addr = newcomer.local_addr().unwrap();
+    net.secure(addr, HOST);
+    assert!(net.connect(addr).await.is_err_and(|it| it.to_string().contains("--peer-cert-file")));
+    net.plain(addr);
+    assert!(net.connect(addr).await.is_ok(), "the URL was corrected");
     std::fs::remove_dir_all(dir).unwrap();
 }
