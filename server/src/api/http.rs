@@ -12,9 +12,11 @@ use axum::routing::any;
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, Uri};
 
+use super::answer::read;
 use super::calls::Calls;
 use super::metrics;
 use super::versions::{SERVER, Versions};
+use crate::command::{KeyRange, RangeRequest};
 use crate::node::Handle;
 use crate::platform::timeout;
 
@@ -96,11 +98,9 @@ async fn health(node: Handle, uri: Uri) -> Answer {
         "ALARM NOSPACE"
     } else if !leaves_out("CORRUPT") && !node.corrupt_members().is_empty() {
         "ALARM CORRUPT"
-    } else if is_local {
-        ""
-    } else if node.status().leader == 0 {
+    } else if !is_local && node.status().leader == 0 {
         "RAFT NO LEADER"
-    } else if !reads(&node).await {
+    } else if !reads(&node, is_local).await {
         "QGET ERROR:etcdserver: request timed out"
     } else {
         ""
@@ -112,9 +112,17 @@ async fn health(node: Handle, uri: Uri) -> Answer {
     json(code, format!(r#"{{"health":"{is_healthy}","reason":"{reason}"}}"#))
 }
 
-async fn reads(node: &Handle) -> bool {
-    let read = timeout(&*node.platform().clock, CHECK_TIMEOUT, node.read_index()).await;
-    matches!(read, Ok(Ok(())))
+/// Whether a key is read in time, on the way that a client's range takes.
+async fn reads(node: &Handle, is_serializable: bool) -> bool {
+    let is_read = async {
+        if !is_serializable && node.read_index().await.is_err() {
+            return false;
+        }
+        let request = RangeRequest { range: KeyRange::single("\0"), ..RangeRequest::default() };
+        let is_at_hand = matches!(node.store().range_at_once(&request), Some(Ok(_)));
+        is_at_hand || read(node, move |store| store.range(&request)).await.is_ok()
+    };
+    timeout(&*node.platform().clock, CHECK_TIMEOUT, is_read).await.unwrap_or(false)
 }
 
 /// A part of the member that may be well or not.
@@ -143,12 +151,14 @@ impl Check {
     /// Why the member is not well there. One with a damaged state ends: whoever answers has none.
     async fn failure(self, node: &Handle) -> Option<&'static str> {
         match self {
-            Check::LinearizableRead if !reads(node).await => Some("etcdserver: request timed out"),
-            Check::DataCorruption if !node.corrupt_members().is_empty() => {
-                Some("alarm activated: CORRUPT")
+            Check::LinearizableRead | Check::SerializableRead => {
+                let is_read = reads(node, self == Check::SerializableRead).await;
+                (!is_read).then_some("etcdserver: request timed out")
             }
-            Check::NonLearner if node.is_learner() => Some("not supported for learner"),
-            _ => None,
+            Check::DataCorruption => {
+                (!node.corrupt_members().is_empty()).then_some("alarm activated: CORRUPT")
+            }
+            Check::NonLearner => node.is_learner().then_some("not supported for learner"),
         }
     }
 }

@@ -16,6 +16,7 @@ use mettle_server::node::Fatal;
 use mettle_server::platform::{BoxFuture, Disk, File, Open, Platform, StateFile, real, timeout};
 use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_stream::StreamExt as _;
@@ -35,6 +36,8 @@ const READ_PANICS: u8 = 4;
 const WORD_HANGS: u8 = 5;
 /// The member waits for that file.
 const WAITS_FOR_WORD: u8 = 6;
+/// No read of the store ends.
+const READS_HANG: u8 = 7;
 /// So many syncs above this come to an end, and no other.
 const SYNCS_HANG: u8 = 100;
 /// One more comes to an end.
@@ -93,6 +96,7 @@ impl Disk for Trap {
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         match self.mode.load(Ordering::Relaxed) {
             READ_PANICS => self.disk.read(Box::new(|| panic!("planted: a read panics"))),
+            READS_HANG => Box::pin(std::future::pending()),
             _ => self.disk.read(work),
         }
     }
@@ -199,6 +203,25 @@ impl Served {
             other => panic!("{other:?}"),
         }
     }
+}
+
+#[tokio::test]
+async fn a_member_whose_reads_hang_is_not_alive() {
+    let served = serve("reads-hang").await;
+    served.mode.store(READS_HANG, Ordering::Relaxed);
+    for _ in 0..10 {
+        // After two writes without a read, the next read needs a reader's thread; unless a flush comes between.
+        served.put().await.unwrap();
+        served.put().await.unwrap();
+        let mut probe = served.platform.net.connect(served.client).await.unwrap();
+        probe.write_all(b"GET /livez HTTP/1.0\r\n\r\n").await.unwrap();
+        let mut page = String::new();
+        probe.read_to_string(&mut page).await.unwrap();
+        if page.contains(" 503 ") && page.contains("[-]serializable_read failed") {
+            return;
+        }
+    }
+    panic!("/livez does not read");
 }
 
 #[tokio::test]

@@ -37,6 +37,8 @@ fn a_member_without_a_quorum_lives_and_is_not_ready() {
     cluster.kill(1);
     wait_until(|| is("/readyz", "503")).expect("nobody leads");
     assert!(is("/livez", "200") && is("/readyz?exclude=linearizable_read", "200"));
+    assert!(is("/health", "503") && is("/health?serializable=true", "200"));
+    assert!(get(probes, "/readyz/non_learner?verbose").ends_with("[+]non_learner ok\nok\n"));
 }
 
 /// A kubelet must not end a founder because the others come late.
