@@ -63,9 +63,12 @@ impl Cutting {
     /// bytes. Says so once, until that is done.
     pub(super) fn is_due(&mut self, applied: Index, log_bytes: usize) -> bool {
         let is_long = applied.saturating_sub(self.durable) > self.every;
-        let is_due = !self.flushing && (is_long || log_bytes > self.bytes + FLUSH_BYTES);
-        self.flushing |= is_due;
-        is_due
+        (is_long || log_bytes > self.bytes + FLUSH_BYTES) && self.begins_flush()
+    }
+
+    /// The state is to become durable. False while an earlier flush is under way.
+    pub(super) fn begins_flush(&mut self) -> bool {
+        !std::mem::replace(&mut self.flushing, true)
     }
 
     /// The state is durable up to here at least.

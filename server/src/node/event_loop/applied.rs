@@ -48,21 +48,24 @@ impl EventLoop {
         let place_of_tail = |bytes_max| self.core.place_of_tail(bytes_max);
         let cut = self.cutting.place(index, self.held_by_all(), place_of_tail);
         if cut > self.core.first_index()
-            && let Some(term) = self.core.term_at(cut)
+            && let Some(mark) = self.mark_at(cut)
         {
             self.core.compact(cut);
-            let mark = SnapshotMark { index: cut, term, ..SnapshotMark::default() };
             let _ = self.writer.send(writer::Job::Cut(mark));
             probe!("log cut");
         }
         if self.cutting.takes_damage()
-            && let Some(term) = self.core.term_at(index)
+            && let Some(mark) = self.mark_at(index)
         {
-            let mark = SnapshotMark { index, term, ..SnapshotMark::default() };
             let _ = self.writer.send(writer::Job::CutDamage(mark));
         }
         self.tell_whole(Means::StateFromMemory);
         self.cutting.done(self.core.log_bytes());
+    }
+
+    /// The mark for a cut of the log at this entry, if the log in memory still knows the entry's term.
+    pub(super) fn mark_at(&self, index: Index) -> Option<SnapshotMark> {
+        Some(SnapshotMark { index, term: self.core.term_at(index)?, ..SnapshotMark::default() })
     }
 
     /// The last entry that no other member may still need from this one.

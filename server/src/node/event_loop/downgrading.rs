@@ -5,7 +5,7 @@
 
 use super::EventLoop;
 use crate::command::Downgrade;
-use crate::consensus::types::{Index, SnapshotMark};
+use crate::consensus::types::Index;
 use crate::node::{applier, writer};
 use crate::probe;
 
@@ -51,12 +51,13 @@ impl EventLoop {
         }
         let Stage::Flushing { index, cuts } = self.downgrading.stage else { return };
         if self.cutting.durable() < index {
-            let _ = self.applier.send(applier::Job::Flush);
+            if self.cutting.begins_flush() {
+                let _ = self.applier.send(applier::Job::Flush);
+            }
             return;
         }
-        if cuts && let Some(term) = self.core.term_at(index) {
+        if cuts && let Some(mark) = self.mark_at(index) {
             probe!("log cut for a downgrade");
-            let mark = SnapshotMark { index, term, ..SnapshotMark::default() };
             let _ = self.writer.send(writer::Job::Cut(mark));
         }
         let _ = self.writer.send(writer::Job::Follow(setting));
