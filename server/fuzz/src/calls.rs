@@ -1,11 +1,9 @@
 //! What clients ask of one member, which stays for all inputs.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::sync::LazyLock;
 
 use crate::given::pieces;
-use crate::member::{Member, PATIENCE, is_fault};
+use crate::member::{Member, is_fault};
 
 /// Every method, but for those that change who belongs to the cluster or raise an alarm: `changes` has those.
 pub(crate) const METHODS: [&str; 41] = [
@@ -52,22 +50,7 @@ pub(crate) const METHODS: [&str; 41] = [
     "/etcdserverpb.Auth/RoleRevokePermission",
 ];
 
-/// What the JSON gateway answers at once.
-const PATHS: [&str; 11] = [
-    "/v3/kv/range",
-    "/v3/kv/put",
-    "/v3/kv/deleterange",
-    "/v3/kv/txn",
-    "/v3/kv/compaction",
-    "/v3/lease/grant",
-    "/v3/lease/revoke",
-    "/v3/lease/timetolive",
-    "/v3/lease/leases",
-    "/v3/cluster/member/list",
-    "/v3/maintenance/status",
-];
-
-static MEMBER: LazyLock<Member> = LazyLock::new(Member::start);
+pub(crate) static MEMBER: LazyLock<Member> = LazyLock::new(Member::start);
 
 /// A call of the method that the first byte says, with these messages. It is answered, and no refusal is the server's
 /// fault.
@@ -78,21 +61,4 @@ pub fn calls(bytes: &[u8]) {
     if let Err(status) = MEMBER.ask(path, &messages) {
         assert!(!is_fault(path, &status), "{status:?} to {path} {messages:?}");
     }
-}
-
-/// A request to the JSON gateway, at the path that the first byte says.
-pub fn gateway(bytes: &[u8]) {
-    let Some((path, body)) = bytes.split_first() else { return };
-    let path = PATHS[usize::from(*path) % PATHS.len()];
-    let mut stream = TcpStream::connect(MEMBER.address).expect("the member listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-    let length = body.len();
-    let head = format!(
-        "POST {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
-    );
-    stream.write_all(&[head.as_bytes(), body].concat()).expect("it is taken");
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).expect("it is answered");
-    let answer = String::from_utf8_lossy(&answer);
-    assert!(answer.starts_with("HTTP/1.1 ") && !answer.starts_with("HTTP/1.1 500"), "{answer}");
 }

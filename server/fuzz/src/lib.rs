@@ -4,14 +4,16 @@
 
 mod calls;
 mod changes;
+mod gateway;
 mod given;
 mod member;
 mod peers;
 mod seeds;
 mod stored;
 
-pub use calls::{calls, gateway};
+pub use calls::calls;
 pub use changes::changes;
+pub use gateway::gateway;
 pub use peers::peer;
 pub use seeds::seeds;
 pub use stored::{command, etcd_file, etcd_log, flags, log, snapshot};

@@ -26,7 +26,7 @@ use crate::given::folder;
 /// A call takes milliseconds; one that takes so long is lost.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// A watch goes on though its client has said everything.
-const WATCHED: Duration = Duration::from_millis(20);
+pub(crate) const WATCHED: Duration = Duration::from_millis(20);
 /// Messages of an answer that are read.
 const ANSWERS: usize = 8;
 
@@ -34,7 +34,7 @@ const ANSWERS: usize = 8;
 const MALFORMED: [&str; 2] = ["Missing request message.", "More than one request message."];
 
 /// Refusals of a wrong request that have the code Unknown, as in etcd, and the methods that may give them.
-const WITHOUT_CODE: [(Refusal, &str); 4] = [
+pub(crate) const WITHOUT_CODE: [(Refusal, &str); 4] = [
     (Refusal::UnknownMethod, "/Downgrade"),
     (Refusal::NotEnoughStarted, "/MemberAdd"),
     (Refusal::NotEnoughStarted, "/MemberRemove"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::calls::METHODS;
 use crate::changes::CHANGES;
+use crate::gateway::PATHS;
 use crate::given::MemoryFile;
 use crate::peers::PEER_METHODS;
 use mettle_api::etcdserverpb::{
@@ -41,13 +42,9 @@ const QUESTIONS: [&[u8]; 5] = [
 pub fn seeds() {
     calls();
     changes();
-    write(
-        "gateway",
-        "range",
-        &[&[0][..], br#"{"key":"YQ==","range_end":"AA==","limit":"5","sort_order":"DESCEND"}"#]
-            .concat(),
-    );
-    write("gateway", "txn", &[&[3][..], br#"{"compare":[{"key":"YQ==","target":"MOD","mod_revision":"2"}],"success":[{"request_put":{"key":"YQ==","value":"YQ=="}}]}"#].concat());
+    for (number, (path, sample)) in PATHS.iter().enumerate() {
+        write("gateway", &path.replace('/', "-"), &[&[number as u8], sample.as_bytes()].concat());
+    }
     write("flags", "words", WORDS.as_bytes());
     write("flags", "yaml", YAML.as_bytes());
     for (number, name) in PEER_METHODS.iter().enumerate() {
