@@ -115,7 +115,8 @@ impl Cluster {
         let before =
             members.values().filter(|member| !member.is_learner && Some(member.id) != goes);
         let before: Vec<u64> = before.map(|member| member.id).collect();
-        let started = before.iter().filter(|id| self.published.contains_key(id)).count();
+        let has_started = |id: &&u64| self.published.contains_key(id) || planted!("M68");
+        let started = before.iter().filter(has_started).count();
         let voters = before.len() + usize::from(comes.is_some());
         // A cluster of one grows, though the two of then are no quorum without the new one.
         let grows_from_one = comes.is_some() && before.len() == 1 && started == 1;

@@ -48,6 +48,7 @@ pub(super) const NAMES: &[&str] = &[
     "progress is told",
     "status says what can be",
     "the members are those that the answers say",
+    "the started voters stay a quorum",
     "watches end when cancelled",
     "what began between two terms of a leader is answered",
     "what is committed is heard of without another write",

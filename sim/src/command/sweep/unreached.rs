@@ -18,6 +18,9 @@ const NOT_SERVED: [&str; 3] = [
     "etcdserver: invalid auth token",
 ];
 
+/// A history has no words for the requests that get these refusals. The probes of the same texts count them.
+const NOT_RECORDED: [&str; 1] = ["etcdserver: invalid sort option"];
+
 /// Guarantees about a field that only histories of others have; clients here read it off the revisions.
 const RECORDED_ELSEWHERE: [&str; 1] = ["watch.is_create"];
 
@@ -63,7 +66,9 @@ impl Unreached {
         let guarantees: Vec<String> = examined.keys().filter(looked_at_nothing).cloned().collect();
         let rules = rule_names::all().map(rule_names::checker);
         let served = REFUSALS.iter().map(|(_, text)| *text);
-        let refusals = served.filter(|text| !NOT_SERVED.contains(text)).map(refusal);
+        let refusals = served
+            .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))
+            .map(refusal);
         let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
         let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
         let names = NAMES.iter().chain(&texts).filter(|name| !has(probes, name));
@@ -170,7 +175,7 @@ mod tests {
         let unreached = Unreached::of(&probes, &examined, &seen);
         assert_eq!(unreached.guarantees, ["lease"]);
         assert_eq!(unreached.probes.len(), NAMES.len() + Refusal::ALL.len() - 1);
-        let met = REFUSALS.len() - NOT_SERVED.len() + ANSWERS.len();
+        let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
         assert_eq!((few.len(), many.len()), (1, 4));

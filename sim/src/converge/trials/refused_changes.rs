@@ -2,7 +2,9 @@
 //!
 //! Either the changes make no sense, some of them about a learner that never starts and is removed again. Or the
 //! largest minority has just frozen, so that one member more or one live member less would cost the quorum.
+//! Or so many voters never start that the same holds.
 
+mod absent_voters;
 mod steady;
 
 use std::time::Duration;
@@ -17,12 +19,14 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-/// Of so many runs one asks for what makes no sense, and one for what is not safe.
+/// Of so many runs one asks for what makes no sense, one beside frozen voters, and one beside absent voters.
 const ONE_IN: u64 = 7;
 
 const SENSELESS: &str = "a change of members that makes no sense is refused";
 const UNSAFE: &str = "a change of members that costs the quorum is refused";
 const LISTED: &str = "the members are those that the answers say";
+
+const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
 /// Names the freeze and the kill; no fault of a plan has it.
 const FREEZE: FaultId = FaultId(u32::MAX - 30);
@@ -46,7 +50,7 @@ impl Attempt<'_> {
         let mut stream = run.environment.streams_now().open("converge refused changes", 0, 0);
         let drawn = stream.below(ONE_IN);
         let is_whole = members.len() == run.plan.members as usize && !run.plan_damages_disks();
-        if drawn > 1 || !is_whole {
+        if drawn > 2 || !is_whole {
             return Ok(());
         }
         // Whoever asked for the members during the traffic expects those of the plan.
@@ -64,13 +68,18 @@ impl Attempt<'_> {
         }
         let asker = Asker { run, client, at, before: &before };
         let from_ns = run.environment.now_ns();
-        let struck = if drawn == 0 {
-            Box::pin(asker.stays_connected(&members)).await;
-            asker.senseless().await;
-            asker.absent_learner().await?;
-            vec![at]
-        } else {
-            asker.too_few(&members, &mut stream).await
+        let struck = match drawn {
+            0 => {
+                Box::pin(asker.stays_connected(&members)).await;
+                asker.senseless().await;
+                asker.absent_learner().await?;
+                vec![at]
+            }
+            1 => asker.too_few(&members, &mut stream).await,
+            _ => {
+                Box::pin(asker.absent_voters()).await?;
+                vec![at]
+            }
         };
         asker.lists(&before).await;
         run.ledger.froze(&members, from_ns, run.environment.now_ns());
@@ -172,21 +181,30 @@ impl Asker<'_> {
                 run.cluster.release(at, FREEZE);
             }
         }
-        let until_ns = run.environment.now_ns() + run.plan.converge_ns;
+        self.remove_added().await
+    }
+
+    /// Removes the members that the trial has added. Each removal has the time to converge.
+    async fn remove_added(&self) -> Result<(), String> {
+        let Asker { run, client, at, before } = *self;
+        let mut until_ns = run.environment.now_ns() + run.plan.converge_ns;
         while run.environment.now_ns() < until_ns {
             if let Ok(listed) = client.member_list(at, true, PATIENCE_NS).await {
-                let Some(learner) = listed.members.iter().find(|it| it.is_learner) else {
-                    return Ok(());
-                };
-                if client.member_remove(at, learner.id, PATIENCE_NS).await.is_ok() {
-                    let answer = client.member_remove(at, learner.id, PATIENCE_NS).await;
+                let ids = listed.members.iter().map(|it| it.id);
+                let mut added = ids.filter(|id| before.iter().all(|it| it.id != *id));
+                let Some(id) = added.next() else { return Ok(()) };
+                if client.member_remove(at, id, PATIENCE_NS).await.is_ok() {
+                    let answer = client.member_remove(at, id, PATIENCE_NS).await;
                     self.refuses("remove a member twice", Code::NotFound, answer);
-                    return Ok(());
+                    if added.next().is_none() {
+                        return Ok(());
+                    }
+                    until_ns = run.environment.now_ns() + run.plan.converge_ns;
                 }
             }
             client.pause(RETRY_NS).await;
         }
-        Err(format!("{at} does not remove a learner that never started"))
+        Err(format!("{at} does not remove a member that never started"))
     }
 
     /// Freezes the largest minority, and asks while the frozen members still look connected. Gives back these members.
@@ -220,7 +238,7 @@ impl Asker<'_> {
                     let reason = format!("{at} {what} while {silent} of {all} voters were frozen");
                     run.broken(UNSAFE, reason);
                 }
-                Err(status) if status.message() == "etcdserver: unhealthy cluster" => {}
+                Err(status) if status.message() == UNHEALTHY => {}
                 // The change may still wait at the leader, and would be safe after the thaw.
                 Err(_) => run.sleep(Duration::from_nanos(JUDGED * election_ns)).await,
             }

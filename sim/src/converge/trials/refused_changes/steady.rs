@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tonic::Code;
 
-use super::{Asker, PATIENCE_NS};
+use super::{Asker, PATIENCE_NS, UNHEALTHY};
 use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 
@@ -59,8 +59,7 @@ impl Asker<'_> {
         if second.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition) {
             run.looked(RULE);
         }
-        let is_unhealthy =
-            second.is_err_and(|status| status.message() == "etcdserver: unhealthy cluster");
+        let is_unhealthy = second.is_err_and(|status| status.message() == UNHEALTHY);
         if !is_unhealthy || times(REFUSED) == refusals {
             return;
         }
