@@ -23,6 +23,12 @@ pub const SNAPSHOT_KEPT_BYTES_MAX: usize = 4 << 20;
 /// Most bytes of changes of members that wait for their turn at the leader.
 pub const CHANGES_BYTES_MAX: usize = 1 << 20;
 
+/// While so many questions about leases are on their way to the leader, the next ones wait.
+pub const RELAYED_MAX: usize = 4096;
+
+/// Most bytes of the checksums that are kept of the last compaction: enough for 349,000 changes.
+pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;
+
 /// Bytes of events after which one scan of history ends.
 pub const SCAN_BYTES_MAX: usize = 8 << 20;
 

@@ -2,6 +2,7 @@
 //! go, both step by step: no write waits for more than a step.
 
 use super::Writer;
+use super::forgotten::Forgotten;
 use super::memory::Memory;
 use super::range::View;
 use super::record::Revision;
@@ -34,7 +35,10 @@ impl Writer<'_> {
             return Err(Rejected::FutureRevision);
         }
         let done = std::mem::replace(&mut memory.state.compact_revision, revision);
-        memory.forgetting.get_or_insert(Forgetting { done, forgotten: 0 });
+        if memory.forgetting.is_none() {
+            memory.forgetting = Some(Forgetting { done, forgotten: 0 });
+            memory.forgotten = Some(Forgotten::since(done));
+        }
         memory.forget_some(self.compaction_step);
         Ok(memory.state.revision)
     }
@@ -61,7 +65,8 @@ impl Memory {
         } else {
             probe!("index forgets in another step");
         }
-        self.awaiting_removal.extend(gone);
+        self.forgotten = self.forgotten.take().and_then(|forgotten| forgotten.with(&gone));
+        self.awaiting_removal.extend(gone.iter().map(|entry| entry.revision));
     }
 
     /// Whether unreachable records still lie in the file.

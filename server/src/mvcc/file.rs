@@ -144,6 +144,7 @@ pub(crate) fn load(
         proposals: Arc::new(proposals),
         leases,
         forgetting: None,
+        forgotten: None,
         awaiting_removal,
         values,
         records: Records::stored(view),

@@ -148,16 +148,15 @@ impl Index {
     /// Forgets what compaction at `revision` makes unreachable and returns it in order. Only keys that
     /// have something to forget are visited.
     pub(crate) fn compact(&mut self, revision: i64) -> Vec<Revision> {
-        self.compact_some(revision, usize::MAX)
+        self.compact_some(revision, usize::MAX).iter().map(|entry| entry.revision).collect()
     }
 
     /// The same, but stops soon after it has forgotten `enough` changes. With fewer, nothing is left to forget.
-    pub(crate) fn compact_some(&mut self, revision: i64, enough: usize) -> Vec<Revision> {
-        let gone = self.keys.compact(revision, enough);
+    pub(crate) fn compact_some(&mut self, revision: i64, enough: usize) -> Vec<IndexEntry> {
+        let mut gone = self.keys.compact(revision, enough);
         self.bytes -= gone.iter().map(|entry| u64::from(entry.bytes)).sum::<u64>();
         self.digest = gone.iter().fold(self.digest, |sum, entry| sum.wrapping_sub(entry.share()));
-        let mut gone: Vec<Revision> = gone.into_iter().map(|entry| entry.revision).collect();
-        gone.sort_unstable();
+        gone.sort_unstable_by_key(|entry| entry.revision);
         if cfg!(debug_assertions) && gone.len() < enough {
             self.check_invariants();
         }

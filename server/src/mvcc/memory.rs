@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Cluster;
 use super::checkpoints::Checkpoints;
 use super::compact::Forgetting;
+use super::forgotten::Forgotten;
 use super::index::Index;
 use super::leases::Leases;
 use super::proposals::Proposals;
@@ -76,6 +77,8 @@ pub(crate) struct Memory {
     pub(crate) leases: Leases,
     /// There while the index holds unreachable changes.
     pub(crate) forgetting: Option<Forgetting>,
+    /// There if this process has made the last compaction, and that was not too large.
+    pub(crate) forgotten: Option<Forgotten>,
     /// Unreachable records still in the file.
     pub(crate) awaiting_removal: BTreeSet<Revision>,
     /// Records written or read of late.

@@ -39,6 +39,7 @@ mod digest;
 mod error;
 mod event;
 mod file;
+mod forgotten;
 mod hash;
 mod history;
 mod index;

@@ -10,8 +10,8 @@ use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
 use crate::limits::{
-    CHANGES_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX, LOG_BYTES_MAX, PROPOSALS_BYTES_MAX,
-    SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
+    CHANGES_BYTES_MAX, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX, LOG_BYTES_MAX,
+    PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
 };
 
 const HEAD: &str = "# How much `mettled` takes at a time
@@ -80,7 +80,7 @@ fn with_own_flag(bound: &Bound) -> Row {
     (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
 }
 
-fn constants() -> [Row; 8] {
+fn constants() -> [Row; 10] {
     [
         (
             "bytes of proposals that wait for their answers",
@@ -111,6 +111,18 @@ fn constants() -> [Row; 8] {
             size(CHANGES_BYTES_MAX),
             String::new(),
             "they count among the entries that are not applied",
+        ),
+        (
+            "questions about leases, of a fixed size, that a follower has passed on and the leader has not answered",
+            RELAYED_MAX.to_string(),
+            String::new(),
+            "the next ones wait",
+        ),
+        (
+            "bytes of checksums of the changes that the last compaction has taken away, 24 for each",
+            size(FORGOTTEN_BYTES_MAX),
+            String::new(),
+            "HashKV at the revision of that compaction covers what is left, as after a restart",
         ),
         (
             "bytes of one scan of history, for all watchers that are behind",

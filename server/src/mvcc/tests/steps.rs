@@ -9,8 +9,8 @@ use crate::command::{Body, CompactRequest, DeleteRangeRequest, KeyRange, PutRequ
 use crate::limits::StoreLimits;
 use crate::mvcc::{Store, Walk};
 
-/// Sixty keys, each put three times and some deleted, compacted twice.
-fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
+/// Sixty keys, each put three times and some deleted.
+fn filled(disk: &Disk, limits: StoreLimits) -> Store {
     let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
     for n in 0..200 {
         let key = format!("key-{:02}", n * 7 % 60);
@@ -23,9 +23,18 @@ fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
         };
         apply_one(&store, body).unwrap();
     }
-    for revision in [100, 190] {
-        apply_one(&store, Body::Compact(CompactRequest { revision, physical: false })).unwrap();
-    }
+    store
+}
+
+fn compact(store: &Store, revision: i64) {
+    apply_one(store, Body::Compact(CompactRequest { revision, physical: false })).unwrap();
+}
+
+/// The same, compacted twice.
+fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
+    let store = filled(disk, limits);
+    compact(&store, 100);
+    compact(&store, 190);
     store
 }
 
@@ -54,6 +63,30 @@ fn nobody_can_tell_how_far_the_index_has_forgotten() {
             assert_eq!(told(&copy), expected);
         }
         assert!(steps > 10, "{steps} steps");
+    }
+}
+
+#[test]
+fn a_compaction_leaves_the_hash_at_its_own_revision_as_it_was() {
+    let hashed = |store: &Store, revision| store.hash_kv(revision).unwrap().unwrap();
+    for limits in backends() {
+        let disk = Disk::default();
+        let store = filled(&disk, limits);
+        // The second round begins a compaction while another one is under way. 190 is a deletion.
+        for (revisions, last) in [(&[100][..], 100), (&[170, 190], 190), (&[201], 201)] {
+            let before = hashed(&store, last);
+            for revision in revisions {
+                compact(&store, *revision);
+            }
+            while store.is_removing() {
+                assert_eq!(hashed(&store, last), before);
+                store.flush().unwrap();
+            }
+            assert_eq!(hashed(&store, last), before);
+        }
+        let restarted = Store::open(disk.copy().file(), IDENTITY, limits).unwrap();
+        assert_eq!(hashed(&restarted, 201), hashed(&store, 0));
+        assert_eq!(hashed(&restarted, 201).compact_revision, 201);
     }
 }
 

@@ -6,27 +6,33 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
 
 use super::Ask;
+use crate::limits::RELAYED_MAX;
 use crate::node::Handle;
 use crate::peer::{LEASE_QUESTIONS_MAX, LeaseQuestion};
 
-/// While so many questions are on their way, the next ones wait.
-const UNDER_WAY_MAX: usize = 4096;
-
 /// Works as long as the member.
-pub(super) async fn run(node: Handle, mut asked: mpsc::Receiver<Ask>) {
+pub(super) async fn run(node: Handle, asked: mpsc::Receiver<Ask>) {
+    relay(asked, |asks| pass_on(&node, asks)).await;
+}
+
+/// Makes a call for the questions that have come together. The call ends with their number.
+async fn relay<F: Future<Output = usize>>(
+    mut asked: mpsc::Receiver<Ask>,
+    call: impl Fn(Vec<Ask>) -> F,
+) {
     let (mut calls, mut under_way, mut asks) = (FuturesUnordered::new(), 0, Vec::new());
     loop {
         tokio::select! {
             biased;
             Some(count) = calls.next() => under_way -= count,
-            count = asked.recv_many(&mut asks, LEASE_QUESTIONS_MAX), if under_way < UNDER_WAY_MAX => {
+            count = asked.recv_many(&mut asks, LEASE_QUESTIONS_MAX), if under_way < RELAYED_MAX => {
                 if count == 0 {
                     return;
                 }
                 asks.retain(|ask| !ask.reply.is_closed());
                 if !asks.is_empty() {
                     under_way += asks.len();
-                    calls.push(pass_on(&node, std::mem::take(&mut asks)));
+                    calls.push(call(std::mem::take(&mut asks)));
                 }
             }
         }
@@ -44,4 +50,37 @@ async fn pass_on(node: &Handle, asks: Vec<Ask>) -> usize {
         }
     }
     questions.len()
+}
+
+#[cfg(test)]
+#[cfg(not(madsim))]
+mod tests {
+    use std::cell::Cell;
+    use std::pin::pin;
+
+    use futures_util::FutureExt as _;
+    use tokio::sync::{Notify, oneshot};
+
+    use super::*;
+
+    #[test]
+    fn beyond_the_bound_a_question_waits_for_an_answer() {
+        let (questions, asked) = mpsc::channel(RELAYED_MAX + 1);
+        let ask = |id: usize| {
+            let (reply, answer) = oneshot::channel();
+            questions.try_send(Ask { id: id as i64, renews: true, reply }).unwrap();
+            answer
+        };
+        let _waiting: Vec<_> = (0..=RELAYED_MAX).map(ask).collect();
+        let (sent, answered) = (Cell::new(0), Notify::new());
+        let mut relay = pin!(relay(asked, |asks| {
+            sent.set(sent.get() + asks.len());
+            answered.notified().map(move |()| asks.len())
+        }));
+        assert!(relay.as_mut().now_or_never().is_none());
+        assert_eq!(sent.get(), RELAYED_MAX);
+        answered.notify_one();
+        assert!(relay.now_or_never().is_none());
+        assert_eq!(sent.get(), RELAYED_MAX + 1);
+    }
 }
