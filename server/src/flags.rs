@@ -232,6 +232,14 @@ mod tests {
         Flags::try_parse_from(std::iter::once(&"mettled").chain(args)).expect("valid flags")
     }
 
+    /// etcd 3.4.23 logs these ids when it starts without flags.
+    #[test]
+    fn ids_are_derived_as_in_etcd() {
+        let identity = flags(&[]).config().unwrap().identity().unwrap();
+        assert_eq!(identity.member_id, 0x8e9e_05c5_2164_694d);
+        assert_eq!(identity.cluster_id, 0xcdf8_1819_4e3a_8c32);
+    }
+
     #[test]
     fn a_single_member_needs_no_flags_but_urls() {
         let config = flags(&["--listen-client-urls", "http://127.0.0.1:1"]).config().unwrap();

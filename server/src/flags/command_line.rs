@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-use super::left_out::{ANY, DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
+use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
 use super::{FlagError, Flags, bounds, config_file};
 
 /// Names had this prefix before etcd 3.6.
@@ -153,7 +153,8 @@ fn taken_apart(arg: &str) -> Option<(String, Option<String>)> {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (long, None),
     };
-    let is_long = name.len() > 1 && name != "help" && name != "version";
+    let is_long =
+        (name.len() > 1 || left_out(name).is_some()) && name != "help" && name != "version";
     is_long.then(|| (without_prefix(name).to_owned(), value))
 }
 
@@ -195,9 +196,10 @@ fn deprecated(name: &str) -> Option<String> {
 
 /// What there is to say of a flag that is not acted on.
 fn look_at(flag: &LeftOut, value: &str) -> Result<Option<String>, FlagError> {
-    if flag.harmless == ANY || value == flag.harmless || value.is_empty() {
+    if value == flag.harmless || value.is_empty() {
         return Ok(None);
     }
+    let value = if flag.name.ends_with("password") { "(hidden)" } else { value };
     match flag.otherwise {
         Otherwise::Warn(why) => Ok(Some(format!("--{} {value}: {why}", flag.name))),
         Otherwise::Refuse(why) => {
@@ -233,7 +235,11 @@ mod tests {
         let args =
             ["--strict-reconfig-check", "--pre-vote=false", "--max-wals", "3", "--logger=zap"];
         let Started { warnings, .. } = started(&args, &[]).unwrap();
-        assert_eq!(warnings, ["--pre-vote false: members always ask before they campaign"]);
+        let said = [
+            "--pre-vote false: members always ask before they campaign",
+            "--max-wals 3: the log is cut by what followers still need",
+        ];
+        assert_eq!(warnings, said);
         let args = ["--experimental-initial-corrupt-check=true", "--name", "a"];
         assert_eq!(started(&args, &[]).unwrap().flags.name, "a");
     }
@@ -250,10 +256,17 @@ mod tests {
     }
 
     #[test]
-    fn what_etcd_ignores_is_ignored() {
-        let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
-        let Started { flags, warnings } = started(&args, &[]).unwrap();
-        assert_eq!((flags.name.as_str(), warnings.len()), ("a", 2));
+    fn every_flag_that_is_left_out_is_answered() {
+        for LeftOut { name, is_switch, harmless, otherwise } in LEFT_OUT {
+            let value = if *is_switch { (*harmless != "true").to_string() } else { "7".to_owned() };
+            match (started(&[&format!("-{name}={value}")], &[]), otherwise) {
+                (Ok(Started { warnings, .. }), Otherwise::Warn(why)) => {
+                    assert_eq!(warnings.iter().filter(|it| it.ends_with(why)).count(), 1, "{name}");
+                }
+                (Err(error), Otherwise::Refuse(why)) => assert!(error.to_string().contains(why)),
+                _ => panic!("--{name} is not answered as its row says"),
+            }
+        }
     }
 
     #[test]
@@ -300,7 +313,12 @@ mod tests {
         let about = warnings.iter().map(|warning| warning.split_once(": ").unwrap().0);
         assert_eq!(
             about.collect::<Vec<_>>(),
-            ["--raft-write-timeout 10s", "--set-member-localaddr true"]
+            [
+                "--raft-write-timeout 10s",
+                "--set-member-localaddr true",
+                "--discovery-fallback exit",
+                "--discovery-password (hidden)"
+            ]
         );
     }
 

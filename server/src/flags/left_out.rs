@@ -29,9 +29,6 @@ pub(super) enum Otherwise {
 
 use Otherwise::{Refuse, Warn};
 
-/// In the place of a harmless value: no value asks for anything. No flag has this value.
-pub(super) const ANY: &str = "\0";
-
 const NO_OWN_CLIENT: Otherwise = Warn("a member does not connect to its own client URLs");
 const NO_DISCOVERY: Otherwise = Refuse("discovery is not built yet; name all in --initial-cluster");
 const NOT_DISCOVERED: Otherwise = Warn("only discovery uses it");
@@ -69,11 +66,11 @@ pub(super) const DEPRECATED: [&str; 8] = [
 pub(super) const LEFT_OUT: &[LeftOut] = &[
     // The member.
     switch("initial-election-tick-advance", "true", Warn("the first election is as any other")),
-    value("max-snapshots", ANY, Warn("there are no snapshot files to keep")),
-    value("max-wals", ANY, Warn("the log is cut by what followers still need")),
+    value("max-snapshots", "5", Warn("there are no snapshot files to keep")),
+    value("max-wals", "5", Warn("the log is cut by what followers still need")),
     value("cors", "*", Warn("pages of every site may read answers")),
     value("host-whitelist", "*", Warn("requests for every host are answered")),
-    value("backend-bbolt-freelist-type", ANY, NO_BOLT),
+    value("backend-bbolt-freelist-type", "map", NO_BOLT),
     value("backend-batch-interval", "", Warn("commits are batched by what waits")),
     value("backend-batch-limit", "0", Warn("commits are batched by what waits")),
     value("grpc-keepalive-min-time", "5s", Warn("clients may ask as often as they like")),
@@ -100,19 +97,19 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("discovery-srv", "", NO_DISCOVERY),
     value("discovery-srv-name", "", NO_DISCOVERY),
     // Without the flags above these ask for nothing. A password is not repeated in a warning.
-    value("discovery-fallback", ANY, NOT_DISCOVERED),
-    value("discovery-proxy", ANY, NOT_DISCOVERED),
-    value("discovery-dial-timeout", ANY, NOT_DISCOVERED),
-    value("discovery-request-timeout", ANY, NOT_DISCOVERED),
-    value("discovery-keepalive-time", ANY, NOT_DISCOVERED),
-    value("discovery-keepalive-timeout", ANY, NOT_DISCOVERED),
-    switch("discovery-insecure-transport", ANY, NOT_DISCOVERED),
-    switch("discovery-insecure-skip-tls-verify", ANY, NOT_DISCOVERED),
-    value("discovery-cert", ANY, NOT_DISCOVERED),
-    value("discovery-key", ANY, NOT_DISCOVERED),
-    value("discovery-cacert", ANY, NOT_DISCOVERED),
-    value("discovery-user", ANY, NOT_DISCOVERED),
-    value("discovery-password", ANY, NOT_DISCOVERED),
+    value("discovery-fallback", "proxy", NOT_DISCOVERED),
+    value("discovery-proxy", "", NOT_DISCOVERED),
+    value("discovery-dial-timeout", "", NOT_DISCOVERED),
+    value("discovery-request-timeout", "", NOT_DISCOVERED),
+    value("discovery-keepalive-time", "", NOT_DISCOVERED),
+    value("discovery-keepalive-timeout", "", NOT_DISCOVERED),
+    switch("discovery-insecure-transport", "true", NOT_DISCOVERED),
+    switch("discovery-insecure-skip-tls-verify", "false", NOT_DISCOVERED),
+    value("discovery-cert", "", NOT_DISCOVERED),
+    value("discovery-key", "", NOT_DISCOVERED),
+    value("discovery-cacert", "", NOT_DISCOVERED),
+    value("discovery-user", "", NOT_DISCOVERED),
+    value("discovery-password", "", NOT_DISCOVERED),
     switch(
         "set-member-localaddr",
         "false",
@@ -124,13 +121,13 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("compaction-sleep-interval", "10ms", Warn("compaction goes on between writes")),
     switch("enable-v2", "false", NO_V2),
     value("enable-v2v3", "", NO_V2),
-    value("v2-deprecation", ANY, NO_V2),
+    value("v2-deprecation", "not-yet", NO_V2),
     // Security.
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
     switch(
         "peer-skip-client-san-verification",
-        ANY,
+        "true",
         Warn("addresses of peers are not held against names"),
     ),
     value("self-signed-cert-validity", "1", Warn("certificates that are made up do not run out")),
@@ -140,22 +137,22 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     // What can be seen of the member.
     switch("enable-pprof", "false", Warn("profiles are taken with perf")),
     value("metrics", "basic", Warn("there is one set of metrics")),
-    value("logger", ANY, Warn("there is one logger")),
+    value("logger", "zap", Warn("there is one logger")),
     value("log-outputs", "default", Warn("the log goes to stderr")),
     value("log-package-levels", "", Warn("one level is for all")),
-    switch("disable-log-sampling", ANY, Warn("every line is logged")),
+    switch("disable-log-sampling", "true", Warn("every line is logged")),
     switch("debug", "false", Warn("use --log-level debug")),
     switch("enable-log-rotation", "false", Warn("the log goes to stderr")),
-    value("log-rotation-config-json", ANY, Warn("the log goes to stderr")),
+    value("log-rotation-config-json", "", Warn("the log goes to stderr")),
     switch("enable-distributed-tracing", "false", NO_TRACING),
-    value("distributed-tracing-address", ANY, NO_TRACING),
-    value("distributed-tracing-service-name", ANY, NO_TRACING),
+    value("distributed-tracing-address", "localhost:4317", NO_TRACING),
+    value("distributed-tracing-service-name", "etcd", NO_TRACING),
     value("distributed-tracing-instance-id", "", NO_TRACING),
     value("distributed-tracing-sampling-rate", "0", NO_TRACING),
     value("warning-apply-duration", "100ms", Warn("what is slow to apply is counted in /metrics")),
     // Leases, and the rest.
-    switch("enable-lease-checkpoint", ANY, LEASES_NOTED),
-    switch("enable-lease-checkpoint-persist", ANY, LEASES_NOTED),
+    switch("enable-lease-checkpoint", "true", LEASES_NOTED),
+    switch("enable-lease-checkpoint-persist", "true", LEASES_NOTED),
     switch(
         "txn-mode-write-with-shared-buffer",
         "true",
@@ -233,14 +230,27 @@ mod tests {
             not that of etcd 3.6: the way to etcd is a snapshot. A downgrade stays enabled until it is cancelled; etcd ends \
             it when all members run the target. Cancelling without a downgrade is refused, as in etcd 3.5; etcd 3.6 \
             answers OK. etcd 3.4 does not know the call.\n\n\
+            ## Listeners\n\n\
+            Every client URL serves gRPC and HTTP. With `--listen-client-http-urls`, etcd serves only HTTP there, and only gRPC \
+            on the other client URLs.\n\n\
+            Where clients or peers must show a certificate, no TLS session is resumed: each connection is held against the \
+            list of revoked certificates. As in etcd, a revocation ends no open connection.\n\n\
+            etcd holds the address of a peer against the names in its certificate, and this server does not. If one authority \
+            signs for clients and for peers, set `--peer-cert-allowed-cn` or `--peer-cert-allowed-hostname`.\n\n\
             ## Hashes and snapshots\n\n\
             `Hash` and `HashKV` answer other numbers than etcd, which hashes the records of its bbolt file. Compare the \
             numbers among the members of one cluster.\n\n\
+            As in etcd 3.6, `HashKV` at the revision of the last compaction answers what it did before that compaction, and \
+            names the compaction before. etcd remembers ten compactions, and this server one; etcd 3.4.23 and 3.5.1 refuse \
+            the question. A member forgets at a restart, with a snapshot, when `--state-redb` is defragmented, and \
+            [beyond a bound](BOUNDS.md). So compare only numbers that come with the same `compact_revision`.\n\n\
             A snapshot is written from the state while it is sent, so its bytes, its length and its pieces are not etcd's. \
             As in etcd, it is a bbolt file, `remaining_bytes` counts down to 0, and the last piece is the SHA-256 of the \
             file. The pieces name a `version`, which etcd 3.4 and 3.5 leave empty.\n\n\
             ## Members\n\n\
             `member add`, `remove`, `promote` and `update` take one change at a time, and answer as etcd does. What differs:\n\n\
+            - A member that has lost its disk may come back under its id; etcd refuses it. It does not vote until it has got \
+            back what it lost (docs/decisions/0020 and 0022).\n\
             - As in etcd, members come and go only where enough voters have been connected to whoever is asked for 5 s. \
             Here the leader looks once more: a voter that does not answer it within two election timeouts counts as gone.\n\
             - `mettled` and etcd cannot be members of one cluster.\n\

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::Otherwise::{Refuse, Warn};
-use super::{ANY, LEFT_OUT, LeftOut};
+use super::{LEFT_OUT, LeftOut};
 
 /// The flags that no etcd at hand takes.
 ///
@@ -64,7 +64,6 @@ pub(super) fn flags() -> String {
         let LeftOut { name, harmless, otherwise, .. } = flag;
         let mark = if FROM_DOCUMENTATION.contains(name) { " (from documentation)" } else { "" };
         let quiet = match *harmless {
-            ANY => "any value".to_owned(),
             "" => "nothing".to_owned(),
             value => format!("`{value}`"),
         };
