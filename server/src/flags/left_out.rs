@@ -197,88 +197,13 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
 mod tests {
     use super::*;
 
-    /// Write the page anew with `UPDATE_EXPECT=1`.
+    /// Write the section anew with `UPDATE_EXPECT=1`.
     #[test]
     fn the_page_lists_every_flag_that_is_not_acted_on() {
-        let mut page = "# What `mettled` does not do as etcd does\n\n\
-            Written from `src/flags/left_out.rs` by a test.\n\n"
-            .to_owned();
-        page += &section::flags();
-        page += "\n## Clients\n\n\
-            The services `v3lockpb.Lock` and `v3electionpb.Election` are not built. `etcdctl lock` and `etcdctl elect` need none of them: they use keys and leases.\n\n\
-            gRPC reflection (v1 and v1alpha) tells of this server's protos. Their fields have etcd's numbers and etcd's \
-            names in JSON, but some are spelled otherwise: `id` for `ID`. `/metrics` does not count calls of reflection.\n\n\
-            A call that uses gzip gets its answers with gzip, as from a server of grpc-go. An answer of more than 4 MiB \
-            comes uncompressed, which gRPC allows for each message; RangeStream brings a long range in compressed \
-            pieces. `/metrics` is not compressed.\n\n\
-            `lease list` has the order of ids. The leader of an etcd begins with the lease that ends first; here a \
-            member answers from its own state, which does not know the ends.\n\n\
-            Client certificates of X.509 version 1 are refused, and those of an authority itself (`CA:TRUE`).\n\n\
-            ## The JSON gateway\n\n\
-            It has the paths of KV, Watch, Lease, Cluster and Maintenance. Locks and elections are not there, nor users and roles. The words for malformed JSON are others. A watch is a stream of JSON, and not a WebSocket.\n\n\
-            ## Space\n\n\
-            While the alarm NOSPACE is raised, etcd still takes a put inside a nested transaction. This server refuses it.\n\n\
-            The quota counts the bytes in use. The state's file doubles when it grows: the disk needs twice the quota, and \
-            `etcd_mvcc_db_total_size_in_use_in_bytes` is the metric to compare with it.\n\n\
-            ## Corruption\n\n\
-            A member that a check finds to differ from a quorum takes another member's state, and no alarm is raised. \
-            The alarm CORRUPT is for a cluster in which no quorum agrees. With `--initial-corrupt-check` a member serves \
-            while it is compared; etcd's waits. Of `--feature-gates`, `InitialCorruptCheck` and `CompactHashCheck` are \
-            acted on, and each other gate is warned of.\n\n\
-            ## Downgrade\n\n\
-            The one target is 3.6. It names the storage of an earlier `mettled` ([the steps](README.md#another-version)), \
-            not that of etcd 3.6: the way to etcd is a snapshot. A downgrade stays enabled until it is cancelled; etcd ends \
-            it when all members run the target. Cancelling without a downgrade is refused, as in etcd 3.5; etcd 3.6 \
-            answers OK. etcd 3.4 does not know the call.\n\n\
-            ## Listeners\n\n\
-            Every client URL serves gRPC and HTTP. With `--listen-client-http-urls`, etcd serves only HTTP there, and only gRPC \
-            on the other client URLs.\n\n\
-            Where clients or peers must show a certificate, no TLS session is resumed: each connection is held against the \
-            list of revoked certificates. As in etcd, a revocation ends no open connection.\n\n\
-            etcd holds the address of a peer against the names in its certificate, and this server does not. If one authority \
-            signs for clients and for peers, set `--peer-cert-allowed-cn` or `--peer-cert-allowed-hostname`.\n\n\
-            ## Hashes and snapshots\n\n\
-            `Hash` and `HashKV` answer other numbers than etcd, which hashes the records of its bbolt file. Compare the \
-            numbers among the members of one cluster.\n\n\
-            As in etcd 3.6, `HashKV` at the revision of the last compaction answers what it did before that compaction, and \
-            names the compaction before. etcd remembers ten compactions, and this server one; etcd 3.4.23 and 3.5.1 refuse \
-            the question. A member forgets at a restart, with a snapshot, when `--state-redb` is defragmented, and \
-            [beyond a bound](BOUNDS.md). So compare only numbers that come with the same `compact_revision`.\n\n\
-            A snapshot is written from the state while it is sent, so its bytes, its length and its pieces are not etcd's. \
-            As in etcd, it is a bbolt file, `remaining_bytes` counts down to 0, and the last piece is the SHA-256 of the \
-            file. The pieces name a `version`, which etcd 3.4 and 3.5 leave empty.\n\n\
-            ## Members\n\n\
-            `member add`, `remove`, `promote` and `update` take one change at a time, and answer as etcd does. What differs:\n\n\
-            - A member that has lost its disk may come back under its id; etcd refuses it. It does not vote until it has got \
-            back what it lost (docs/decisions/0020 and 0022).\n\
-            - As in etcd, members come and go only where enough voters have been connected to whoever is asked for 5 s. \
-            Here the leader looks once more: a voter that does not answer it within two election timeouts counts as gone.\n\
-            - `mettled` and etcd cannot be members of one cluster.\n\
-            - A founder that first starts after the cluster has begun asks whether it has lost its disk. \
-            In a cluster of three, both others have to answer once; etcd's founder begins without them.\n\
-            - A learner serves every request; etcd's serves serializable reads alone.\n\
-            - A learner stays a learner when `member update` moves it. etcd 3.4.23 and 3.5.1 list it as a voter from then on.\n\
-            - `member update` refuses malformed URLs. etcd does not check them, and crashes on an empty list.\n\
-            - A leader that is removed hands leadership over first.\n\
-            - A member that joins (`--initial-cluster-state existing`) asks the others until one knows it. It needs the peer \
-            URLs of one running member in `--initial-cluster`, and its own.\n\n\
-            ## Disaster\n\n\
-            A cluster that has lost the disks of a majority waits for them. If they are lost for good, start the member \
-            whose log is the longest with `--force-new-cluster`, once: it goes on alone with everything in its log, where \
-            etcd drops what it does not know to be committed. The others are removed, and come back as new members.\n\n\
-            Save a snapshot now and then, and begin a new cluster with it where no disk is left:\n\n\
-            ```\n\
-            etcdctl snapshot save backup.db\n\
-            mettled snapshot restore backup.db --name m1 --data-dir m1 --initial-cluster m1=http://10.0.0.1:2380,… \\\n  \
-            --initial-cluster-token restored-2026-12-23\n\
-            ```\n\n\
-            Restore it once for each member, and start each with the same flags. With a new token no member of the old \
-            cluster can take part by mistake: with the old one both clusters have the same ids. The file is etcd's own: one that etcd 3.4 \
-            to 3.6 saved is read here, and `etcdctl snapshot restore` reads ours. Users and roles are not taken over.\n\n\
-            ## Coming from etcd\n\n\
-            Start `mettled` with the flags and the data directory of a single etcd that was stopped: it goes on with the \
-            same keys, revisions and leases. It does so too where `etcdctl snapshot restore` has made the directory, which \
-            is the way for several members. etcd's files stay in `member.etcd/`.\n";
+        let page = include_str!("../../COMPATIBILITY.md");
+        let (head, rest) = page.split_once("## Flags").unwrap();
+        let others = &rest[rest.find("\n## ").unwrap()..];
+        let page = [head, &section::flags(), others].concat();
         expect_test::expect_file!["../../COMPATIBILITY.md"].assert_eq(&page);
     }
 
