@@ -256,6 +256,13 @@ mod tests {
     }
 
     #[test]
+    fn what_etcd_ignores_is_ignored() {
+        let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
+        let Started { flags, warnings } = started(&args, &[]).unwrap();
+        assert_eq!((flags.name.as_str(), warnings.len()), ("a", 2));
+    }
+
+    #[test]
     fn every_flag_that_is_left_out_is_answered() {
         for LeftOut { name, is_switch, harmless, otherwise } in LEFT_OUT {
             let value = if *is_switch { (*harmless != "true").to_string() } else { "7".to_owned() };
