@@ -10,8 +10,8 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::auth_server;
 use tonic::{Request, Response, Status};
 
-use super::Refusal;
 use super::answer::header;
+use super::{Refusal, Unfit};
 use crate::node::Handle;
 
 /// The revision of users and roles before there are any.
@@ -41,8 +41,8 @@ macro_rules! unserved {
             'a: 'b,
             Self: 'b,
         {
-            let why = concat!("unknown method ", $name, " for service etcdserverpb.Auth");
-            Box::pin(async move { Err(Status::unimplemented(why)) })
+            let unfit = Unfit::Method { method: $name, service: auth_server::SERVICE_NAME };
+            Box::pin(async move { Err(unfit.into()) })
         })*
     };
 }

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,7 @@ use tower_service::Service;
 use super::gateway::{descriptors, path};
 use super::metrics::Page;
 use crate::platform::{BoxFuture, Clock};
+use crate::probe;
 use crate::times::Times;
 
 /// How a call may end, in the order of their numbers.
@@ -51,17 +52,33 @@ const UNKNOWN: usize = 2;
 /// The packages whose services clients call.
 const PACKAGES: [&str; 2] = ["etcdserverpb", "grpc.health.v1"];
 
+/// The methods that are counted, each with its path.
+fn methods() -> &'static [(String, MethodDescriptor)] {
+    static ALL: OnceLock<Vec<(String, MethodDescriptor)>> = OnceLock::new();
+    ALL.get_or_init(|| {
+        let services = descriptors().services();
+        let called = services.filter(|service| PACKAGES.contains(&service.package_name()));
+        let methods = called.flat_map(|service| service.methods().collect::<Vec<_>>());
+        methods.map(|method| (path(&method), method)).collect()
+    })
+}
+
+/// The paths of the methods that are counted.
+pub(super) fn paths() -> impl Iterator<Item = &'static str> {
+    methods().iter().map(|(path, _)| path.as_str())
+}
+
 /// The counts of all methods.
 #[derive(Debug)]
 pub struct Calls {
-    methods: BTreeMap<String, Arc<Method>>,
+    methods: BTreeMap<&'static str, Arc<Method>>,
     received_bytes: Arc<AtomicU64>,
     slow: Duration,
 }
 
 #[derive(Debug)]
 struct Method {
-    path: String,
+    path: &'static str,
     /// One question, one answer: how long that takes is up to the server alone.
     is_unary: bool,
     /// Type, service and name, as they are told.
@@ -73,7 +90,7 @@ struct Method {
 }
 
 impl Method {
-    fn of(method: &MethodDescriptor) -> Method {
+    fn of(path: &'static str, method: &MethodDescriptor) -> Method {
         let kind = match (method.is_client_streaming(), method.is_server_streaming()) {
             (false, false) => "unary",
             (true, false) => "client_stream",
@@ -83,7 +100,7 @@ impl Method {
         let (name, service) = (method.name(), method.parent_service());
         let service = service.full_name();
         Method {
-            path: path(method),
+            path,
             is_unary: kind == "unary",
             labels: format!(r#"grpc_method="{name}",grpc_service="{service}",grpc_type="{kind}""#),
             started: AtomicU64::new(0),
@@ -97,14 +114,9 @@ impl Method {
 impl Calls {
     /// Nothing was called yet. A unary call that takes longer than `slow` is logged.
     pub(crate) fn new(slow: Duration) -> Calls {
-        let services = descriptors().services();
-        let called = services.filter(|service| PACKAGES.contains(&service.package_name()));
-        let methods = called.flat_map(|service| service.methods().collect::<Vec<_>>());
-        Calls {
-            methods: methods.map(|method| (path(&method), Arc::new(Method::of(&method)))).collect(),
-            received_bytes: Arc::default(),
-            slow,
-        }
+        let methods = methods().iter().map(|(path, method)| Method::of(path, method));
+        let methods = methods.map(|method| (method.path, Arc::new(method))).collect();
+        Calls { methods, received_bytes: Arc::default(), slow }
     }
 
     /// Whoever reads requests counts their bytes here.
@@ -114,7 +126,9 @@ impl Calls {
 
     fn begin(&self, path: &str, clock: &Arc<dyn Clock>) -> Option<Call> {
         let method = self.methods.get(path)?.clone();
-        method.started.fetch_add(1, Ordering::Relaxed);
+        if method.started.fetch_add(1, Ordering::Relaxed) == 0 {
+            probe::reached(method.path);
+        }
         let (began, clock) = (clock.now(), clock.clone());
         Some(Call { method, clock, began, slow: self.slow, code: CANCELED })
     }

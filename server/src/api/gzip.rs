@@ -18,6 +18,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
+use super::Unfit;
 use crate::limits::INFLATED_BYTES_MAX;
 use crate::peer::Allowance;
 use crate::platform::BoxFuture;
@@ -83,9 +84,8 @@ fn compressed(mut response: Response<Body>) -> Response<Body> {
 
 /// The refusal of another encoding. It names the one that is taken.
 fn unknown(encoding: &HeaderValue) -> Response<Body> {
-    let name = String::from_utf8_lossy(encoding.as_bytes());
-    let text = format!("grpc: Decompressor is not installed for grpc-encoding \"{name}\"");
-    let mut refusal: Response<Body> = Status::unimplemented(text).into_http();
+    let name = String::from_utf8_lossy(encoding.as_bytes()).into_owned();
+    let mut refusal: Response<Body> = Status::from(Unfit::Encoding(name)).into_http();
     refusal.headers_mut().insert("grpc-accept-encoding", GZIP);
     refusal
 }

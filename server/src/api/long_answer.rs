@@ -16,7 +16,7 @@ use tonic::body::Body;
 
 use super::answer::{header, read, read_on};
 use super::convert::Answer as _;
-use super::{Refusal, encoded};
+use super::{Refusal, Unfit, encoded};
 use crate::command::{KeyValue, RangeRequest, RangeResponse};
 use crate::mvcc::{Moment, Piece, Rest};
 use crate::node::Handle;
@@ -113,12 +113,7 @@ fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {
     pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() }
 }
 
-/// The refusal of an answer, in the words of grpc-go.
-///
-/// # Source
-/// grpc-go `server.go`, `sendResponse`.
-pub(super) fn too_long(length: usize) -> Status {
-    Status::resource_exhausted(format!(
-        "grpc: trying to send message larger than max ({length} vs. {BYTES_MAX})"
-    ))
+/// The refusal of an answer with so many bytes.
+pub(super) fn too_long(bytes: usize) -> Status {
+    Unfit::LongAnswer { bytes, bytes_max: BYTES_MAX }.into()
 }

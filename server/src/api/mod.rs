@@ -4,7 +4,8 @@
 //! [`command`](crate::command) (`convert`), what etcd refuses before it asks the cluster is refused
 //! here (`validate`), the [node](crate::node::Handle) proposes or confirms a read index, and the answer
 //! goes back with a header of `{cluster_id, member_id, revision, raft_term}`. Whatever is not an
-//! answer is a [`Refusal`], and `status` is the one table that gives it a code and etcd's exact text.
+//! answer is a [`Refusal`], and `status` is the one table that gives it a code and etcd's exact text. Bytes that are no
+//! call at all are refused from the table in `unfit`.
 //!
 //! - **Range** and a Txn that only reads wait for a read index and then read the local store;
 //!   serializable ones read it at once. All other changes are proposed.
@@ -36,6 +37,7 @@ mod require_leader;
 mod room;
 mod short_way;
 mod status;
+mod unfit;
 mod validate;
 mod versions;
 mod watch;
@@ -58,7 +60,7 @@ use tonic_reflection::pb::{v1, v1alpha};
 use tower_layer::Layer as _;
 
 use crate::node::Handle;
-use crate::transport::{Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
+use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
 pub use calls::{Calls, Counted};
 pub use gzip::Gzip;
@@ -66,6 +68,7 @@ pub use pages::Pages;
 pub use require_leader::RequireLeader;
 pub use short_way::ShortWay;
 pub use status::Refusal;
+use unfit::Unfit;
 
 /// What a message on the wire may have beyond [`Config::max_request_bytes`].
 ///
@@ -99,6 +102,17 @@ const SERVICES: [&str; 9] = [
     v1::server_reflection_server::SERVICE_NAME,
     v1alpha::server_reflection_server::SERVICE_NAME,
 ];
+
+/// The probe of each error text that a member gives to clients.
+pub fn refusal_probes() -> impl Iterator<Item = &'static str> {
+    let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
+    texts.into_iter().chain(Unfit::probes()).chain(transport::REFUSAL_PROBES)
+}
+
+/// The path of each method that clients can call. A member passes the probe of that name at the method's first call.
+pub fn method_probes() -> impl Iterator<Item = &'static str> {
+    calls::paths().chain([reflection::PATH, reflection::ALPHA_PATH])
+}
 
 /// All services of a member, each call counted, and held to its deadline and to a size.
 pub fn routes(
@@ -173,5 +187,5 @@ pub(crate) async fn unserved(request: Request<axum::body::Body>) -> Response<Bod
         return missing;
     }
     let service = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    Status::unimplemented(format!("unknown service {service}")).into_http()
+    Status::from(Unfit::Service(service.to_owned())).into_http()
 }

@@ -26,8 +26,9 @@ use tonic_reflection::pb::v1::server_reflection_server::{
 use tonic_reflection::pb::{v1, v1alpha};
 use tower_service::Service;
 
-use super::SERVICES;
+use super::{SERVICES, Unfit};
 use crate::platform::BoxFuture;
+use crate::probe;
 
 /// The one method, in either version.
 pub(super) const PATH: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
@@ -54,6 +55,7 @@ impl ServerReflection for Reflection {
         &self,
         request: Request<Streaming<v1::ServerReflectionRequest>>,
     ) -> Result<Response<Self::ServerReflectionInfoStream>, Status> {
+        probe::reached(PATH);
         Ok(Response::new(Box::pin(request.into_inner().map(|asked| asked.and_then(answer)))))
     }
 }
@@ -77,6 +79,7 @@ impl Service<http::Request<Body>> for Alpha {
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         if request.uri().path() == ALPHA_PATH {
+            probe::reached(ALPHA_PATH);
             *request.uri_mut() = Uri::from_static(PATH);
         }
         self.0.call(request)
@@ -85,7 +88,7 @@ impl Service<http::Request<Body>> for Alpha {
 
 fn answer(asked: v1::ServerReflectionRequest) -> Result<v1::ServerReflectionResponse, Status> {
     let Some(question) = &asked.message_request else {
-        return Err(Status::invalid_argument("the request asks nothing: set `message_request`"));
+        return Err(Unfit::EmptyReflection.into());
     };
     let Protos { files, symbols } = protos();
     let told = match question {

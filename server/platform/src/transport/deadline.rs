@@ -14,10 +14,13 @@ use tonic::{Status, body::Body};
 use tower_service::Service;
 
 use super::PREFIX_BYTES;
-use crate::{BoxFuture, Clock, Sleep};
+use crate::{BoxFuture, Clock, Sleep, hook};
 
 /// The text of a call that ran out of time.
 const TEXT: &str = "context deadline exceeded";
+
+/// The probe of a server that gives such a call up.
+pub(super) const REFUSED: &str = "refused a call whose deadline has passed";
 
 /// The time a caller gives its call.
 ///
@@ -95,8 +98,11 @@ where
                 () = &mut timer => None,
             };
             // The timer counts in milliseconds.
-            let in_time = response.filter(|_| clock.now() <= until);
-            Ok(in_time.map_or_else(|| exceeded().into_http(), |response| hold(response, timer)))
+            let Some(in_time) = response.filter(|_| clock.now() <= until) else {
+                hook::reached(REFUSED);
+                return Ok(exceeded().into_http());
+            };
+            Ok(hold(in_time, timer))
         })
     }
 }

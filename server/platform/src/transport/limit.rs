@@ -14,6 +14,7 @@ use tonic::{Status, body::Body};
 use tower_service::Service;
 
 use super::PREFIX_BYTES;
+use crate::hook;
 
 /// Wraps services in [`Limit`].
 #[derive(Clone, Debug)]
@@ -75,11 +76,15 @@ where
     }
 }
 
+/// The probe of [`too_large`].
+pub(super) const REFUSED: &str = "refused a message that is too large";
+
 /// The refusal of a message, in the words of grpc-go.
 ///
 /// # Source
 /// grpc-go `rpc_util.go`, `recvMsg`.
 fn too_large(length: usize, max_bytes: usize) -> Status {
+    hook::reached(REFUSED);
     Status::resource_exhausted(format!(
         "grpc: received message larger than max ({length} vs. {max_bytes})"
     ))

@@ -46,5 +46,8 @@ pub use taken::Patience;
 /// A gRPC message begins with a byte for its compression and four for its length.
 pub const PREFIX_BYTES: usize = 5;
 
+/// The probe of each refusal that a server gives from this room.
+pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, slow::REFUSED];
+
 #[cfg(test)]
 mod tests;

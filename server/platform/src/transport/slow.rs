@@ -17,10 +17,13 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::error;
-use crate::{Clock, Sleep};
+use crate::{Clock, Sleep, hook};
 
 /// So many bytes of a request earn more time: a large request may come over a thin line.
 const PIECE_BYTES: usize = 64 << 10;
+
+/// The probe of a request that is late.
+pub(super) const REFUSED: &str = "refused a request that came too slowly";
 
 /// How long a server waits for what a client has to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +98,7 @@ impl http_body::Body for Awaited {
         }
         let Some((clock, patience)) = patience else { return Poll::Pending };
         ready!(timer.get_or_insert_with(|| clock.sleep(*patience)).as_mut().poll(cx));
+        hook::reached(REFUSED);
         let text = format!(
             "the request came too slowly and was not served: send its end or {} KiB within {patience:?}",
             PIECE_BYTES >> 10

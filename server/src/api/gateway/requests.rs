@@ -12,6 +12,8 @@ use prost_reflect::{
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::api::Unfit;
+
 /// The body of a call: each JSON value that came is a message.
 pub(super) struct Requests {
     body: Body,
@@ -51,8 +53,7 @@ impl Requests {
     }
 
     fn too_large(&self) -> Status {
-        let max = self.bytes_max;
-        Status::resource_exhausted(format!("the request is larger than {max} bytes of JSON"))
+        Unfit::LongJson { bytes_max: self.bytes_max }.into()
     }
 
     /// The next message, if all of it has come.
@@ -110,7 +111,7 @@ fn join_base64(value: &mut serde_json::Value, of: &MessageDescriptor) {
 }
 
 fn wrong(cause: serde_json::Error) -> Status {
-    Status::invalid_argument(cause.to_string())
+    Unfit::NoJson(cause.to_string()).into()
 }
 
 impl http_body::Body for Requests {

@@ -15,7 +15,7 @@ use http_body_util::{BodyExt as _, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::Refusal;
+use crate::api::{Refusal, Unfit};
 use crate::limits::GZIP_BYTES_MAX;
 use crate::peer::{Allowance, Share};
 use crate::transport::PREFIX_BYTES;
@@ -66,9 +66,7 @@ impl Messages {
             }
             match self.body.frame().await.transpose()?.map(Frame::into_data) {
                 Some(Ok(bytes)) => self.held.extend_from_slice(&bytes),
-                _ if !self.held.is_empty() => {
-                    return Err(Status::internal("grpc: the stream ends inside a message"));
-                }
+                _ if !self.held.is_empty() => return Err(Unfit::CutMessage.into()),
                 Some(Err(trailers)) => return Ok(Some((trailers, self))),
                 None => return Ok(None),
             }
@@ -134,20 +132,16 @@ async fn decompress(
     let mut message = vec![0; PREFIX_BYTES];
     loop {
         let read = decoder.by_ref().take(STEP_BYTES as u64).read_to_end(&mut message);
-        let read = read.map_err(|error| {
-            Status::internal(format!("grpc: failed to decompress the received message: {error}"))
-        })?;
+        let read = read.map_err(|error| Unfit::NoGzip(error.to_string()))?;
         share.fill_from(room.take(read).ok_or(Refusal::TooManyRequests)?, room.bytes_max());
         if read < STEP_BYTES {
             break;
         }
         tokio::task::yield_now().await;
     }
-    let length = message.len() - PREFIX_BYTES;
-    if length > bytes_max {
-        return Err(Status::resource_exhausted(format!(
-            "grpc: received message after decompression larger than max ({length} vs. {bytes_max})"
-        )));
+    let bytes = message.len() - PREFIX_BYTES;
+    if bytes > bytes_max {
+        return Err(Unfit::Inflated { bytes, bytes_max }.into());
     }
     Ok(prefixed(PLAIN, message))
 }

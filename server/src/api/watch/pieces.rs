@@ -25,6 +25,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::ring::{Part, Ring};
+use crate::api::Unfit;
 use crate::platform::BoxFuture;
 use crate::transport::PREFIX_BYTES;
 use crate::watch::SharedEvent;
@@ -156,8 +157,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
             answer.events.iter().map(|event| self.writing.ring.part(event)).collect();
         let length = answer.head.encoded_len() + parts.iter().map(Part::bytes).sum::<usize>();
         let Ok(told) = u32::try_from(length) else {
-            let why = format!("a watch response of {length} bytes is too long: ask for fragments");
-            self.end = Some(Status::resource_exhausted(why));
+            self.end = Some(Unfit::LongWatchResponse { bytes: length }.into());
             return;
         };
         piece.reserve((PREFIX_BYTES + length).min(2 * PIECE_BYTES));
