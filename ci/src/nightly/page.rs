@@ -204,6 +204,7 @@ fn unreached(night: &Night) -> String {
         ("Faults without any effect", &unreached.faults_without_effect),
         ("Faults that never struck", &unreached.faults),
         ("Probes that no member passed", &unreached.probes),
+        ("Methods that nobody called", &unreached.methods),
         ("Guarantees that had nothing to look at", &unreached.guarantees),
         ("Rules without a case", &unreached.rules),
         ("Answers that no client met", &unreached.answers),

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
 
-/// So many seeds of the whole swarm have to reach what is demanded, and give each rule a case. The rarest rule has a
-/// case in one seed of 16.
+/// So many seeds of the whole swarm have to reach what is demanded, give each rule a case, and call each method. The
+/// rarest rule has a case in one seed of 16.
 const DEMANDED_FROM: u64 = 200;
 
 /// One night.
@@ -68,6 +68,7 @@ pub(super) struct Unreached {
     pub(super) rules: BTreeSet<String>,
     pub(super) answers: BTreeSet<String>,
     pub(super) probes: BTreeSet<String>,
+    pub(super) methods: BTreeSet<String>,
     /// What a long sweep has to reach, in words.
     pub(super) demanded: BTreeSet<String>,
     /// Faults that never struck.
@@ -129,7 +130,9 @@ impl Sweep {
         let absent = absent.map(|what| format!("none of {seeds} seeds had {what}"));
         let rules = unreached.rules.iter().filter(|_| *seeds >= DEMANDED_FROM);
         let rules = rules.map(|name| format!("none of {seeds} seeds had a case for {name}"));
-        none.into_iter().chain(idle).chain(absent).chain(rules).collect()
+        let calls = unreached.methods.iter().filter(|_| *seeds >= DEMANDED_FROM);
+        let calls = calls.map(|path| format!("none of {seeds} seeds called {path}"));
+        none.into_iter().chain(idle).chain(absent).chain(rules).chain(calls).collect()
     }
 }
 
@@ -193,7 +196,7 @@ mod tests {
     #[test]
     fn a_night_is_red_for_each_reason_alone() {
         assert!(good().is_green());
-        let mut nights = vec![good(); 10];
+        let mut nights = vec![good(); 11];
         nights[0].sweep.failed = 1;
         nights[1].sweep.pass = 0;
         nights[2].canaries.push(Canary::default());
@@ -205,6 +208,8 @@ mod tests {
         nights[8].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
         nights[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
         nights[9].error = Some("no result".to_owned());
+        nights[10].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
+        nights[10].sweep.unreached.methods.insert("/etcdserverpb.KV/Put".to_owned());
         assert!(nights.iter().all(|night| night.judge() == "red"));
     }
 

@@ -142,6 +142,7 @@ fn both(one: &Unreached, other: &Unreached) -> Unreached {
         rules: &one.rules & &other.rules,
         answers: &one.answers & &other.answers,
         probes: &one.probes & &other.probes,
+        methods: &one.methods & &other.methods,
         demanded: &one.demanded & &other.demanded,
         ..Unreached::default()
     }

@@ -8,12 +8,18 @@
 //! goes on as a new process.
 
 mod ask;
+#[cfg(madsim)]
+mod forms;
 mod from_wire;
 mod lease;
 mod pieces;
+#[cfg(madsim)]
+mod raw;
 #[cfg(test)]
 mod tests;
 mod to_wire;
+#[cfg(madsim)]
+mod unfit;
 #[cfg(madsim)]
 mod unusual;
 mod watch;
@@ -21,10 +27,14 @@ mod watching;
 #[cfg(madsim)]
 mod wrong;
 
+#[cfg(madsim)]
+pub use forms::{Form, REFLECTION};
+#[cfg(madsim)]
+pub use unfit::{UNBUILT, UNFIT, Unfit};
 pub use watch::{Act, Listen, TimedAct};
 pub use watching::{Heard, WatchOver};
 #[cfg(madsim)]
-pub use wrong::WRONG;
+pub use wrong::{Refusal, WRONG};
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -24,6 +24,9 @@ use crate::member::Member;
 /// No enumeration of the API has this number.
 const UNDEFINED: i32 = 99;
 
+/// A code and a text. A text that ends with `…` goes on with values.
+pub type Refusal = (Code, &'static str);
+
 /// What is wrong with a request.
 #[derive(Clone, Copy, Debug)]
 pub enum Wrong {

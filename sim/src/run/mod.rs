@@ -19,6 +19,8 @@ mod listed;
 #[cfg(madsim)]
 mod office;
 mod operate;
+#[cfg(madsim)]
+mod other_forms;
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]

@@ -9,7 +9,7 @@ use mettle_api::health::health_check_response::ServingStatus;
 use tonic::{Code, Status};
 
 use super::choices::drawn;
-use super::wrong_questions;
+use super::{other_forms, wrong_questions};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -55,6 +55,10 @@ async fn ask_sound(run: &RunContext, client: &Client) {
                     run.looked(DOWNGRADE);
                 }
                 told.map(|_| Answer::GoesBack)
+            }
+            2..=4 => {
+                Box::pin(other_forms::ask(run, client, member, &mut stream)).await;
+                continue;
             }
             _ => question(run, client, member, &mut stream).await,
         };

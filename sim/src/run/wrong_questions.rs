@@ -1,11 +1,14 @@
 //! Requests that no member may serve are sent while faults happen. Each must get its own refusal, or no answer.
 
+use futures_util::future::join;
 use mettle_scenarios::fault::OperatorAct;
 use tonic::{Code, Status};
 
 use super::choices::drawn;
-use crate::client::{Client, WRONG};
+use crate::client::{Client, Refusal, UNBUILT, UNFIT, Unfit, WRONG};
+use crate::member::Member;
 use crate::run_context::RunContext;
+use crate::stream::Stream;
 
 const RULE: &str = "a wrong request gets its own refusal";
 
@@ -13,10 +16,14 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 /// Asks until the traffic is over.
 pub(super) async fn ask(run: &RunContext, client: &Client) {
-    if run.plan.traffic.calls.wrong_questions == 0 {
-        return;
+    if run.plan.traffic.calls.wrong_questions > 0 {
+        join(Box::pin(one_after_another(run, client)), Box::pin(never_finish(run, client))).await;
     }
+}
+
+async fn one_after_another(run: &RunContext, client: &Client) {
     let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions;
+    let deadline_ns = run.plan.traffic.deadline_ns;
     let downgrades = run.plan.faults.iter().any(|one| one.fault == OperatorAct::Downgrade.into());
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
@@ -25,30 +32,62 @@ pub(super) async fn ask(run: &RunContext, client: &Client) {
             return;
         }
         let member = drawn(run.plan.members, &mut stream);
-        let (wrong, code, text) = WRONG[stream.below(WRONG.len() as u64) as usize];
-        if downgrades && wrong.fits_a_downgrade() {
-            continue;
-        }
-        let answer = client.ask_wrong(member, wrong, run.plan.traffic.deadline_ns).await;
-        let Some(is_right) = is_refused(&answer, code, text) else { continue };
-        run.looked(RULE);
-        if !is_right {
-            let told = answer.map_or_else(
-                |status| format!("{:?}: {}", status.code(), status.message()),
-                |()| "OK".to_owned(),
-            );
-            run.broken(RULE, format!("{member} answers {told:?}, and not \"{code:?}: {text}\""));
-        }
+        let unfit = match stream.below(5) {
+            0 => one_of(&UNFIT, &mut stream),
+            1 => Unfit::Unbuilt(one_of(&UNBUILT, &mut stream)),
+            _ => {
+                let (wrong, code, text) = one_of(&WRONG, &mut stream);
+                if !(downgrades && wrong.fits_a_downgrade()) {
+                    let answer = client.ask_wrong(member, wrong, deadline_ns).await;
+                    judge(run, member, answer, (code, text));
+                }
+                continue;
+            }
+        };
+        judge(run, member, client.ask_unfit(member, unfit, deadline_ns).await, unfit.refusal());
     }
+}
+
+/// Begins a request, and says no more for as long as the traffic lasts.
+async fn never_finish(run: &RunContext, client: &Client) {
+    let member = drawn(run.plan.members, &mut run.environment.streams.open("slow-request", 0, 0));
+    // By then the member listens.
+    client.pause(run.plan.duration_ns / 10).await;
+    let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());
+    let answer = client.ask_unfit(member, Unfit::Endless, left_ns).await;
+    judge(run, member, answer, Unfit::Endless.refusal());
+}
+
+fn one_of<T: Copy>(all: &[T], stream: &mut Stream) -> T {
+    all[stream.below(all.len() as u64) as usize]
+}
+
+fn judge(run: &RunContext, member: Member, answer: Result<(), Status>, (code, text): Refusal) {
+    let Some(is_right) = is_refused(&answer, code, text) else { return };
+    run.looked(RULE);
+    if !is_right {
+        let told = answer.map_or_else(
+            |status| format!("{:?}: {}", status.code(), status.message()),
+            |()| "OK".to_owned(),
+        );
+        run.broken(RULE, format!("{member} answers {told:?}, and not \"{code:?}: {text}\""));
+    }
+}
+
+/// Whether a code speaks of the request itself. Faults and load bring about only the others.
+pub(super) fn is_verdict(code: Code) -> bool {
+    [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented]
+        .contains(&code)
 }
 
 /// Whether an answer is this refusal. Nothing for an error that faults and load can bring about.
 fn is_refused(answer: &Result<(), Status>, code: Code, text: &str) -> Option<bool> {
     let Err(status) = answer else { return Some(false) };
-    let verdicts =
-        [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented];
-    (status.message() == text || verdicts.contains(&status.code()))
-        .then(|| (status.code(), status.message()) == (code, text))
+    let has_text = match text.strip_suffix('…') {
+        Some(beginning) => status.message().starts_with(beginning),
+        None => status.message() == text,
+    };
+    (has_text || is_verdict(status.code())).then(|| has_text && status.code() == code)
 }
 
 #[cfg(test)]
@@ -63,5 +102,13 @@ mod tests {
         assert_eq!(judged(Err(Status::not_found("no such service"))), Some(false));
         assert_eq!(judged(Ok(())), Some(false));
         assert_eq!(judged(Err(Status::unavailable("etcdserver: no leader"))), None);
+    }
+
+    #[test]
+    fn a_text_with_values_is_known_by_its_beginning() {
+        let judged = |answer| is_refused(&Err(answer), Code::Unimplemented, "unknown method …");
+        assert_eq!(judged(Status::unimplemented("unknown method RoleGet")), Some(true));
+        assert_eq!(judged(Status::internal("unknown method RoleGet")), Some(false));
+        assert_eq!(judged(Status::unimplemented("unknown service")), Some(false));
     }
 }

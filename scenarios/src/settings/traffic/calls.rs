@@ -24,10 +24,11 @@ pub struct Calls<T: Value = u64> {
     pub hurried_permille: T::Number,
     /// Chance in 1000 that a client drops a call while it is in flight.
     pub abandoned_permille: T::Number,
-    /// Questions in a second that are no operations: MemberList, Status, HashKV, health; 0 for none.
+    /// Questions in a second that are no operations: MemberList, Status, HashKV, health, reflection, reads as JSON
+    /// and with gzip; 0 for none.
     pub questions: T::Number,
     /// Requests in a second that no member may serve, and that a history has no words for: an undefined sort order, a
-    /// malformed peer URL, a login. Each must get its own refusal; 0 for none.
+    /// malformed peer URL, a login, broken gzip or JSON. Each must get its own refusal; 0 for none.
     pub wrong_questions: T::Number,
     /// Chance in 1000 that a client only reads. One that writes soon waits at a member that cannot
     /// commit, and never hears what such a member answers to reads.

@@ -1,10 +1,10 @@
 //! What a whole sweep did not reach: guarantees that looked at nothing, refusals and answers that no
-//! client met, probes that no member passed.
+//! client met, probes that no member passed, methods that nobody called.
 
 use std::collections::BTreeMap;
 
 use mettle_checker::history::REFUSALS;
-use mettle_server::api::Refusal;
+use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
@@ -33,7 +33,7 @@ pub(super) const EVERYTHING: &str = "swarm/everything";
 /// After so many runs of it, a sweep that misses something is unknown.
 const DEMANDED_FROM: u64 = 200;
 
-/// After so many runs every rule must have had a case. The rarest has one in about 450 runs.
+/// After so many runs every rule must have had a case, and every method a call. The rarest rule has one in about 450 runs.
 const RULES_DEMANDED_FROM: u64 = 3000;
 
 /// The probe of a snapshot that has more than one chunk.
@@ -50,6 +50,8 @@ pub(super) struct Unreached {
     answers: Vec<String>,
     /// Probes, the text of each refusal of the server among them.
     probes: Vec<String>,
+    /// Methods of gRPC that no member was asked for.
+    methods: Vec<String>,
     /// Those of all these that a long sweep has to reach, in words.
     demanded: Vec<String>,
 }
@@ -70,22 +72,23 @@ impl Unreached {
             .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))
             .map(refusal);
         let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
-        let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
-        let names = NAMES.iter().chain(&texts).filter(|name| !has(probes, name));
+        let missed = |name: &str| (!has(probes, name)).then(|| name.to_owned());
         Unreached {
             demanded: demanded(&guarantees, probes, seen),
             guarantees,
             rules: rules.filter(|name| !has(examined, name)).collect(),
             answers: answers.filter(|name| !has(seen, name)).collect(),
-            probes: names.map(|name| (*name).to_owned()).collect(),
+            probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
+            methods: method_probes().filter_map(missed).collect(),
         }
     }
 
     /// What had to occur in a sweep with so many runs of [`EVERYTHING`], and did not.
     pub(super) fn missing(self, runs: u64) -> Vec<String> {
         let demanded = self.demanded.into_iter().filter(|_| runs >= DEMANDED_FROM);
-        let rules = self.rules.into_iter().filter(|_| runs >= RULES_DEMANDED_FROM);
-        demanded.chain(rules.map(|name| format!("a case for the rule {name}"))).collect()
+        let rules = self.rules.into_iter().map(|name| format!("a case for the rule {name}"));
+        let calls = self.methods.into_iter().map(|path| format!("a call of {path}"));
+        demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
     /// As lines, of what there is. After few runs much is left, and its names say little.
@@ -95,6 +98,7 @@ impl Unreached {
             ("rules without a case", &self.rules),
             ("answers that no client met", &self.answers),
             ("probes never reached", &self.probes),
+            ("methods never called", &self.methods),
         ];
         let some = all.into_iter().filter(|(_, names)| !names.is_empty());
         if runs < NAMED_FROM {
@@ -152,14 +156,20 @@ mod tests {
             "a case for the guarantee lease",
         ];
         assert_eq!(unreached.missing(200), all);
-        let probes = counts(&[(CHUNKED, 1)]);
+        let mut probes = counts(&[(CHUNKED, 1)]);
         let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
         assert!(Unreached::of(&probes, &none, &seen).missing(2999).is_empty());
         let mut cases: BTreeMap<String, u64> =
             rule_names::all().map(|rule| (rule_names::checker(rule), 1)).collect();
         cases.remove("observe.logs_are_cut");
+        probes.extend(method_probes().map(|path| (path.to_owned(), 1)));
+        probes.remove("/etcdserverpb.Maintenance/Hash");
         let missing = Unreached::of(&probes, &cases, &seen).missing(3000);
-        assert_eq!(missing, ["a case for the rule observe.logs_are_cut"]);
+        let both = [
+            "a case for the rule observe.logs_are_cut",
+            "a call of /etcdserverpb.Maintenance/Hash",
+        ];
+        assert_eq!(missing, both);
     }
 
     #[test]
@@ -174,11 +184,11 @@ mod tests {
         let seen = counts(&[("watch fragment", 1), ("refused etcdserver: key is not provided", 1)]);
         let unreached = Unreached::of(&probes, &examined, &seen);
         assert_eq!(unreached.guarantees, ["lease"]);
-        assert_eq!(unreached.probes.len(), NAMES.len() + Refusal::ALL.len() - 1);
+        assert_eq!(unreached.probes.len(), NAMES.len() + refusal_probes().count() - 1);
         let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
-        assert_eq!((few.len(), many.len()), (1, 4));
+        assert_eq!((few.len(), many.len()), (1, 5));
         assert!(few[0].starts_with("guarantees that looked at nothing: 1, rules"), "{few:?}");
         assert!(many[0].starts_with("guarantees that looked at nothing (1): lease"), "{many:?}");
     }

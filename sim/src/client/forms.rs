@@ -1,0 +1,96 @@
+//! Sound questions in forms that the traffic does not use: as JSON, with gzip, to the services Auth and Reflection.
+
+use std::io::Read as _;
+use std::time::Duration;
+
+use flate2::read::GzDecoder;
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_platform::transport::PREFIX_BYTES;
+use prost::Message;
+use tonic::Status;
+use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
+use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
+use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
+
+use super::raw::{JSON_RANGE, RANGE, grpc, gzip, json, message};
+use super::{Client, timed};
+use crate::member::Member;
+
+/// The method of reflection, in both its versions. They have the same messages.
+pub const REFLECTION: [&str; 2] = [
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+];
+
+/// A linearizable question whose answer names the store's revision.
+#[derive(Clone, Copy, Debug)]
+pub enum Form {
+    /// A range through the gateway.
+    Json,
+    /// A range that is compressed, as is its answer.
+    Gzip,
+    /// Whether anybody has to log in.
+    AuthStatus,
+}
+
+impl Client {
+    /// The revision that a member tells. Nothing when its answer has another form than the question asks for.
+    pub async fn revision_in(
+        &self,
+        form: Form,
+        at: Member,
+        deadline_ns: u64,
+    ) -> Result<Option<i64>, Status> {
+        Ok(match form {
+            Form::Json => {
+                let asked = json(JSON_RANGE, r#"{"key":"Zm9ybQ=="}"#.to_owned());
+                revision_in_json(&self.raw(at, asked, deadline_ns).await?)
+            }
+            Form::Gzip => {
+                let range = pb::RangeRequest { key: "form".into(), ..Default::default() };
+                let packed = gzip(&range.encode_to_vec());
+                let asked = grpc(RANGE, Some("gzip"), message(true, packed.len(), &packed));
+                revision_in_gzip(&self.raw(at, asked, deadline_ns).await?)
+            }
+            Form::AuthStatus => {
+                let asked = timed(pb::AuthStatusRequest {}, Duration::from_nanos(deadline_ns));
+                let told = AuthClient::new(self.channel(at)).auth_status(asked).await?.into_inner();
+                told.header.filter(|_| !told.enabled).map(|header| header.revision)
+            }
+        })
+    }
+
+    /// The services that a member lists at a path of [`REFLECTION`]. None when it answers something else.
+    pub async fn services(
+        &self,
+        path: &str,
+        at: Member,
+        deadline_ns: u64,
+    ) -> Result<Vec<String>, Status> {
+        let message_request = Some(MessageRequest::ListServices(String::new()));
+        let asked = ServerReflectionRequest { host: String::new(), message_request };
+        let asked = asked.encode_to_vec();
+        let asked = grpc(path, None, message(false, asked.len(), &asked));
+        let told = self.raw(at, asked, deadline_ns).await?;
+        let told = ServerReflectionResponse::decode(told.get(PREFIX_BYTES..).unwrap_or_default());
+        Ok(match told.ok().and_then(|told| told.message_response) {
+            Some(MessageResponse::ListServicesResponse(listed)) => {
+                listed.service.into_iter().map(|service| service.name).collect()
+            }
+            _ => Vec::new(),
+        })
+    }
+}
+
+/// A number of 64 bits is a string there.
+fn revision_in_json(answer: &[u8]) -> Option<i64> {
+    let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;
+    answer["header"]["revision"].as_str()?.parse().ok()
+}
+
+fn revision_in_gzip(answer: &[u8]) -> Option<i64> {
+    let mut plain = Vec::new();
+    GzDecoder::new(answer.get(PREFIX_BYTES..)?).read_to_end(&mut plain).ok()?;
+    Some(pb::RangeResponse::decode(&plain[..]).ok()?.header?.revision)
+}

@@ -1,0 +1,97 @@
+//! Requests that are put together byte by byte, where a generated client would not write them so.
+
+use std::convert::Infallible;
+use std::io::Write as _;
+use std::time::Duration;
+
+use bytes::{BufMut as _, Bytes};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures_util::stream::{self, StreamExt as _};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Request};
+use http_body::Frame;
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use mettle_platform::timeout;
+use tonic::body::Body;
+use tonic::codegen::Service as _;
+use tonic::{Code, Status};
+
+use super::Client;
+use crate::member::Member;
+
+/// Where gRPC has Range.
+pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+/// Where the gateway has Range.
+pub(super) const JSON_RANGE: &str = "/v3/kv/range";
+
+/// A call of gRPC. Without an `encoding` its messages are plain.
+pub(super) fn grpc(path: &str, encoding: Option<&str>, body: Body) -> Request<Body> {
+    let mut request = Request::post(path).header(CONTENT_TYPE, "application/grpc");
+    if let Some(encoding) = encoding {
+        request = request.header("grpc-encoding", encoding);
+    }
+    request.body(body).expect("path and headers are well formed")
+}
+
+/// A request to the gateway.
+pub(super) fn json(path: &str, text: String) -> Request<Body> {
+    Request::post(path).body(Body::new(text)).expect("the path is well formed")
+}
+
+/// A body of one message, whose prefix tells of `told_bytes`.
+pub(super) fn message(is_compressed: bool, told_bytes: usize, bytes: &[u8]) -> Body {
+    let mut framed = vec![u8::from(is_compressed)];
+    framed.put_u32(told_bytes as u32);
+    framed.extend_from_slice(bytes);
+    Body::new(Full::new(Bytes::from(framed)))
+}
+
+/// A body that begins a message, and never goes on.
+pub(super) fn endless() -> Body {
+    let first = Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0])));
+    Body::new(StreamBody::new(stream::iter([first]).chain(stream::pending())))
+}
+
+pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(plain).and_then(|()| encoder.finish()).expect("the buffer grows")
+}
+
+impl Client {
+    /// Sends a request. Answers the whole body, or the refusal, be it of gRPC or of the gateway.
+    pub(super) async fn raw(
+        &self,
+        at: Member,
+        request: Request<Body>,
+        deadline_ns: u64,
+    ) -> Result<Bytes, Status> {
+        let asking = Box::pin(async {
+            let (head, body) = self.channel(at).call(request).await?.into_parts();
+            unrefused(&head.headers)?;
+            let body = body.collect().await?;
+            body.trailers().map_or(Ok(()), unrefused)?;
+            let body = body.to_bytes();
+            if head.status.is_success() { Ok(body) } else { Err(refusal_in_json(&body)) }
+        });
+        let told = timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), asking).await;
+        told.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer came")))
+    }
+}
+
+fn unrefused(headers: &HeaderMap) -> Result<(), Status> {
+    Status::from_header_map(headers).filter(|status| status.code() != Code::Ok).map_or(Ok(()), Err)
+}
+
+/// A page that is no refusal of the gateway becomes `NotFound` with the page's text: no fault brings that code about.
+fn refusal_in_json(page: &[u8]) -> Status {
+    #[derive(serde::Deserialize)]
+    struct Refusal {
+        code: i32,
+        message: String,
+    }
+    match serde_json::from_slice(page) {
+        Ok(Refusal { code, message }) => Status::new(code.into(), message),
+        Err(_) => Status::not_found(String::from_utf8_lossy(page)),
+    }
+}

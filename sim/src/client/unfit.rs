@@ -1,0 +1,117 @@
+//! Bytes that are no call which a member could serve, each with the refusal that they must get.
+//!
+//! # Source
+//! grpc-go `server.go` and `rpc_util.go`. The words for a cut message, for JSON, for reflection and for a slow request are
+//! the server's own.
+
+use std::sync::LazyLock;
+
+use tonic::{Code, Status};
+
+use super::Client;
+use super::raw::{JSON_RANGE, RANGE, endless, grpc, gzip, json, message};
+use super::wrong::Refusal;
+use crate::member::Member;
+
+const MIB: usize = 1 << 20;
+
+/// What is wrong with the bytes.
+#[derive(Clone, Copy, Debug)]
+pub enum Unfit {
+    Service,
+    Encoding,
+    CutMessage,
+    NoGzip,
+    Inflated,
+    LongMessage,
+    LongJson,
+    NoJson,
+    EmptyReflection,
+    /// A method of [`UNBUILT`].
+    Unbuilt(&'static str),
+    /// The request never ends.
+    Endless,
+}
+
+/// All that are refused at once, but for the methods of [`UNBUILT`].
+pub const UNFIT: [Unfit; 9] = [
+    Unfit::Service,
+    Unfit::Encoding,
+    Unfit::CutMessage,
+    Unfit::NoGzip,
+    Unfit::Inflated,
+    Unfit::LongMessage,
+    Unfit::LongJson,
+    Unfit::NoJson,
+    Unfit::EmptyReflection,
+];
+
+/// The methods for users and roles.
+pub const UNBUILT: [&str; 15] = [
+    "AuthEnable",
+    "AuthDisable",
+    "UserAdd",
+    "UserGet",
+    "UserList",
+    "UserDelete",
+    "UserChangePassword",
+    "UserGrantRole",
+    "UserRevokeRole",
+    "RoleAdd",
+    "RoleGet",
+    "RoleList",
+    "RoleDelete",
+    "RoleGrantPermission",
+    "RoleRevokePermission",
+];
+
+impl Unfit {
+    /// What a member answers.
+    pub fn refusal(self) -> Refusal {
+        use Code::{DeadlineExceeded, Internal, InvalidArgument, ResourceExhausted, Unimplemented};
+        match self {
+            Unfit::Service => (Unimplemented, "unknown service nobody.Knows"),
+            Unfit::Encoding => {
+                (Unimplemented, "grpc: Decompressor is not installed for grpc-encoding \"snappy\"")
+            }
+            Unfit::CutMessage => (Internal, "grpc: the stream ends inside a message"),
+            Unfit::NoGzip => (Internal, "grpc: failed to decompress the received message: …"),
+            Unfit::Inflated => {
+                (ResourceExhausted, "grpc: received message after decompression larger than max (…")
+            }
+            Unfit::LongMessage => (ResourceExhausted, "grpc: received message larger than max (…"),
+            Unfit::LongJson => (ResourceExhausted, "the request is larger than …"),
+            Unfit::NoJson => (InvalidArgument, "expected value …"),
+            Unfit::EmptyReflection => (InvalidArgument, "the request asks nothing…"),
+            Unfit::Unbuilt(_) => (Unimplemented, "unknown method …"),
+            Unfit::Endless => (DeadlineExceeded, "the request came too slowly…"),
+        }
+    }
+}
+
+impl Client {
+    /// Sends unfit bytes. `Ok` when the member has served them.
+    pub async fn ask_unfit(
+        &self,
+        at: Member,
+        unfit: Unfit,
+        deadline_ns: u64,
+    ) -> Result<(), Status> {
+        static ZEROS: LazyLock<Vec<u8>> = LazyLock::new(|| gzip(&vec![0; MIB / 4]).repeat(16));
+        let empty = || message(false, 0, &[]);
+        let request = match unfit {
+            Unfit::Service => grpc("/nobody.Knows/This", None, empty()),
+            Unfit::Encoding => grpc(RANGE, Some("snappy"), empty()),
+            Unfit::CutMessage => grpc(RANGE, Some("gzip"), message(true, 9, b"cut")),
+            Unfit::NoGzip => grpc(RANGE, Some("gzip"), message(true, 12, b"is not gzip!")),
+            Unfit::Inflated => grpc(RANGE, Some("gzip"), message(true, ZEROS.len(), &ZEROS)),
+            Unfit::LongMessage => grpc(RANGE, None, message(false, 1000 * MIB, &[])),
+            Unfit::LongJson => json(JSON_RANGE, " ".repeat(4 * MIB + 1)),
+            Unfit::NoJson => json(JSON_RANGE, "{\"key\":}".to_owned()),
+            Unfit::EmptyReflection => grpc(super::forms::REFLECTION[0], None, empty()),
+            Unfit::Unbuilt(method) => grpc(&format!("/etcdserverpb.Auth/{method}"), None, empty()),
+            Unfit::Endless => grpc(RANGE, None, endless()),
+        };
+        self.raw(at, request, deadline_ns).await.map(drop)
+    }
+}
