@@ -125,11 +125,6 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     // Security.
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
-    switch(
-        "peer-skip-client-san-verification",
-        "true",
-        Warn("addresses of peers are not held against names"),
-    ),
     value("self-signed-cert-validity", "1", Warn("certificates that are made up do not run out")),
     value("auth-token", "simple", NO_AUTH),
     value("auth-token-ttl", "300", NO_AUTH),

@@ -78,6 +78,10 @@ pub(super) struct SecurityFlags {
     #[arg(long, env = "ETCD_PEER_CERT_ALLOWED_HOSTNAME", value_delimiter = ',')]
     #[arg(value_name = "NAMES")]
     peer_cert_allowed_hostname: Vec<String>,
+    /// Take a peer's certificate from any address, also from one that the certificate does not name
+    #[arg(long, env = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", action = ArgAction::Set)]
+    #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    peer_skip_client_san_verification: bool,
     /// Ciphers of TLS 1.2, as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 [default: all that are safe]
     #[arg(long, env = "ETCD_CIPHER_SUITES", value_delimiter = ',', value_name = "NAMES")]
     cipher_suites: Vec<String>,
@@ -178,7 +182,7 @@ impl Side<'_> {
             (None, _) => return missing(self.names[0], ""),
             (_, None) => return missing(self.names[1], ""),
         };
-        let Guests { trusted_ca, revoked, hosts, common_names } = &self.guests;
+        let Guests { trusted_ca, revoked, hosts, common_names, .. } = &self.guests;
         let asks = revoked.is_some() || !hosts.is_empty() || !common_names.is_empty();
         if (self.must_verify || asks) && trusted_ca.is_none() {
             return missing(self.trusted_ca, ", to verify certificates");
@@ -206,6 +210,7 @@ impl Flags {
                 revoked: flags.client_crl_file.clone(),
                 hosts: given(&flags.client_cert_allowed_hostname),
                 common_names: given(&flags.client_cert_allowed_cn),
+                checks_origin: false,
             },
             trusted_ca: "trusted-ca-file",
             dialect: dialect.clone(),
@@ -222,6 +227,7 @@ impl Flags {
                 revoked: flags.peer_crl_file.clone(),
                 hosts: given(&flags.peer_cert_allowed_hostname),
                 common_names: given(&flags.peer_cert_allowed_cn),
+                checks_origin: !flags.peer_skip_client_san_verification,
             },
             trusted_ca: "peer-trusted-ca-file",
             dialect,

@@ -168,7 +168,7 @@ impl Listener for RealListener {
                     let Some(entrance) = entrance else {
                         return Ok((Box::new(stream) as _, file.stands));
                     };
-                    let opened = Box::pin(entrance.greet(stream, file.stands));
+                    let opened = Box::pin(entrance.without_addresses().greet(stream, file.stands));
                     Ok((Box::new(Lazy::Handshake(opened)) as _, file.stands))
                 }
             }

@@ -8,6 +8,7 @@ mod entrance;
 mod files;
 mod guests;
 mod lazy;
+mod origin;
 mod revoked;
 #[cfg(test)]
 mod tests;
@@ -87,7 +88,8 @@ impl Tls {
         let Security { listens, plain, connects, peers } = security;
         let listens = listens.into_iter().map(|(addr, own)| {
             let takes_plain = plain.contains(&addr);
-            Ok((addr, Entrance { acceptor: acceptor(&own)?, whose: own.whose, takes_plain }))
+            let (whose, checks_origin) = (own.whose, own.guests.checks_origin);
+            Ok((addr, Entrance { acceptor: acceptor(&own)?, whose, takes_plain, checks_origin }))
         });
         let connects = connects.into_iter().map(|(addr, (name, own))| {
             let name = ServerName::try_from(name).map_err(io::Error::other)?;

@@ -29,6 +29,7 @@ mod size;
 mod slow_clients;
 mod sockets;
 mod tls;
+mod tls_origins;
 mod tls_setups;
 
 pub(crate) use cluster::wait_until;

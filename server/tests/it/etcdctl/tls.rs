@@ -17,7 +17,7 @@ pub(super) fn certify(dir: &Path, name: &str, authority: &Issuer<'_, KeyPair>) {
 }
 
 /// The same for another host. The serial number is the length of the certificate's name.
-fn certify_for(dir: &Path, name: &str, host: &str, authority: &Issuer<'_, KeyPair>) {
+pub(super) fn certify_for(dir: &Path, name: &str, host: &str, authority: &Issuer<'_, KeyPair>) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
     params.serial_number = Some(SerialNumber::from(name.len() as u64));

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
+use super::origin::{self, Resolver};
 use crate::Stream;
 
 /// The first byte of a handshake.
@@ -22,6 +23,8 @@ pub(in crate::real) struct Entrance {
     pub(super) whose: &'static str,
     /// Whether connections in the clear are taken as well.
     pub(super) takes_plain: bool,
+    /// Whether a certificate has to be for the address from which it is shown.
+    pub(super) checks_origin: bool,
 }
 
 impl Entrance {
@@ -34,7 +37,12 @@ impl Entrance {
         Ok(first != [HANDSHAKE])
     }
 
-    /// Makes the handshake.
+    /// The same entrance for a socket file: nobody has an address there.
+    pub(in crate::real) fn without_addresses(self) -> Entrance {
+        Entrance { checks_origin: false, ..self }
+    }
+
+    /// Makes the handshake, and looks where the certificate comes from.
     ///
     /// # Source
     /// etcd `embed/config_logging.go`: what is logged of a connection that is refused, for whoever watches the log.
@@ -43,7 +51,15 @@ impl Entrance {
         stream: impl Stream + 'static,
         from: SocketAddr,
     ) -> io::Result<Box<dyn Stream>> {
-        match self.acceptor.accept(stream).await {
+        let admitted = async {
+            let stream = self.acceptor.accept(stream).await?;
+            let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+            if let Some(certificate) = shown.filter(|_| self.checks_origin) {
+                origin::check(certificate, from.ip(), Resolver::SYSTEM).await?;
+            }
+            io::Result::Ok(stream)
+        };
+        match admitted.await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => {
                 tracing::warn!(remote_addr = %from, %error, "rejected connection on {} endpoint", self.whose);

@@ -30,6 +30,8 @@ pub struct Guests {
     pub hosts: Vec<String>,
     /// Common names of which a certificate has one; all names do when the list is empty.
     pub common_names: Vec<String>,
+    /// Whether a certificate has to be for the address from which it is shown.
+    pub checks_origin: bool,
 }
 
 impl Guests {

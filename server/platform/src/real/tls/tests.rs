@@ -28,8 +28,12 @@ fn authority(to: &Path) -> Issuer<'static, KeyPair> {
 
 /// Writes a certificate of the authority with its key.
 fn certify(files: &Files, authority: &Issuer<'_, KeyPair>) {
+    certify_for(files, HOST, authority);
+}
+
+fn certify_for(files: &Files, host: &str, authority: &Issuer<'_, KeyPair>) {
     let key = KeyPair::generate().unwrap();
-    let mut params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
+    let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
     params.serial_number = Some(SERIAL.into());
     write(&files.certificate, &params.signed_by(&key, authority).unwrap().pem());
     write(&files.key, &key.serialize_pem());
@@ -90,7 +94,7 @@ impl Peers {
                 whose: "peer",
                 certificate: Some(files.clone()),
                 abroad: None,
-                guests: Guests { trusted_ca, revoked, ..Guests::default() },
+                guests: Guests { trusted_ca, revoked, checks_origin: true, ..Guests::default() },
                 dialect: dialect.clone(),
             }
         };
@@ -127,6 +131,19 @@ async fn both_sides_show_a_renewed_certificate() {
         certify(files, &peers.trusted);
         assert!(peers.can_talk().await, "{files:?}");
     }
+    std::fs::remove_dir_all(peers.dir).unwrap();
+}
+
+#[tokio::test]
+async fn the_certificate_of_another_address_passes_at_a_socket_file_alone() {
+    let peers = Peers::start("origin", Dialect::default()).await;
+    certify_for(&peers.connects, "127.0.0.9", &peers.trusted);
+    assert!(!peers.can_talk().await);
+    peers.net.named(peers.addr, &format!("unixs://{}", peers.dir.join("socket").display()));
+    let mut listener = peers.net.listen(peers.addr).await.unwrap();
+    let greeted = async { listener.accept().await.unwrap().0.write_all(b"!").await };
+    let (greeted, can_talk) = tokio::join!(greeted, peers.can_talk());
+    assert!(can_talk, "{greeted:?}");
     std::fs::remove_dir_all(peers.dir).unwrap();
 }
 
