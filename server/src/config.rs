@@ -15,6 +15,8 @@ pub struct Config {
     pub name: String,
     /// Where clients connect to.
     pub listen_client: Vec<SocketAddr>,
+    /// Where clients connect to without gRPC. With any of these, `listen_client` is for gRPC alone.
+    pub listen_client_http: Vec<SocketAddr>,
     /// Where peers connect to.
     pub listen_peer: Vec<SocketAddr>,
     /// Where health and metrics are served beside the clients' addresses.
@@ -111,6 +113,11 @@ pub enum ConfigError {
 }
 
 impl Config {
+    /// How many addresses share the connections of clients.
+    pub fn addresses_for_clients(&self) -> usize {
+        self.listen_client.len() + self.listen_client_http.len() + self.listen_metrics.len()
+    }
+
     /// Checks what can be checked without touching the world.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let names = |members: &[InitialMember]| {

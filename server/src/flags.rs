@@ -55,7 +55,7 @@ pub struct Flags {
     #[arg(long, env = "ETCD_LISTEN_CLIENT_URLS", value_delimiter = ',', value_name = "URL,…")]
     #[arg(default_value = "http://localhost:2379")]
     listen_client_urls: Vec<String>,
-    /// More addresses for clients, meant for those that speak JSON
+    /// Where JSON, health and metrics are served; --listen-client-urls then serve gRPC alone
     #[arg(long, env = "ETCD_LISTEN_CLIENT_HTTP_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_client_http_urls: Vec<String>,
     /// Streams that a client has at once on one connection, and requests of JSON at once on one address; 0 for any

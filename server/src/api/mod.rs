@@ -30,6 +30,7 @@ mod lease;
 mod long_answer;
 mod maintenance;
 mod metrics;
+mod only;
 mod pages;
 mod range_stream;
 mod reflection;
@@ -64,6 +65,7 @@ use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc
 
 pub use calls::{Calls, Counted};
 pub use gzip::Gzip;
+pub use only::{Only, Protocol};
 pub use pages::Pages;
 pub use require_leader::RequireLeader;
 pub use short_way::ShortWay;
@@ -182,10 +184,18 @@ pub(crate) async fn unserved(request: Request<axum::body::Body>) -> Response<Bod
     let path = request.uri().path().to_owned();
     if !is_grpc(request.headers()) {
         gateway::drain(request).await;
-        let mut missing = Response::new(Body::new("404 page not found\n".to_owned()));
-        *missing.status_mut() = StatusCode::NOT_FOUND;
-        return missing;
+        return no_page();
     }
-    let service = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    Status::from(Unfit::Service(service.to_owned())).into_http()
+    Status::from(Unfit::Service(service(&path).to_owned())).into_http()
+}
+
+fn no_page() -> Response<Body> {
+    let mut missing = Response::new(Body::new("404 page not found\n".to_owned()));
+    *missing.status_mut() = StatusCode::NOT_FOUND;
+    missing
+}
+
+/// The service that the path of a gRPC call names.
+fn service(path: &str) -> &str {
+    path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }

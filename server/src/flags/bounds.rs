@@ -61,7 +61,7 @@ fn check_ballast(limits: &Limits) -> Result<(), FlagError> {
 
 /// Why a value does not go with the other flags, and what to do.
 fn contradiction(flag: &str, value: usize, config: &Config) -> Option<String> {
-    let addresses = config.listen_client.len() + config.listen_metrics.len();
+    let addresses = config.addresses_for_clients();
     if flag == "bound-client-connections" && value < addresses {
         return Some(format!(
             "an address for clients or metrics would take no connection; give at least {addresses}"

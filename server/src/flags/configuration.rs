@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::addresses::{addresses, in_url};
+use super::addresses::{address, addresses, in_url};
 use super::go_time::time;
 use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
 use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
@@ -30,9 +30,11 @@ impl Flags {
     pub fn config(&self) -> Result<Config, FlagError> {
         let initial_cluster = members(&self.cluster())?;
         self.check_own_urls(&initial_cluster)?;
+        let listen_client = addresses("listen-client-urls", &self.listen_client_urls)?;
         let mut config = Config {
             name: self.name.clone(),
-            listen_client: self.client_addresses()?,
+            listen_client_http: self.http_addresses(&listen_client)?,
+            listen_client,
             listen_peer: addresses("listen-peer-urls", &self.listen_peer_urls)?,
             listen_metrics: addresses("listen-metrics-urls", &self.listen_metrics_urls)?,
             advertise_client_urls: self.advertised()?.to_vec(),
@@ -71,10 +73,18 @@ impl Flags {
         Ok(config)
     }
 
-    fn client_addresses(&self) -> Result<Vec<SocketAddr>, FlagError> {
-        let mut all = addresses("listen-client-urls", &self.listen_client_urls)?;
-        all.extend(addresses("listen-client-http-urls", &self.listen_client_http_urls)?);
-        Ok(all)
+    /// # Source
+    /// etcd `embed/etcd.go`, `configureClientListeners`: no address stands in both flags.
+    fn http_addresses(&self, for_grpc: &[SocketAddr]) -> Result<Vec<SocketAddr>, FlagError> {
+        let flag = "listen-client-http-urls";
+        for url in &self.listen_client_http_urls {
+            if for_grpc.contains(&address(flag, url)?) {
+                let why = "--listen-client-urls has this address too; give HTTP another one, or leave this \
+                           flag out to serve both there";
+                return Err(FlagError { flag, value: url.clone(), why: why.to_owned() });
+            }
+        }
+        addresses(flag, &self.listen_client_http_urls)
     }
 
     /// The addresses that stand for socket files to listen on, each with its URL.

@@ -7,15 +7,18 @@ use mettle_api::peer::peer_server::PeerServer;
 use tonic::service::Routes;
 
 use super::ok;
-use crate::api::{self, Pages};
+use crate::api::{self, Pages, Protocol};
 use crate::config::Config;
 use crate::node::{Entrance, Fatal, Tasks};
 use crate::peer::PeerService;
 use crate::platform::{Listener, Platform};
 use crate::transport::{Settings, SlowClients, serve};
 
+/// A listener, and its one protocol if it does not serve both.
+pub(super) type ForClients = (Box<dyn Listener>, Option<Protocol>);
+
 pub(super) struct Listeners {
-    pub(super) client: Vec<Box<dyn Listener>>,
+    pub(super) client: Vec<ForClients>,
     /// These addresses are served already.
     pub(super) metrics: Vec<Pages>,
     pub(super) peer: Vec<Box<dyn Listener>>,
@@ -27,7 +30,11 @@ impl Listeners {
         platform: &Platform,
         tasks: &Tasks,
     ) -> Result<Listeners, Fatal> {
-        let client = bind_all(platform, &config.listen_client, "client").await?;
+        let usual = bind_all(platform, &config.listen_client, "client").await?;
+        let http = bind_all(platform, &config.listen_client_http, "client").await?;
+        let only = (!http.is_empty()).then_some(Protocol::Grpc);
+        let mut client: Vec<_> = usual.into_iter().map(|listener| (listener, only)).collect();
+        client.extend(http.into_iter().map(|listener| (listener, Some(Protocol::Http))));
         let peer = bind_all(platform, &config.listen_peer, "peer").await?;
         let mut metrics = Vec::new();
         for listener in bind_all(platform, &config.listen_metrics, "metrics").await? {
@@ -45,7 +52,7 @@ pub(super) fn client_settings(config: &Config) -> Settings {
     let limits = &config.limits;
     let patience = Duration::from_secs(limits.slow_client_seconds as u64);
     let slow = SlowClients { patience, streams: api::STREAMS };
-    let addresses = config.listen_client.len() + config.listen_metrics.len();
+    let addresses = config.addresses_for_clients();
     Settings {
         // Each address has its share.
         max_connections: limits.client_connections / addresses.max(1),

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::listeners::client_settings;
+use super::listeners::{ForClients, client_settings};
 use super::opened::Storage;
 use super::{Listening, ok};
-use crate::api::Pages;
+use crate::api::{Only, Pages};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::identity::Identity;
@@ -23,7 +23,7 @@ use crate::node::{
     Findings, Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer,
 };
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
-use crate::platform::{BoxFuture, Listener, Platform, timeout};
+use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::serve;
 use crate::watch::Hub;
 
@@ -124,12 +124,12 @@ impl Running {
         Running { tasks, event_loop, handle }
     }
 
-    pub(super) fn serve_clients(&self, listeners: Vec<Box<dyn Listener>>, metrics: Vec<Pages>) {
+    pub(super) fn serve_clients(&self, listeners: Vec<ForClients>, metrics: Vec<Pages>) {
         let clock = &self.handle.platform().clock;
         let settings = client_settings(self.handle.config());
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
-        for listener in listeners {
-            let routes = crate::api::routes(&self.handle, &calls);
+        for (listener, protocol) in listeners {
+            let routes = Only::new(protocol, crate::api::routes(&self.handle, &calls));
             let served = serve(listener, routes, clock.clone(), settings.clone());
             self.tasks.spawn_lasting("listener for clients", ok(served));
         }

@@ -174,6 +174,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
     Config {
         name: format!("{number}"),
         listen_client: vec![client],
+        listen_client_http: vec![],
         listen_peer: vec![peer],
         listen_metrics: vec![],
         advertise_client_urls: vec![client_url(number, life)],

@@ -21,6 +21,7 @@ mod mixed;
 mod moves;
 mod operator;
 mod pressure;
+mod protocols;
 mod quota;
 mod script;
 mod services;
