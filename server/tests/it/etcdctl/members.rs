@@ -117,6 +117,36 @@ fn members_change_once_they_have_been_connected_for_five_seconds() {
     }
 }
 
+/// The third member never starts, so a fourth voter leaves no quorum. The flag of the member that is asked counts.
+#[test]
+fn without_the_strict_check_a_change_goes_through_that_costs_the_quorum() {
+    if etcdctl_missing() {
+        return;
+    }
+    for program in [Program::Mettled, Program::Etcd] {
+        if program == Program::Etcd && etcd_missing() {
+            return;
+        }
+        let mut cluster = Cluster::start_some(program, 3, 0);
+        cluster.start_member(0);
+        cluster.start_member_with(1, &["--strict-reconfig-check=false"]);
+        cluster.wait_until_serving();
+        let urls = format!("peer-urls={}", cluster.declare_another().1);
+        let add = |asked: usize| {
+            let endpoint = format!("endpoints={}", cluster.client_addr(asked));
+            // With this format etcdctl does not list the members afterwards, which may take a quorum.
+            cluster.etcdctl(&[&endpoint, "write-out=json", "member", "add", "m4", &urls], "")
+        };
+        let refused = add(0);
+        // etcd counts every founder as started, and misses the connection.
+        let why = if program == Program::Etcd { "unhealthy" } else { "not enough started members" };
+        assert!(refused.contains(why), "{program:?}: {refused}");
+        let added = add(1);
+        let (_, members) = added.split_once(r#""members""#).unwrap_or_default();
+        assert_eq!(members.matches("peerURLs").count(), 4, "{program:?}: {added}");
+    }
+}
+
 #[test]
 fn what_the_flags_say_of_the_cluster_counts_at_the_first_start_only() {
     if etcdctl_missing() {
