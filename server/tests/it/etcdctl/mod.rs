@@ -19,6 +19,7 @@ mod logs;
 mod members;
 mod mixed;
 mod moves;
+mod names;
 mod operator;
 mod pressure;
 mod protocols;
