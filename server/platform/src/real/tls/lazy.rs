@@ -12,6 +12,8 @@ pub(in crate::real) enum Lazy<F, S> {
     Handshake(F),
     /// Encrypted.
     Open(S),
+    /// The handshake has failed in this way, and must not be polled again.
+    Failed(io::ErrorKind),
 }
 
 impl<F, S> Lazy<F, S>
@@ -21,11 +23,15 @@ where
 {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut S>>> {
         if let Lazy::Handshake(handshake) = self {
-            *self = Lazy::Open(ready!(Pin::new(handshake).poll(cx))?);
+            let opened = ready!(Pin::new(handshake).poll(cx));
+            *self = Lazy::Open(opened.inspect_err(|error| *self = Lazy::Failed(error.kind()))?);
         }
         match self {
             Lazy::Open(stream) => Poll::Ready(Ok(Pin::new(stream))),
-            Lazy::Handshake(_) => unreachable!("it is open now"),
+            Lazy::Failed(kind) => {
+                Poll::Ready(Err(io::Error::new(*kind, "the handshake has failed")))
+            }
+            Lazy::Handshake(_) => unreachable!("the handshake is over"),
         }
     }
 }
@@ -63,5 +69,23 @@ where
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.get_mut().poll_open(cx))?.poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Empty};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn after_a_failed_handshake_everything_fails() {
+        let refused = async { Err(io::Error::new(io::ErrorKind::InvalidData, "a stranger")) };
+        let mut stream = Lazy::<_, Empty>::Handshake(Box::pin(refused));
+        assert_eq!(stream.read_u8().await.unwrap_err().to_string(), "a stranger");
+        assert_eq!(stream.read_u8().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
+        assert!(stream.write_u8(1).await.is_err());
+        assert!(stream.flush().await.is_err());
+        assert!(stream.shutdown().await.is_err());
     }
 }
