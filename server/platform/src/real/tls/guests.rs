@@ -24,7 +24,7 @@ use super::revoked::Revoked;
 pub struct Guests {
     /// Their certificates are of this authority; without one nobody is asked for a certificate.
     pub trusted_ca: Option<PathBuf>,
-    /// A list of revoked certificates, as PEM or DER. It is read for each connection.
+    /// A list of revoked certificates, as PEM or DER. It is read again when it has changed.
     pub revoked: Option<PathBuf>,
     /// Host names of which a certificate has one; all names do when the list is empty.
     pub hosts: Vec<String>,
@@ -91,7 +91,7 @@ impl ClientCertVerifier for Door {
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.verifier.verify_client_cert(certificate, chain, now)?;
         if let Some(revoked) = &self.revoked {
-            let is_listed = revoked.lists_any(chain.iter().chain([certificate]));
+            let is_listed = revoked.lists_any(chain.iter().chain([certificate]), now);
             if is_listed.map_err(|error| Error::General(error.to_string()))? {
                 return Err(CertificateError::Revoked.into());
             }
