@@ -53,44 +53,32 @@ pub(super) fn system_roots() -> RootCertStore {
     roots
 }
 
-/// What was read from files, and when these were written last. It is read again when they have changed.
-#[derive(Debug)]
-struct Renewed<T>(Mutex<(Option<SystemTime>, T)>);
-
-impl<T: Clone> Renewed<T> {
-    fn new(changed: Option<SystemTime>, read: T) -> Renewed<T> {
-        Renewed(Mutex::new((changed, read)))
-    }
-
-    /// What the files hold now; what they held before, if that cannot be read.
-    fn now(&self, changed: Option<SystemTime>, read: impl FnOnce() -> io::Result<T>) -> T {
-        let mut held = self.0.lock().expect("no holder panics");
-        if changed != held.0 {
-            match read() {
-                Ok(new) => *held = (changed, new),
-                // One of two files may have been replaced so far.
-                Err(error) => tracing::warn!(%error, "changed files of TLS are not used"),
-            }
-        }
-        held.1.clone()
-    }
-}
-
 /// Shows the certificate that lies in the files now.
 #[derive(Debug)]
 pub(super) struct Reloading {
     files: Files,
-    loaded: Renewed<Arc<CertifiedKey>>,
+    /// When the files were written last, and what they held.
+    loaded: Mutex<(Option<SystemTime>, Arc<CertifiedKey>)>,
 }
 
 impl Reloading {
     pub(super) fn new(files: Files) -> io::Result<Reloading> {
-        let loaded = Renewed::new(files.changed(), files.load()?);
+        let loaded = Mutex::new((files.changed(), files.load()?));
         Ok(Reloading { files, loaded })
     }
 
+    /// What the files hold now; what they held before, if that cannot be read.
     fn now(&self) -> Arc<CertifiedKey> {
-        self.loaded.now(self.files.changed(), || self.files.load())
+        let changed = self.files.changed();
+        let mut loaded = self.loaded.lock().expect("no holder panics");
+        if changed != loaded.0 {
+            match self.files.load() {
+                Ok(new) => *loaded = (changed, new),
+                // One of two files may have been replaced so far.
+                Err(error) => tracing::warn!(%error, "changed files of TLS are not used"),
+            }
+        }
+        loaded.1.clone()
     }
 }
 
