@@ -15,6 +15,7 @@ mod configuration;
 mod go_time;
 mod left_out;
 mod own_urls;
+mod secrets;
 #[cfg(not(madsim))]
 mod security;
 

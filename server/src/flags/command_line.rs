@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
 use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
-use super::{FlagError, Flags, bounds, config_file};
+use super::{FlagError, Flags, bounds, config_file, secrets};
 
 /// Names had this prefix before etcd 3.6.
 const EXPERIMENTAL: &str = "experimental-";
@@ -199,12 +199,10 @@ fn look_at(flag: &LeftOut, value: &str) -> Result<Option<String>, FlagError> {
     if value == flag.harmless || value.is_empty() {
         return Ok(None);
     }
-    let value = if flag.name.ends_with("password") { "(hidden)" } else { value };
+    let value = secrets::shown(flag.name, value);
     match flag.otherwise {
         Otherwise::Warn(why) => Ok(Some(format!("--{} {value}: {why}", flag.name))),
-        Otherwise::Refuse(why) => {
-            Err(FlagError { flag: flag.name, value: value.to_owned(), why: why.to_owned() })
-        }
+        Otherwise::Refuse(why) => Err(FlagError { flag: flag.name, value, why: why.to_owned() }),
     }
 }
 

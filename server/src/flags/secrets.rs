@@ -1,0 +1,30 @@
+//! Keeps passwords out of warnings and errors that repeat the value of a flag.
+
+const HIDDEN: &str = "(hidden)";
+
+/// The value of a flag as a log may show it.
+pub(super) fn shown(flag: &str, value: &str) -> String {
+    if flag.ends_with("password") {
+        return HIDDEN.to_owned();
+    }
+    // A proxy may be named without a scheme, and a password may hold any sign.
+    let Some((user, place)) = value.rsplit_once('@') else { return value.to_owned() };
+    let begin = user.find("://").map_or(0, |scheme| scheme + "://".len());
+    match user[begin..].find(':') {
+        Some(colon) => format!("{}:{HIDDEN}@{place}", &user[..begin + colon]),
+        None => value.to_owned(),
+    }
+}
+
+#[test]
+fn no_warning_repeats_a_password() {
+    for (value, said) in [
+        ("http://me:s3cret@proxy:3128", "http://me:(hidden)@proxy:3128"),
+        ("me:s3:c@r/et@proxy", "me:(hidden)@proxy"),
+        ("http://me@proxy:3128", "http://me@proxy:3128"),
+        ("http://proxy:3128", "http://proxy:3128"),
+    ] {
+        let warnings = super::read([format!("--discovery-proxy={value}")], []).unwrap().warnings;
+        assert!(warnings[0].starts_with(&format!("--discovery-proxy {said}: ")), "{warnings:?}");
+    }
+}
