@@ -22,6 +22,7 @@ const TAKEN: &str = "member.etcd";
 /// # Errors
 /// A sentence for a person, with what to do instead.
 pub fn adopt(flags: &Flags) -> Result<String, String> {
+    flags.refuse_discovery()?;
     let directory = flags.data_dir();
     let refused = |why: String| {
         format!(

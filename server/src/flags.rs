@@ -12,6 +12,8 @@ mod checks;
 mod command_line;
 mod config_file;
 mod configuration;
+#[cfg(not(madsim))]
+pub(crate) mod discovery;
 mod go_time;
 mod left_out;
 mod own_urls;
@@ -83,6 +85,9 @@ pub struct Flags {
     /// Keeps clusters with the same URLs apart
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_TOKEN", default_value = "etcd-cluster")]
     initial_cluster_token: String,
+    #[cfg(not(madsim))]
+    #[command(flatten)]
+    discovery: discovery::DiscoveryFlags,
     /// Go on alone with what this member has, when the others are lost for good; for one start
     #[arg(long, env = "ETCD_FORCE_NEW_CLUSTER", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]

@@ -15,6 +15,8 @@ pub mod bolt;
 pub mod command;
 pub mod config;
 pub mod consensus;
+#[cfg(not(madsim))]
+pub mod discovery;
 mod encoding;
 pub mod etcd_file;
 pub mod flags;

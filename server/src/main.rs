@@ -31,7 +31,7 @@ mod real {
     use mettle_server::process::stop::Stop;
     use mettle_server::process::{descriptors, log, memory, runtime};
     use mettle_server::server::Listening;
-    use mettle_server::{server, snapshot_command, wal_dir};
+    use mettle_server::{discovery, server, snapshot_command, wal_dir};
 
     /// A put takes a fifth less of the processor than with glibc's.
     #[global_allocator]
@@ -76,9 +76,8 @@ mod real {
 
     /// Runs the member until it ends. An error is a sentence for a person.
     fn begin(flags: &Flags) -> Result<ExitCode, String> {
-        let mut config = flags.config().map_err(|error| error.to_string())?;
-        config.limits.client_connections =
-            config.limits.client_connections.min(descriptors::for_clients());
+        // Wrong flags leave nothing on the disk.
+        flags.config().map_err(|error| error.to_string())?;
         let data_dir = flags.data_dir();
         if snapshot_command::is_of_etcd(&data_dir) {
             return Ok(take_over(flags));
@@ -88,6 +87,15 @@ mod real {
             return Err(format!("{}: {why}", data_dir.display()));
         }
         let _log_lock = wal_dir::place(&data_dir, flags.wal_dir.as_deref())?;
+        let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
+        let listening =
+            Listening { tell: Arc::new(tell_systemd), patience: flags.wait_cluster_ready_timeout };
+        let Some(flags) = discovery::settle(flags, &stop, &listening)? else {
+            return Ok(ExitCode::SUCCESS);
+        };
+        let mut config = flags.config().map_err(|error| error.to_string())?;
+        config.limits.client_connections =
+            config.limits.client_connections.min(descriptors::for_clients());
         let security = flags.security().map_err(|error| error.to_string())?;
         let syncs = if flags.unsafe_no_fsync {
             tracing::warn!("--unsafe-no-fsync: a power cut will damage the data of this member");
@@ -103,11 +111,8 @@ mod real {
         // Nobody else may use the data directory until the state's file is closed.
         let _lock = platform.disk.clone();
         let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
-        let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(version, name = config.name, data_dir = %data_dir.display(), "starting");
-        let listening =
-            Listening { tell: Arc::new(tell_systemd), patience: flags.wait_cluster_ready_timeout };
         // On a thread of the runtime: from there the event loop is woken without a switch of threads.
         let member = server::run_and_tell(config, platform, stop.clone().wait(), Some(listening));
         let ended = runtime.block_on(runtime.spawn(member)).expect("a panic ends the process");

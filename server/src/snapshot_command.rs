@@ -190,6 +190,7 @@ fn open(path: &str, waived: Waived) -> Result<Reader<Disk>, String> {
 
 /// Begins the member of these flags with what a file holds.
 pub(crate) fn begin_with(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String> {
+    flags.refuse_discovery()?;
     let config = flags.config().map_err(|error| error.to_string())?;
     let identity = config.identity().map_err(|error| error.to_string())?;
     let directory = flags.data_dir();

@@ -199,7 +199,7 @@ fn look_at(flag: &LeftOut, value: &str) -> Result<Option<String>, FlagError> {
     if value == flag.harmless || value.is_empty() {
         return Ok(None);
     }
-    let value = secrets::shown(flag.name, value);
+    let value = secrets::shown(value);
     match flag.otherwise {
         Otherwise::Warn(why) => Ok(Some(format!("--{} {value}: {why}", flag.name))),
         Otherwise::Refuse(why) => Err(FlagError { flag: flag.name, value, why: why.to_owned() }),
@@ -307,9 +307,8 @@ mod tests {
             "--experimental-set-member-localaddr",
             "--backend-bbolt-freelist-type=map",
             "--discovery-fallback=exit",
-            "--discovery-insecure-transport",
-            "--discovery-password",
-            "secret",
+            "--discovery-keepalive-time",
+            "9s",
             "--disable-log-sampling",
             "--name=a",
         ];
@@ -322,7 +321,7 @@ mod tests {
                 "--raft-write-timeout 10s",
                 "--set-member-localaddr true",
                 "--discovery-fallback exit",
-                "--discovery-password (hidden)"
+                "--discovery-keepalive-time 9s"
             ]
         );
     }

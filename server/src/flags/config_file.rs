@@ -3,6 +3,7 @@
 //! # Source
 //! etcd `embed/config.go`, `configYAML`: what the command line and the environment say beside the file does not
 //! count, unknown keys are passed over, and the flags of TLS stand in two tables with names of their own.
+//! So do the flags of v3 discovery, in `discovery-config`.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +17,11 @@ const TABLES: [(&str, &str, &str); 2] = [
 ];
 
 /// The times among the flags that are acted on. In YAML a time may be a number, which counts nanoseconds.
-const TIMES: [&str; 5] = [
+const TIMES: [&str; 7] = [
     "compact-hash-check-time",
     "corrupt-check-time",
+    "discovery-dial-timeout",
+    "discovery-request-timeout",
     "wait-cluster-ready-timeout",
     "warning-unary-request-duration",
     "watch-progress-notify-interval",
@@ -73,13 +76,35 @@ pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
                 let prefix = if name.starts_with("allowed-") { allowed } else { usual };
                 (format!("{prefix}{name}"), value)
             }));
-        } else if let Some(value) = value.text() {
-            let counts =
-                TIMES.iter().any(|time| name.ends_with(time)) && value.parse::<u64>().is_ok();
-            flags.push((name, if counts { value + "ns" } else { value }));
+        } else if name == "discovery-config" {
+            of_discovery(&name, &value, &mut flags);
+        } else {
+            flags.extend(flag(name, &value));
         }
     }
     Ok(flags)
+}
+
+/// A flag with its value, unless the flag was left open.
+fn flag(name: String, value: &Value) -> Option<(String, String)> {
+    let value = value.text()?;
+    let counts = TIMES.iter().any(|time| name.ends_with(time)) && value.parse::<u64>().is_ok();
+    Some((name, if counts { value + "ns" } else { value }))
+}
+
+/// The innermost key names the flag, however deep its table stands.
+///
+/// # Source
+/// etcd `v3discovery.DiscoveryConfig`, and `ConfigSpec` in `client/v3/config.go`.
+fn of_discovery(name: &str, value: &Value, flags: &mut Vec<(String, String)>) {
+    if let Value::Table(inner) = value {
+        for (name, value) in inner {
+            of_discovery(name, value, flags);
+        }
+    } else {
+        let name = if name == "username" { "user" } else { name };
+        flags.extend(flag(format!("discovery-{name}"), value));
+    }
 }
 
 #[cfg(test)]

@@ -32,6 +32,8 @@ use Otherwise::{Refuse, Warn};
 const NO_OWN_CLIENT: Otherwise = Warn("a member does not connect to its own client URLs");
 const NO_DISCOVERY: Otherwise = Refuse("discovery is not built yet; name all in --initial-cluster");
 const NOT_DISCOVERED: Otherwise = Warn("only discovery uses it");
+const NEVER_SILENT: Otherwise =
+    Warn("the service is asked every 2 s, and has --discovery-request-timeout to answer");
 const NO_PROXY: Otherwise = Warn("there is no v2 proxy");
 const NO_V2: Otherwise = Warn("the v2 API is not served");
 const NO_TRACING: Otherwise = Warn("traces are not exported");
@@ -92,24 +94,13 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("raft-write-timeout", "5s", SILENT_PEERS),
     // The cluster.
     value("discovery", "", NO_DISCOVERY),
-    value("discovery-endpoints", "", NO_DISCOVERY),
-    value("discovery-token", "", NO_DISCOVERY),
     value("discovery-srv", "", NO_DISCOVERY),
     value("discovery-srv-name", "", NO_DISCOVERY),
-    // Without the flags above these ask for nothing. A password is not repeated in a warning.
+    // Without the flags above these ask for nothing.
     value("discovery-fallback", "proxy", NOT_DISCOVERED),
     value("discovery-proxy", "", NOT_DISCOVERED),
-    value("discovery-dial-timeout", "", NOT_DISCOVERED),
-    value("discovery-request-timeout", "", NOT_DISCOVERED),
-    value("discovery-keepalive-time", "", NOT_DISCOVERED),
-    value("discovery-keepalive-timeout", "", NOT_DISCOVERED),
-    switch("discovery-insecure-transport", "true", NOT_DISCOVERED),
-    switch("discovery-insecure-skip-tls-verify", "false", NOT_DISCOVERED),
-    value("discovery-cert", "", NOT_DISCOVERED),
-    value("discovery-key", "", NOT_DISCOVERED),
-    value("discovery-cacert", "", NOT_DISCOVERED),
-    value("discovery-user", "", NOT_DISCOVERED),
-    value("discovery-password", "", NOT_DISCOVERED),
+    value("discovery-keepalive-time", "2s", NEVER_SILENT),
+    value("discovery-keepalive-timeout", "6s", NEVER_SILENT),
     switch(
         "set-member-localaddr",
         "false",

@@ -1,17 +1,12 @@
 //! Keeps passwords out of warnings and errors that repeat the value of a flag.
 
-const HIDDEN: &str = "(hidden)";
-
 /// The value of a flag as a log may show it.
-pub(super) fn shown(flag: &str, value: &str) -> String {
-    if flag.ends_with("password") {
-        return HIDDEN.to_owned();
-    }
+pub(super) fn shown(value: &str) -> String {
     // A proxy may be named without a scheme, and a password may hold any sign.
     let Some((user, place)) = value.rsplit_once('@') else { return value.to_owned() };
     let begin = user.find("://").map_or(0, |scheme| scheme + "://".len());
     match user[begin..].find(':') {
-        Some(colon) => format!("{}:{HIDDEN}@{place}", &user[..begin + colon]),
+        Some(colon) => format!("{}:(hidden)@{place}", &user[..begin + colon]),
         None => value.to_owned(),
     }
 }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use super::Platform;
 pub use disk::Syncs;
-pub use tls::{Credentials, Dialect, Files, Guests, Security, Version};
+pub use tls::{Credentials, Dialect, Files, Guests, Outward, Security, Trust, Version};
 
 /// The real platform, rooted at `data_dir`, which is created when absent.
 ///

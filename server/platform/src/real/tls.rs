@@ -9,6 +9,7 @@ mod files;
 mod guests;
 mod lazy;
 mod origin;
+mod outward;
 mod revoked;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub use dialect::{Dialect, Version};
 pub(super) use entrance::Entrance;
 pub use guests::Guests;
 pub(super) use lazy::Lazy;
+pub use outward::{Outward, Trust};
 
 /// What a member shows on one kind of its addresses, and what it asks of those who connect.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@ mod backup;
 mod checks;
 mod cluster;
 mod dashboard;
+mod discovery;
 mod disk_lost;
 mod downgrade;
 mod large;
