@@ -6,7 +6,9 @@
 //! # Source
 //! etcd `server/etcdserver/bootstrap.go`, `bootstrapNewClusterNoWAL`.
 
+mod dns;
 mod registry;
+mod srv;
 mod v3;
 
 use crate::flags::Flags;
@@ -66,6 +68,7 @@ async fn find(discovery: Discovery, flags: &Flags, platform: &Platform) -> Resul
     let own = Entry::own(id, &config.name, &urls);
     let clock = &platform.clock;
     match discovery {
+        Discovery::Srv(settings) => srv::members(&settings, &config.name, &urls, platform).await,
         _ if flags.joins() => Err("a service knows the founders only: with --initial-cluster-state \
                                    existing, give the --initial-cluster that `etcdctl member add` prints"
             .to_owned()),

@@ -7,6 +7,7 @@ mod endpoint;
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -62,6 +63,15 @@ pub(super) struct DiscoveryFlags {
     /// That user's password
     #[arg(long, env = "ETCD_DISCOVERY_PASSWORD", hide_env_values = true, value_name = "PASSWORD")]
     discovery_password: Option<String>,
+    /// Domain whose SRV records name the members, in the place of --initial-cluster
+    #[arg(long, env = "ETCD_DISCOVERY_SRV", value_name = "DOMAIN")]
+    discovery_srv: Option<String>,
+    /// Keeps the clusters of one domain apart: the records are those of _etcd-server-NAME._tcp
+    #[arg(long, env = "ETCD_DISCOVERY_SRV_NAME", value_name = "NAME")]
+    discovery_srv_name: Option<String>,
+    /// Name server for the SRV records (not in etcd) [default: those of /etc/resolv.conf]
+    #[arg(long, env = "ETCD_DISCOVERY_SRV_NAME_SERVER", value_name = "IP:PORT")]
+    discovery_srv_name_server: Option<SocketAddr>,
 }
 
 /// How the founders find each other.
@@ -69,6 +79,16 @@ pub(super) struct DiscoveryFlags {
 pub(crate) enum Discovery {
     /// At a cluster that speaks etcd's v3 API.
     V3(V3Settings),
+    /// In the SRV records of a domain.
+    Srv(SrvSettings),
+}
+
+/// What the flags say of SRV records.
+#[derive(Debug)]
+pub(crate) struct SrvSettings {
+    pub(crate) domain: String,
+    pub(crate) suffix: Option<String>,
+    pub(crate) name_server: Option<SocketAddr>,
 }
 
 /// What the flags say of a v3 discovery service.
@@ -91,8 +111,11 @@ impl Flags {
     pub(crate) fn discovery(&self) -> Result<Option<Discovery>, FlagError> {
         let flags = &self.discovery;
         let endpoints = Some(flags.discovery_endpoints.join(",")).filter(|list| !list.is_empty());
-        let ways =
-            [("discovery-endpoints", &endpoints), ("initial-cluster", &self.initial_cluster)];
+        let ways = [
+            ("discovery-endpoints", &endpoints),
+            ("discovery-srv", &flags.discovery_srv),
+            ("initial-cluster", &self.initial_cluster),
+        ];
         let mut given = ways.iter().filter_map(|(flag, value)| Some((*flag, value.as_ref()?)));
         if let (Some((flag, value)), Some((other, _))) = (given.next(), given.next()) {
             let why = format!("--{other} says who the founders are, too; give only one of them");
@@ -104,7 +127,14 @@ impl Flags {
             (None, Some(_)) => return Err(missing("discovery-endpoints", "discovery-token")),
             (None, None) => {}
         }
-        Ok(None)
+        Ok(flags.discovery_srv.clone().map(|domain| {
+            let suffix = flags.discovery_srv_name.clone();
+            Discovery::Srv(SrvSettings {
+                domain,
+                suffix,
+                name_server: flags.discovery_srv_name_server,
+            })
+        }))
     }
 
     /// Refuses discovery for a member that begins with data from outside: each founder would go on alone.

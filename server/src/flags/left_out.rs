@@ -94,8 +94,6 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("raft-write-timeout", "5s", SILENT_PEERS),
     // The cluster.
     value("discovery", "", NO_DISCOVERY),
-    value("discovery-srv", "", NO_DISCOVERY),
-    value("discovery-srv-name", "", NO_DISCOVERY),
     // Without the flags above these ask for nothing.
     value("discovery-fallback", "proxy", NOT_DISCOVERED),
     value("discovery-proxy", "", NOT_DISCOVERED),

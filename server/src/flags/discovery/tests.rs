@@ -17,7 +17,8 @@ fn v3(args: &[&str]) -> V3Settings {
 
 #[test]
 fn one_flag_says_who_the_founders_are() {
-    let ways: &[&[&str]] = &[&V3, &["--initial-cluster=default=http://a:1"]];
+    let ways: &[&[&str]] =
+        &[&V3, &["--discovery-srv=d"], &["--initial-cluster=default=http://a:1"]];
     for (n, one) in ways.iter().enumerate() {
         assert!(asked(one).is_ok(), "{one:?}");
         for other in &ways[..n] {

@@ -1,5 +1,6 @@
 //! Founders that find each other without `--initial-cluster`, as real processes.
 
+mod srv;
 mod v3;
 
 use std::fs::{self, File};
