@@ -9,6 +9,7 @@
 mod dns;
 mod registry;
 mod srv;
+mod v2;
 mod v3;
 
 use crate::flags::Flags;
@@ -72,6 +73,9 @@ async fn find(discovery: Discovery, flags: &Flags, platform: &Platform) -> Resul
         _ if flags.joins() => Err("a service knows the founders only: with --initial-cluster-state \
                                    existing, give the --initial-cluster that `etcdctl member add` prints"
             .to_owned()),
+        Discovery::V2 { endpoint, path } => {
+            registry::meet(v2::Service::new(endpoint, path, &**clock)?, &own, &**clock).await
+        }
         Discovery::V3(settings) => {
             registry::meet(v3::Service::new(settings, clock)?, &own, &**clock).await
         }

@@ -34,7 +34,7 @@ pub enum StartError {
     /// The command line cannot be read, or only help was wanted.
     #[error(transparent)]
     Usage(#[from] clap::Error),
-    /// A flag asks for what the server does not do.
+    /// The file with the flags cannot be used.
     #[error(transparent)]
     Flag(#[from] FlagError),
 }
@@ -95,7 +95,7 @@ fn of_words(
         if let Some(flag) = left_out(&name) {
             warnings.extend(deprecated(&name));
             let value = value.or_else(|| if flag.is_switch { None } else { args.next() });
-            warnings.extend(look_at(flag, &value.unwrap_or_else(|| "true".to_owned()))?);
+            warnings.extend(look_at(flag, &value.unwrap_or_else(|| "true".to_owned())));
             continue;
         }
         if !is_own(&command, &name) {
@@ -118,7 +118,7 @@ fn of_words(
         } else if on_command_line.contains(&name) {
             // The command line wins.
         } else if let Some(flag) = left_out(&name) {
-            warnings.extend(look_at(flag, &value)?);
+            warnings.extend(look_at(flag, &value));
         } else if is_own(&command, &name) || name.starts_with(bounds::PREFIX) {
             own.insert(name, value);
         } else if !NO_FLAGS.contains(&variable.as_str()) {
@@ -195,15 +195,10 @@ fn deprecated(name: &str) -> Option<String> {
 }
 
 /// What there is to say of a flag that is not acted on.
-fn look_at(flag: &LeftOut, value: &str) -> Result<Option<String>, FlagError> {
-    if value == flag.harmless || value.is_empty() {
-        return Ok(None);
-    }
-    let value = secrets::shown(value);
-    match flag.otherwise {
-        Otherwise::Warn(why) => Ok(Some(format!("--{} {value}: {why}", flag.name))),
-        Otherwise::Refuse(why) => Err(FlagError { flag: flag.name, value, why: why.to_owned() }),
-    }
+fn look_at(flag: &LeftOut, value: &str) -> Option<String> {
+    let Otherwise::Warn(why) = flag.otherwise;
+    let asks = value != flag.harmless && !value.is_empty();
+    asks.then(|| format!("--{} {}: {why}", flag.name, secrets::shown(value)))
 }
 
 #[cfg(test)]
@@ -262,15 +257,10 @@ mod tests {
 
     #[test]
     fn every_flag_that_is_left_out_is_answered() {
-        for LeftOut { name, is_switch, harmless, otherwise } in LEFT_OUT {
+        for LeftOut { name, is_switch, harmless, otherwise: Otherwise::Warn(why) } in LEFT_OUT {
             let value = if *is_switch { (*harmless != "true").to_string() } else { "7".to_owned() };
-            match (started(&[&format!("-{name}={value}")], &[]), otherwise) {
-                (Ok(Started { warnings, .. }), Otherwise::Warn(why)) => {
-                    assert_eq!(warnings.iter().filter(|it| it.ends_with(why)).count(), 1, "{name}");
-                }
-                (Err(error), Otherwise::Refuse(why)) => assert!(error.to_string().contains(why)),
-                _ => panic!("--{name} is not answered as its row says"),
-            }
+            let warnings = started(&[&format!("-{name}={value}")], &[]).unwrap().warnings;
+            assert_eq!(warnings.iter().filter(|it| it.ends_with(why)).count(), 1, "{name}");
         }
     }
 
@@ -306,7 +296,7 @@ mod tests {
             "10s",
             "--experimental-set-member-localaddr",
             "--backend-bbolt-freelist-type=map",
-            "--discovery-fallback=exit",
+            "--discovery-fallback=proxy",
             "--discovery-keepalive-time",
             "9s",
             "--disable-log-sampling",
@@ -320,22 +310,16 @@ mod tests {
             [
                 "--raft-write-timeout 10s",
                 "--set-member-localaddr true",
-                "--discovery-fallback exit",
+                "--discovery-fallback proxy",
                 "--discovery-keepalive-time 9s"
             ]
         );
     }
 
     #[test]
-    fn what_would_do_harm_is_refused() {
-        let text = |args: &[&str], environment: &[(&str, &str)]| {
-            started(args, environment).unwrap_err().to_string()
-        };
-        let why = "discovery is not built yet; name all in --initial-cluster";
-        let refused = format!("--discovery \"w\": {why}");
-        assert_eq!(text(&["--discovery", "w"], &[]), refused);
-        assert_eq!(text(&[], &[("ETCD_DISCOVERY", "w")]), refused);
-        assert!(text(&["--no-such-flag"], &[]).contains("unexpected argument '--no-such-flag'"));
+    fn what_is_no_flag_is_refused() {
+        let text = started(&["--no-such-flag"], &[]).unwrap_err().to_string();
+        assert!(text.contains("unexpected argument '--no-such-flag'"), "{text}");
     }
 
     #[test]

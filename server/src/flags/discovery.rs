@@ -63,6 +63,9 @@ pub(super) struct DiscoveryFlags {
     /// That user's password
     #[arg(long, env = "ETCD_DISCOVERY_PASSWORD", hide_env_values = true, value_name = "PASSWORD")]
     discovery_password: Option<String>,
+    /// URL of a cluster at a v2 discovery service, in the place of --initial-cluster
+    #[arg(long = "discovery", env = "ETCD_DISCOVERY", hide_env_values = true, value_name = "URL")]
+    discovery_url: Option<String>,
     /// Domain whose SRV records name the members, in the place of --initial-cluster
     #[arg(long, env = "ETCD_DISCOVERY_SRV", value_name = "DOMAIN")]
     discovery_srv: Option<String>,
@@ -79,6 +82,8 @@ pub(super) struct DiscoveryFlags {
 pub(crate) enum Discovery {
     /// At a cluster that speaks etcd's v3 API.
     V3(V3Settings),
+    /// In a folder of a service that speaks etcd's v2 API.
+    V2 { endpoint: Endpoint, path: String },
     /// In the SRV records of a domain.
     Srv(SrvSettings),
 }
@@ -112,6 +117,7 @@ impl Flags {
         let flags = &self.discovery;
         let endpoints = Some(flags.discovery_endpoints.join(",")).filter(|list| !list.is_empty());
         let ways = [
+            ("discovery", &flags.discovery_url),
             ("discovery-endpoints", &endpoints),
             ("discovery-srv", &flags.discovery_srv),
             ("initial-cluster", &self.initial_cluster),
@@ -126,6 +132,12 @@ impl Flags {
             (Some(_), None) => return Err(missing("discovery-token", "discovery-endpoints")),
             (None, Some(_)) => return Err(missing("discovery-endpoints", "discovery-token")),
             (None, None) => {}
+        }
+        if let Some(url) = &flags.discovery_url {
+            let why = "expected a URL such as https://discovery.etcd.io/TOKEN";
+            let read = Endpoint::read(url, &Trust::default()).filter(|(_, path)| !path.is_empty());
+            let (endpoint, path) = read.ok_or_else(|| wrong("discovery", url, why))?;
+            return Ok(Some(Discovery::V2 { endpoint, path }));
         }
         Ok(flags.discovery_srv.clone().map(|domain| {
             let suffix = flags.discovery_srv_name.clone();
@@ -150,9 +162,10 @@ impl Flags {
         self.initial_cluster_state == ClusterState::Existing
     }
 
-    /// The same flags with the token of a discovery service, from which the ids derive.
+    /// The same flags with the token of a discovery service, from which the ids derive. In v2 the URL is the token.
     pub(crate) fn with_discovery_token(&self) -> Flags {
-        let token = self.discovery.discovery_token.as_ref();
+        let token =
+            self.discovery.discovery_token.as_ref().or(self.discovery.discovery_url.as_ref());
         let initial_cluster_token = token.unwrap_or(&self.initial_cluster_token).clone();
         Flags { initial_cluster_token, ..self.clone() }
     }

@@ -23,15 +23,11 @@ pub(super) struct LeftOut {
 pub(super) enum Otherwise {
     /// It is said why that has no meaning here, and the member starts.
     Warn(&'static str),
-    /// The member would not do what was asked, and that could do harm.
-    Refuse(&'static str),
 }
 
-use Otherwise::{Refuse, Warn};
+use Otherwise::Warn;
 
 const NO_OWN_CLIENT: Otherwise = Warn("a member does not connect to its own client URLs");
-const NO_DISCOVERY: Otherwise = Refuse("discovery is not built yet; name all in --initial-cluster");
-const NOT_DISCOVERED: Otherwise = Warn("only discovery uses it");
 const NEVER_SILENT: Otherwise =
     Warn("the service is asked every 2 s, and has --discovery-request-timeout to answer");
 const NO_PROXY: Otherwise = Warn("there is no v2 proxy");
@@ -93,10 +89,12 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("raft-read-timeout", "5s", SILENT_PEERS),
     value("raft-write-timeout", "5s", SILENT_PEERS),
     // The cluster.
-    value("discovery", "", NO_DISCOVERY),
-    // Without the flags above these ask for nothing.
-    value("discovery-fallback", "proxy", NOT_DISCOVERED),
-    value("discovery-proxy", "", NOT_DISCOVERED),
+    value(
+        "discovery-fallback",
+        "exit",
+        Warn("there is no v2 proxy: a full cluster ends the start"),
+    ),
+    value("discovery-proxy", "", Warn("the discovery service is asked directly")),
     value("discovery-keepalive-time", "2s", NEVER_SILENT),
     value("discovery-keepalive-timeout", "6s", NEVER_SILENT),
     switch(

@@ -17,8 +17,12 @@ fn v3(args: &[&str]) -> V3Settings {
 
 #[test]
 fn one_flag_says_who_the_founders_are() {
-    let ways: &[&[&str]] =
-        &[&V3, &["--discovery-srv=d"], &["--initial-cluster=default=http://a:1"]];
+    let ways: &[&[&str]] = &[
+        &V3,
+        &["--discovery=https://d/t"],
+        &["--discovery-srv=d"],
+        &["--initial-cluster=default=http://a:1"],
+    ];
     for (n, one) in ways.iter().enumerate() {
         assert!(asked(one).is_ok(), "{one:?}");
         for other in &ways[..n] {
@@ -26,6 +30,12 @@ fn one_flag_says_who_the_founders_are() {
             assert!(refused.ends_with("give only one of them"), "{refused}");
         }
     }
+}
+
+#[test]
+fn a_url_needs_a_token_and_its_password_is_not_repeated() {
+    let refused = asked(&["--discovery=https://me:pw@d/"]).unwrap_err();
+    assert!(refused.starts_with("--discovery \"https://me:(hidden)@d/\": expected"), "{refused}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::Otherwise::{Refuse, Warn};
+use super::Otherwise::Warn;
 use super::{LEFT_OUT, LeftOut};
 
 /// The flags that no etcd at hand takes.
@@ -44,7 +44,7 @@ const FROM_DOCUMENTATION: [&str; 29] = [
 const HEAD: &str = "## Flags
 
 These flags are taken, with and without `experimental-`, and not acted on. With the value in the second column nothing is \
-said. Any other value is answered by a warning, or refused where it would do harm to pass it over.
+said. Any other value is answered by a warning.
 
 A flag that is marked \"from documentation\" belongs to etcd 3.6 or 3.7. Some came to later releases of 3.5 too. Neither \
 3.4.23 nor 3.5.1 has it, so it was not tried on a real etcd.
@@ -61,17 +61,14 @@ fn built() -> impl Iterator<Item = &'static str> {
 pub(super) fn flags() -> String {
     let mut page = HEAD.to_owned();
     for flag in LEFT_OUT {
-        let LeftOut { name, harmless, otherwise, .. } = flag;
+        let LeftOut { name, harmless, otherwise: Warn(why), .. } = flag;
         let mark = if FROM_DOCUMENTATION.contains(name) { " (from documentation)" } else { "" };
         let quiet = match *harmless {
             "" => "nothing".to_owned(),
             value => format!("`{value}`"),
         };
-        let told = match otherwise {
-            Warn(why) => format!("warning: {why}"),
-            Refuse(why) => format!("refused: {why}"),
-        };
-        writeln!(page, "| `--{name}`{mark} | {quiet} | {told} |").expect("a text takes all");
+        writeln!(page, "| `--{name}`{mark} | {quiet} | warning: {why} |")
+            .expect("a text takes all");
     }
     page += "\nThese flags are acted on, and are from documentation too:\n\n";
     for name in built() {

@@ -1,6 +1,7 @@
 //! Founders that find each other without `--initial-cluster`, as real processes.
 
 mod srv;
+mod v2;
 mod v3;
 
 use std::fs::{self, File};
