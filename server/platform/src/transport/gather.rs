@@ -89,8 +89,7 @@ impl Calls {
                     }
                 }
                 if due.take(CALLS) || has_new {
-                    let cx = &mut Context::from_waker(&of_calls);
-                    while self.running.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
+                    self.run_ready(&due, &mut Context::from_waker(&of_calls));
                 }
             }
             if due.bits.fetch_and(!RUNNING, Ordering::AcqRel) != RUNNING {
@@ -98,6 +97,17 @@ impl Calls {
             }
             Poll::Pending
         })
+    }
+
+    /// Runs the calls that are ready. h2 wakes a stream for each message that it sends, and the set of calls pauses
+    /// after two that woke themselves. So the set goes on, until as many have done that as there are calls.
+    fn run_ready(&mut self, due: &Due, cx: &mut Context<'_>) {
+        for pauses_left in (0..=self.running.len() / 2).rev() {
+            while self.running.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
+            if pauses_left == 0 || !has_budget() || !due.take(CALLS) {
+                return;
+            }
+        }
     }
 
     fn take_arrived(&mut self) -> bool {
@@ -168,6 +178,22 @@ mod tests {
             answers.recv_many(&mut Vec::new(), 100).await
         });
         assert_eq!(calls.run_with(connection).await, 10);
+    }
+
+    #[tokio::test]
+    async fn messages_of_streams_that_wake_themselves_leave_together() {
+        let (mut calls, (message, mut messages)) = (Calls::default(), mpsc::unbounded_channel());
+        for _ in 0..10 {
+            let mut message = Some(message.clone());
+            calls.executor().execute(poll_fn(move |cx| {
+                if let Some(message) = message.take() {
+                    message.send(()).unwrap();
+                    cx.waker().wake_by_ref();
+                }
+                Poll::Pending
+            }));
+        }
+        assert_eq!(calls.run_with(pin!(messages.recv_many(&mut Vec::new(), 100))).await, 10);
     }
 
     #[tokio::test]
