@@ -14,6 +14,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
+use super::unfit::Unfit;
 use super::{SERVICES, gateway, no_page, service, unserved};
 use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
@@ -54,8 +55,7 @@ impl Protocol {
 /// # Source
 /// grpc-go `internal/transport/http2_server.go`, `operateHeaders`: the two codes for another content type.
 fn no_call() -> Response<Body> {
-    const WHY: &str = "this address serves gRPC alone; HTTP is at --listen-client-http-urls";
-    let mut refusal: Response<Body> = Status::invalid_argument(WHY).into_http();
+    let mut refusal: Response<Body> = Status::from(Unfit::NoCall).into_http();
     *refusal.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
     refusal
 }

@@ -34,11 +34,13 @@ pub(super) enum Unfit {
     NoJson(String),
     #[error("the request asks nothing: set `message_request`")]
     EmptyReflection,
+    #[error("this address serves gRPC alone; HTTP is at --listen-client-http-urls")]
+    NoCall,
 }
 
 impl Unfit {
     /// The probes of all.
-    pub(super) fn probes() -> [&'static str; 11] {
+    pub(super) fn probes() -> [&'static str; 12] {
         let one_of_each = [
             Unfit::Service(String::new()),
             Unfit::Method { method: "", service: "" },
@@ -51,6 +53,7 @@ impl Unfit {
             Unfit::LongJson { bytes_max: 0 },
             Unfit::NoJson(String::new()),
             Unfit::EmptyReflection,
+            Unfit::NoCall,
         ];
         one_of_each.map(|unfit| unfit.code_and_probe().1)
     }
@@ -69,6 +72,7 @@ impl Unfit {
             Unfit::LongJson { .. } => (ResourceExhausted, "refused too much JSON"),
             Unfit::NoJson(_) => (InvalidArgument, "refused malformed JSON"),
             Unfit::EmptyReflection => (InvalidArgument, "refused an empty question to reflection"),
+            Unfit::NoCall => (InvalidArgument, "refused HTTP at an address for gRPC"),
         }
     }
 }
