@@ -35,7 +35,8 @@ impl Resolver {
     /// without an answer must not hold up the right one.
     async fn finds(self, from: IpAddr, names: &[String]) -> Result<(), Vec<String>> {
         let mut lookups = FuturesUnordered::new();
-        for name in names.iter().filter(|name| ending(name).is_none()).cloned() {
+        for name in names.iter().filter(|name| ending(name).is_none()) {
+            let name = name.clone();
             lookups.push(spawn_blocking(move || match (self.addresses_of)(&name) {
                 Ok(found) => Ok(found.iter().any(|address| address.to_canonical() == from)),
                 Err(error) => Err(format!("{name}: {error}")),
