@@ -236,10 +236,12 @@ pub trait Net: Send + Sync + 'static {
     /// Connects; may hang as long as TCP does, so callers bring a deadline.
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>;
     /// From now on a connection to `addr` is encrypted, and whoever answers there has to prove the name `host`.
-    /// Without a host the connection is in the clear. The last call counts; nothing where nothing is encrypted.
-    fn secure(&self, addr: SocketAddr, host: Option<&str>) {
+    /// For peers that come while the member runs; nothing where nothing is encrypted.
+    fn secure(&self, addr: SocketAddr, host: &str) {
         let _ = (addr, host);
     }
+    /// The URL of this address asks for no TLS. That undoes [`Net::secure`] where this member has no means for TLS.
+    fn plain(&self, _addr: SocketAddr) {}
     /// Whether a connection to `addr` is encrypted.
     fn is_secure(&self, addr: SocketAddr) -> bool {
         let _ = addr;

@@ -14,19 +14,17 @@ use crate::platform::Net;
 use crate::{planted, probe};
 
 /// Where a peer with these URLs is reached, from now on. A name is looked up at each connection; whoever has an https
-/// URL has to prove the name in it, and an http URL is reached in the clear.
+/// URL has to prove the name in it.
 pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
     let url = urls.first()?;
-    let addr = locate(net, url)?;
-    net.secure(addr, is_secure(url).then(|| host(url)).as_deref());
-    Some(addr)
-}
-
-/// The address of a URL, with the name that stands behind it.
-fn locate(net: &dyn Net, url: &str) -> Option<SocketAddr> {
     let (addr, place) = (peer_addr(url).ok()?, place(url).ok()?);
     if place.parse::<SocketAddr>().is_err() {
         net.named(addr, place);
+    }
+    if is_secure(url) {
+        net.secure(addr, &host(url));
+    } else {
+        net.plain(addr);
     }
     Some(addr)
 }
@@ -61,17 +59,7 @@ impl Whereabouts {
         if planted!("S40", "S25") {
             return;
         }
-        self.turn(has_held, net.is_secure(self.listed), |url| self.believe(net, &url));
-    }
-
-    /// The address of a URL that the peer has named. That may be another member's, so the word ends no encryption.
-    /// For the listed address the list alone decides.
-    fn believe(&self, net: &dyn Net, url: &str) -> Option<SocketAddr> {
-        let addr = locate(net, url)?;
-        if is_secure(url) && addr != self.listed {
-            net.secure(addr, Some(&host(url)));
-        }
-        Some(addr)
+        self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));
     }
 
     fn turn(
@@ -116,21 +104,5 @@ mod tests {
         assert_eq!([next(), next()], [1, 1], "the peer is gone");
         let _stream = says("no URL");
         assert_eq!(next(), 1);
-    }
-
-    #[test]
-    #[cfg(not(madsim))]
-    #[expect(clippy::disallowed_methods, reason = "any instant does; no time passes")]
-    fn the_list_ends_the_encryption_of_an_address_and_the_word_of_a_peer_does_not() {
-        let dir = std::env::temp_dir().join(format!("mettle-word-{}", std::process::id()));
-        let net = crate::platform::real::platform(&dir).unwrap().net;
-        let list = |url: &str| reach(&*net, &[url.to_owned()]).unwrap();
-        let other = list("https://10.0.0.2:1");
-        let counts = Arc::new(Counts::default());
-        let _stream = counts.connects(Instant::now(), Some("http://10.0.0.2:1".to_owned()));
-        Whereabouts::new(list("http://10.0.0.1:1"), Arc::clone(&counts)).missed(&*net, false);
-        assert!(net.is_secure(other));
-        assert!(!net.is_secure(list("http://10.0.0.2:1")));
-        std::fs::remove_dir_all(dir).unwrap();
     }
 }

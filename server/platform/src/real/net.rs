@@ -54,8 +54,12 @@ impl Net for RealNet {
         })
     }
 
-    fn secure(&self, addr: SocketAddr, host: Option<&str>) {
+    fn secure(&self, addr: SocketAddr, host: &str) {
         self.tls.expect(addr, host);
+    }
+
+    fn plain(&self, addr: SocketAddr) {
+        self.tls.expect_plain(addr);
     }
 
     fn is_secure(&self, addr: SocketAddr) -> bool {

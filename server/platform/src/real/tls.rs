@@ -112,13 +112,8 @@ impl Tls {
         self.connects.read().expect("no holder panics").get(&addr).cloned()
     }
 
-    /// A peer's URL asks for TLS with this host, or for none. An address that stays encrypted keeps its proof.
-    pub(super) fn expect(&self, addr: SocketAddr, host: Option<&str>) {
-        let mut connects = self.connects.write().expect("no holder panics");
-        let Some(host) = host else {
-            connects.remove(&addr);
-            return;
-        };
+    /// A peer came while the member runs. For an address that the flags name, the flags count.
+    pub(super) fn expect(&self, addr: SocketAddr, host: &str) {
         let proof = match (&self.peers, ServerName::try_from(host.to_owned())) {
             (Some(connector), Ok(name)) => Ok((name, connector.clone())),
             (None, _) => {
@@ -126,7 +121,13 @@ impl Tls {
             }
             (_, Err(_)) => Err("the URL asks for TLS, and no certificate can name its host"),
         };
-        connects.entry(addr).or_insert(proof);
+        self.connects.write().expect("no holder panics").entry(addr).or_insert(proof);
+    }
+
+    /// A peer's URL asks for no TLS any more. An address that this member can encrypt stays encrypted.
+    pub(super) fn expect_plain(&self, addr: SocketAddr) {
+        let mut connects = self.connects.write().expect("no holder panics");
+        connects.retain(|known, proof| *known != addr || proof.is_ok());
     }
 }
 

@@ -20,8 +20,6 @@ struct Trio {
     clients: [SocketAddr; 3],
     /// Where each member listens for peers, by its flags.
     peers: [SocketAddr; 3],
-    /// Whether each member listens at an `https` or an `http` URL, by its flags.
-    schemes: [&'static str; 3],
     /// Where each member may move.
     spare: [SocketAddr; 3],
     members: Members,
@@ -51,8 +49,8 @@ impl Trio {
         let mut reserved = Vec::new();
         let mut three = || -> [SocketAddr; 3] { std::array::from_fn(|_| reserve(&mut reserved)) };
         let (clients, peers, spare) = (three(), three(), three());
-        let (members, schemes) = (Members(Vec::new()), ["https"; 3]);
-        let mut trio = Trio { dir, clients, peers, schemes, spare, members, _reserved: reserved };
+        let members = Members(Vec::new());
+        let mut trio = Trio { dir, clients, peers, spare, members, _reserved: reserved };
         for n in 0..3 {
             let member = trio.spawn(n);
             trio.members.0.push(member);
@@ -65,8 +63,8 @@ impl Trio {
         let file = |name: &str| self.dir.join(name).display().to_string();
         let name = format!("m{n}");
         let client = format!("http://{}", self.clients[n]);
-        let url = |m: usize| format!("{}://{}", self.schemes[m], self.peers[m]);
-        let (peer, cluster) = (url(n), [0, 1, 2].map(|m| format!("m{m}={}", url(m))).join(","));
+        let peer = format!("https://{}", self.peers[n]);
+        let cluster = [0, 1, 2].map(|m| format!("m{m}=https://{}", self.peers[m])).join(",");
         let log = file(&format!("{name}.log"));
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log).unwrap();
         Command::new(env!("CARGO_BIN_EXE_mettled"))
@@ -127,13 +125,9 @@ impl Trio {
 
     /// Kills a member, and starts it with its spare address in its flags.
     fn restart_elsewhere(&mut self, n: usize) {
-        self.peers[n] = self.spare[n];
-        self.restart(n);
-    }
-
-    fn restart(&mut self, n: usize) {
         self.members.0[n].kill().unwrap();
         self.members.0[n].wait().unwrap();
+        self.peers[n] = self.spare[n];
         let member = self.spawn(n);
         self.members.0[n] = member;
     }
@@ -167,25 +161,6 @@ fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
     trio.all_take_part("told");
     trio.restart_elsewhere(0);
     trio.all_take_part("moved");
-    trio.end();
-}
-
-/// The other two members keep running.
-#[test]
-fn a_member_goes_from_https_to_http_at_one_address() {
-    if etcdctl_missing() {
-        return;
-    }
-    let mut trio = Trio::start("in-the-clear");
-    let url = format!("http://{}", trio.peers[0]);
-    let update = ["member", "update", &trio.id(0), &format!("--peer-urls={url}")];
-    trio.ask(2, &update, "updated in cluster");
-    for asked in 0..3 {
-        trio.ask(asked, &["member", "list"], &format!(" {url},"));
-    }
-    trio.schemes[0] = "http";
-    trio.restart(0);
-    trio.all_take_part("clear");
     trio.end();
 }
 

@@ -184,9 +184,9 @@ async fn a_member_without_a_certificate_does_not_speak_in_the_clear_where_tls_is
     let Peers { dir, net, .. } = Peers::start("clear", Dialect::default()).await;
     let newcomer = std::net::TcpListener::bind((HOST, 0)).unwrap();
     let addr = newcomer.local_addr().unwrap();
-    net.secure(addr, Some(HOST));
+    net.secure(addr, HOST);
     assert!(net.connect(addr).await.is_err_and(|it| it.to_string().contains("--peer-cert-file")));
-    net.secure(addr, None);
+    net.plain(addr);
     assert!(net.connect(addr).await.is_ok(), "the URL was corrected");
     std::fs::remove_dir_all(dir).unwrap();
 }
