@@ -18,14 +18,23 @@ const MIB: usize = 1 << 20;
 /// What is wrong with the bytes.
 #[derive(Clone, Copy, Debug)]
 pub enum Unfit {
+    /// The path names no service.
     Service,
+    /// The encoding is not gzip.
     Encoding,
+    /// The stream ends inside a message.
     CutMessage,
+    /// A message says that it is gzip, and is not.
     NoGzip,
+    /// A short message inflates beyond the limit.
     Inflated,
+    /// A message is longer than the limit.
     LongMessage,
+    /// The JSON is longer than the limit.
     LongJson,
+    /// The JSON is malformed.
     NoJson,
+    /// A question to reflection asks nothing.
     EmptyReflection,
     /// A method of [`UNBUILT`].
     Unbuilt(&'static str),
