@@ -182,12 +182,22 @@ fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
     changes.map(|(_, change)| change).collect()
 }
 
+/// The other members that the flags name. Flags of discovery name nobody after the first start: then the kept list counts.
+async fn whom_to_ask(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
+    let named = config.initial_cluster.iter().filter(|member| member.name != config.name);
+    let mut others: Vec<_> = named.map(|member| member.peer_urls.clone()).collect();
+    if others.is_empty() {
+        let (kept, own) = (Kept::read(&*platform.disk).await, config.own_peer_urls());
+        let kept = kept.unwrap_or_default().members.into_iter();
+        others.extend(kept.filter(|member| !has_urls(member, &own)).map(|member| member.peer_urls));
+    }
+    others.iter().filter_map(|urls| reach(&*platform.net, urls)).collect()
+}
+
 /// Asks the other members in turn until one knows this member.
 async fn ask(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
     let urls = config.own_peer_urls();
-    let others: Vec<_> = config.initial_cluster.iter().filter(|m| m.name != config.name).collect();
-    let others: Vec<SocketAddr> =
-        others.iter().filter_map(|other| reach(&*platform.net, &other.peer_urls)).collect();
+    let others = whom_to_ask(config, platform).await;
     let mut answers = 0;
     for round in 0u32.. {
         if round % ROUNDS_BETWEEN_WORDS == 1 {

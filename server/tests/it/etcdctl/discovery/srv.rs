@@ -101,6 +101,12 @@ fn members_find_each_other_in_dns_and_start_again_without_it() {
         member.start(flags);
         assert_eq!(member.etcdctl(&["get", "k"]), "k\nv\n");
     }
+    // Whoever joined knows no founders, and finds the others in its kept list.
+    third.stop();
+    std::fs::remove_dir_all(third.dir.join("data/wal")).unwrap();
+    std::fs::remove_file(third.dir.join("data/state.redb")).unwrap();
+    third.start(&joins);
+    assert_eq!(third.etcdctl(&["get", "k"]), "k\nv\n");
     Founder::started("d", &flags).fails(&format!("{NAME} has no SRV record"));
 }
 
