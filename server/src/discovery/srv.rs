@@ -73,6 +73,13 @@ async fn urls(settings: &SrvSettings, platform: &Platform) -> Result<BTreeSet<St
             }
         }
     }
+    // One port speaks one scheme. With both URLs the founders would come to different ids.
+    let encrypted: BTreeSet<_> = urls
+        .iter()
+        .filter(|url| is_secure(url))
+        .map(|url| url.replacen("https", "http", 1))
+        .collect();
+    urls.retain(|url| !encrypted.contains(url));
     if urls.is_empty() {
         let remedy = "each member needs a record; check --discovery-srv and --discovery-srv-name";
         return Err(format!("{}: {remedy}", outcomes.join(", and ")));

@@ -117,7 +117,8 @@ fn the_records_for_tls_name_encrypted_peers() {
     }
     let [mut first, mut second] = ["a", "b"].map(Founder::new);
     let record = |founder: &Founder| ("_etcd-server-ssl._tcp.example.test", founder.peer.port());
-    let records = Records::new(Mutex::new(vec![record(&first), record(&second)]));
+    let also_plain = ("_etcd-server._tcp.example.test", second.peer.port());
+    let records = Records::new(Mutex::new(vec![record(&first), record(&second), also_plain]));
     let flags = flags(&records, &["--peer-auto-tls"]);
     first.start(&flags);
     first.fails("a record names this member with another scheme");
