@@ -30,7 +30,10 @@ pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Optio
         return Ok(Some(flags.clone()));
     };
     let flags = flags.with_discovery_token();
-    let platform = real::platform(&flags.data_dir()).map_err(|error| error.to_string())?;
+    // A member with unusable certificates must not take a place among the founders.
+    let security = flags.security().map_err(|error| error.to_string())?;
+    let platform = real::secure_platform(&flags.data_dir(), security, real::Syncs::Real);
+    let platform = platform.map_err(|error| error.to_string())?;
     let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
     let settled = async {
         // A log alone says too little: a founder begins its log while it still waits for its peers.
@@ -63,7 +66,6 @@ pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Optio
 /// The founders, as `NAME=URL,…`.
 async fn find(discovery: Discovery, flags: &Flags, platform: &Platform) -> Result<String, String> {
     let config = flags.config().map_err(|error| error.to_string())?;
-    // A member that cannot start must not take a place among the founders.
     let id = config.identity().map_err(|error| error.to_string())?.member_id;
     let urls = config.own_peer_urls();
     let own = Entry::own(id, &config.name, &urls);

@@ -161,8 +161,11 @@ fn judge(
     let mut names = BTreeSet::from([own.name()]);
     for other in founders.iter().filter(|entry| entry.id != own.id) {
         if !names.insert(other.name()) {
-            let name = other.name().unwrap_or_default();
-            return Err(format!("two members have the name {name:?}: give each its own --name"));
+            let (name, Entry { id, text }) = (other.name().unwrap_or_default(), other);
+            return Err(format!(
+                "two members have the name {name:?}: give each its own --name; if {text:?} is this member \
+                 with earlier flags, remove the key {id} at the service"
+            ));
         }
         if !other.is_sound() {
             let Entry { id, text } = other;

@@ -26,6 +26,8 @@ fn founders_meet_at_a_service_and_start_again_without_it() {
     let mut first = Founder::started("a", &flags);
     first.says(WAITS);
     Founder::started("a", &flags).fails("two members have the name");
+    let no_certificate = ["--listen-client-urls=https://127.0.0.1:1".to_owned()];
+    Founder::started("x", &[&flags[..], &no_certificate].concat()).fails("--cert-file");
     first.stop();
     first.start(&flags);
     let mut second = Founder::started("b", &flags);
