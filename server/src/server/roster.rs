@@ -59,7 +59,7 @@ impl Known {
                 return Ok(Known { identity, members: Vec::new(), joins: true });
             }
             config.validate()?;
-            let known = ask(config, platform).await?;
+            let known = ask(config, platform, None).await?;
             // A founder without its disk ends once more before it begins.
             known.keep(&*platform.disk, true).await?;
             return Ok(known);
@@ -98,7 +98,7 @@ impl Known {
         platform: &Platform,
     ) -> Result<&[MemberRecord], Fatal> {
         if self.members.is_empty() {
-            self.members = ask(config, platform).await?.members;
+            self.members = ask(config, platform, Some(self.identity)).await?.members;
         }
         Ok(&self.members)
     }
@@ -187,15 +187,17 @@ async fn whom_to_ask(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
     let named = config.initial_cluster.iter().filter(|member| member.name != config.name);
     let mut others: Vec<_> = named.map(|member| member.peer_urls.clone()).collect();
     if others.is_empty() {
-        let (kept, own) = (Kept::read(&*platform.disk).await, config.own_peer_urls());
-        let kept = kept.unwrap_or_default().members.into_iter();
-        others.extend(kept.filter(|member| !has_urls(member, &own)).map(|member| member.peer_urls));
+        let Kept { members, identity, .. } = Kept::read(&*platform.disk).await.unwrap_or_default();
+        let own = identity.map(|identity| identity.member_id);
+        let kept = members.into_iter().filter(|member| Some(member.id) != own);
+        others.extend(kept.map(|member| member.peer_urls));
     }
     others.iter().filter_map(|urls| reach(&*platform.net, urls)).collect()
 }
 
-/// Asks the other members in turn until one knows this member.
-async fn ask(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
+/// Asks the other members in turn until one knows this member: by its peer URLs, or by the identity that it has `kept`.
+/// An SRV record may spell the URL otherwise than the flags do.
+async fn ask(config: &Config, platform: &Platform, kept: Option<Identity>) -> Result<Known, Fatal> {
     let urls = config.own_peer_urls();
     let others = whom_to_ask(config, platform).await;
     let mut answers = 0;
@@ -213,7 +215,11 @@ async fn ask(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
                 continue;
             };
             answers += 1;
-            if let Some(own) = members.iter().find(|member| has_urls(member, &urls)) {
+            let is_own = |member: &&MemberRecord| {
+                has_urls(member, &urls)
+                    || kept == Some(Identity { cluster_id, member_id: member.id })
+            };
+            if let Some(own) = members.iter().find(is_own) {
                 probe!("member joins a running cluster");
                 let identity = Identity { cluster_id, member_id: own.id };
                 // Where nobody came or went, it is a founder that has lost its disk.
