@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::service;
 use mettle_reports::timeline::FaultSpan;
+#[cfg(madsim)]
+use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::FaultCount;
 use mettle_scenarios::plan::PlannedFault;
 
@@ -152,6 +154,20 @@ impl Ledger {
                 let span = strike::stalled(member, stall.start);
                 let span = service::FaultSpan { end_ns: stall.end, ..span };
                 self.state().strikes.push((usize::MAX, span));
+            }
+        }
+    }
+
+    /// Enters when the disk of a leader became full. The leader works in the room that a fault leaves, and the others
+    /// need their time for an election from that moment on.
+    #[cfg(madsim)]
+    pub fn filled(&self, disks: &DiskHandle, members: u32, leaders: &[Leadership]) {
+        for member in Member::all(members) {
+            for at_ns in disks.with(member, |volume, _| volume.filled()) {
+                let leader = leaders.iter().rfind(|leader| leader.at_ns <= at_ns);
+                if leader.is_some_and(|leader| leader.member == u32::from(member)) {
+                    self.state().strikes.push((usize::MAX, strike::filled(member, at_ns)));
+                }
             }
         }
     }

@@ -115,8 +115,11 @@ impl Volume {
         self.check(caller.incarnation)?;
         let contents = self.files.get(&file).ok_or_else(eio)?;
         let (class, growth) = (contents.class, end.saturating_sub(contents.len()));
-        self.strike(class, Operation::Write { growth })?;
-        Ok(class)
+        let struck = self.strike(class, Operation::Write { growth });
+        if struck.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
+            self.note_full(caller.now_ns);
+        }
+        struck.map(|()| class)
     }
 
     pub(super) fn change(&mut self, file: FileId, at_ns: u64, change: Change) {

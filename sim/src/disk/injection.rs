@@ -10,6 +10,9 @@ use super::volume::Volume;
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
 
+/// A disk that has refused nothing for so long has had space meanwhile (ns). A member looks for space each second.
+const FULL_ANEW_AFTER_NS: u64 = 2_000_000_000;
+
 impl Volume {
     /// Puts a fault on this disk.
     pub fn inject(&mut self, now_ns: u64, id: FaultId, fault: DiskFault) {
@@ -80,6 +83,19 @@ impl Volume {
             }
         }
         Ok(())
+    }
+
+    /// A write was refused for want of space.
+    pub(super) fn note_full(&mut self, now_ns: u64) {
+        match self.full.last_mut() {
+            Some(last) if now_ns < last.end + FULL_ANEW_AFTER_NS => last.end = now_ns,
+            _ => self.full.push(now_ns..now_ns),
+        }
+    }
+
+    /// The moments at which the disk became full (ns). That may be long after the fault began, and more than once.
+    pub fn filled(&self) -> Vec<u64> {
+        self.full.iter().map(|time| time.start).collect()
     }
 
     /// By how much all files together may grow.

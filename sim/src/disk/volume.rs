@@ -84,6 +84,8 @@ pub struct Volume {
     pub(super) changes: u64,
     /// When an operation drew [`STALL_NS`] or more, without any fault (ns).
     stalls: Vec<Range<u64>>,
+    /// The times in which the disk refused writes for want of space, each from the first refusal to the last (ns).
+    pub(super) full: Vec<Range<u64>>,
     /// Reads of the log that went past the cache.
     pub(super) reads_back: u64,
     /// What this process has opened for storage jobs, and whether the cache was ahead of the medium then.
@@ -122,6 +124,7 @@ impl Volume {
             steps: 0,
             changes: 0,
             stalls: Vec::new(),
+            full: Vec::new(),
             reads_back: 0,
             opened_ahead: BTreeMap::new(),
         }

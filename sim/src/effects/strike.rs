@@ -47,6 +47,13 @@ pub(super) fn stalled(member: Member, start_ns: u64) -> FaultSpan {
     span(&format!("long wait of {member} for its disk"), struck, start_ns)
 }
 
+/// The disk of a member has become full just now.
+#[cfg(madsim)]
+pub(super) fn filled(member: Member, at_ns: u64) -> FaultSpan {
+    let struck = Strike { group: vec![member], ..Strike::default() };
+    FaultSpan { end_ns: at_ns, ..span(&format!("want of space at {member}"), struck, at_ns) }
+}
+
 /// A member is down while it gets another program.
 #[cfg(madsim)]
 pub(super) fn restarted(member: Member, start_ns: u64) -> FaultSpan {

@@ -293,7 +293,6 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         let disks = &run.environment.disk;
         outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
         run.ledger.stalled(disks, plan.members);
-        outcome.strikes = run.ledger.strikes();
         let started = run.ledger.started().into_iter();
         outcome.newcomers = started
             .map(|(member, at_ns)| {
@@ -306,6 +305,8 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.examined = rules.examined();
         outcome.examined.extend(run.recorder.take_cases());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
+        run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
+        outcome.strikes = run.ledger.strikes();
         let net = &run.environment.net;
         outcome.consequences = consequences(&plan.faults, &|id| net.effect(id), disks);
         outcome.operations = run.recorder.operations();

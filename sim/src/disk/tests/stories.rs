@@ -230,6 +230,18 @@ fn a_full_disk_refuses_growth_and_nothing_else() {
 }
 
 #[test]
+fn a_disk_is_full_anew_after_two_seconds_without_a_refusal() {
+    let mut story = Story::new(1);
+    let file = story.open("state");
+    story.disk.inject(0, FAULT, DiskFault::Full { quota_bytes: 0 });
+    for at_ms in [3_000, 4_000, 5_500, 8_000] {
+        story.now = at_ms * MS;
+        assert_eq!(errno(story.write(file, 0, &[1])), Some(libc::ENOSPC));
+    }
+    assert_eq!(story.disk.filled(), [3_000 * MS, 8_000 * MS]);
+}
+
+#[test]
 fn a_stalled_disk_completes_nothing_until_it_is_healed() {
     let mut story = Story::new(1);
     let file = story.open("state");
