@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut, Otherwise};
+use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut};
 use super::{FlagError, Flags, bounds, config_file, secrets};
 
 /// Names had this prefix before etcd 3.6.
@@ -196,9 +196,8 @@ fn deprecated(name: &str) -> Option<String> {
 
 /// What there is to say of a flag that is not acted on.
 fn look_at(flag: &LeftOut, value: &str) -> Option<String> {
-    let Otherwise::Warn(why) = flag.otherwise;
     let asks = value != flag.harmless && !value.is_empty();
-    asks.then(|| format!("--{} {}: {why}", flag.name, secrets::shown(value)))
+    asks.then(|| format!("--{} {}: {}", flag.name, secrets::shown(value), flag.why))
 }
 
 #[cfg(test)]
@@ -257,7 +256,7 @@ mod tests {
 
     #[test]
     fn every_flag_that_is_left_out_is_answered() {
-        for LeftOut { name, is_switch, harmless, otherwise: Otherwise::Warn(why) } in LEFT_OUT {
+        for LeftOut { name, is_switch, harmless, why } in LEFT_OUT {
             let value = if *is_switch { (*harmless != "true").to_string() } else { "7".to_owned() };
             let warnings = started(&[&format!("-{name}={value}")], &[]).unwrap().warnings;
             assert_eq!(warnings.iter().filter(|it| it.ends_with(why)).count(), 1, "{name}");

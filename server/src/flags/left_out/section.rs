@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use super::Otherwise::Warn;
 use super::{LEFT_OUT, LeftOut};
 
 /// The flags that no etcd at hand takes.
@@ -61,7 +60,7 @@ fn built() -> impl Iterator<Item = &'static str> {
 pub(super) fn flags() -> String {
     let mut page = HEAD.to_owned();
     for flag in LEFT_OUT {
-        let LeftOut { name, harmless, otherwise: Warn(why), .. } = flag;
+        let LeftOut { name, harmless, why, .. } = flag;
         let mark = if FROM_DOCUMENTATION.contains(name) { " (from documentation)" } else { "" };
         let quiet = match *harmless {
             "" => "nothing".to_owned(),
