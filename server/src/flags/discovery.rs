@@ -15,8 +15,9 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
 
 use super::go_time::time;
+use super::security::{both_or_none, needed};
 use super::{ClusterState, FlagError, Flags, secrets};
-use crate::platform::real::{Files, Trust};
+use crate::platform::real::Trust;
 pub(crate) use endpoint::Endpoint;
 
 /// What a timeout of 0 stands for.
@@ -129,8 +130,8 @@ impl Flags {
         }
         match (&endpoints, &flags.discovery_token) {
             (Some(_), Some(token)) => return Ok(Some(Discovery::V3(flags.v3(token)?))),
-            (Some(_), None) => return Err(missing("discovery-token", "discovery-endpoints")),
-            (None, Some(_)) => return Err(missing("discovery-endpoints", "discovery-token")),
+            (Some(_), None) => return Err(needed("discovery-token", "discovery-endpoints")),
+            (None, Some(_)) => return Err(needed("discovery-endpoints", "discovery-token")),
             (None, None) => {}
         }
         if let Some(url) = &flags.discovery_url {
@@ -176,21 +177,13 @@ impl Flags {
     }
 }
 
-fn missing(flag: &'static str, given: &str) -> FlagError {
-    FlagError { flag, value: String::new(), why: format!("--{given} is given, and needs it") }
-}
-
 impl DiscoveryFlags {
     /// # Source
     /// etcd `client/v3/config.go`, `newTLSConfig`, and `internal/endpoint`: a scheme decides on encryption. Without a
     /// scheme, any flag of TLS asks for encryption.
     fn v3(&self, token: &str) -> Result<V3Settings, FlagError> {
-        let shown = match (self.discovery_cert.clone(), self.discovery_key.clone()) {
-            (Some(certificate), Some(key)) => Some(Files { certificate, key }),
-            (Some(_), None) => return Err(missing("discovery-key", "discovery-cert")),
-            (None, Some(_)) => return Err(missing("discovery-cert", "discovery-key")),
-            (None, None) => None,
-        };
+        let files = [&self.discovery_cert, &self.discovery_key];
+        let shown = both_or_none(files, ["discovery-cert", "discovery-key"])?;
         let trust = Trust {
             authority: self.discovery_cacert.clone(),
             believes_anybody: self.discovery_insecure_skip_tls_verify,

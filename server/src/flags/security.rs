@@ -94,21 +94,29 @@ pub(super) struct SecurityFlags {
     tls_max_version: String,
 }
 
+/// The refusal of a flag that is `given` without the other one.
+pub(super) fn needed(flag: &'static str, given: &str) -> FlagError {
+    FlagError { flag, value: String::new(), why: format!("--{given} is given, and needs it") }
+}
+
+/// A certificate and its key, from the two flags with these `names`.
+pub(super) fn both_or_none(
+    files: [&Option<PathBuf>; 2],
+    names: [&'static str; 2],
+) -> Result<Option<Files>, FlagError> {
+    match files.map(Option::clone) {
+        [Some(certificate), Some(key)] => Ok(Some(Files { certificate, key })),
+        [Some(_), None] => Err(needed(names[1], names[0])),
+        [None, Some(_)] => Err(needed(names[0], names[1])),
+        [None, None] => Ok(None),
+    }
+}
+
 impl SecurityFlags {
     /// What is shown to peers that this member connects to, if that is said.
     fn abroad(&self) -> Result<Option<Files>, FlagError> {
-        let missing = |flag, given: &str| {
-            let why = format!("{given} is given, and needs it");
-            Err(FlagError { flag, value: String::new(), why })
-        };
-        match (&self.peer_client_cert_file, &self.peer_client_key_file) {
-            (None, None) => Ok(None),
-            (Some(certificate), Some(key)) => {
-                Ok(Some(Files { certificate: certificate.clone(), key: key.clone() }))
-            }
-            (Some(_), None) => missing("peer-client-key-file", "--peer-client-cert-file"),
-            (None, Some(_)) => missing("peer-client-cert-file", "--peer-client-key-file"),
-        }
+        let files = [&self.peer_client_cert_file, &self.peer_client_key_file];
+        both_or_none(files, ["peer-client-cert-file", "peer-client-key-file"])
     }
 
     /// # Source
