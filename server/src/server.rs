@@ -30,8 +30,8 @@ use crate::node::ballasted::Ballasted;
 use crate::node::event::Event;
 use crate::node::event_loop::election_ticks;
 use crate::node::metrics::Metrics;
-use crate::node::{Entrance, Fatal, Tasks, bootstrap};
-use crate::peer::{Allowance, PeerService};
+use crate::node::{Entrance, Fatal, Tasks, bootstrap, met_file};
+use crate::peer::{Allowance, PeerService, Register};
 use crate::platform::{Platform, timeout};
 use crate::probe::{Fact, fact};
 use listeners::{Listeners, serve_peers};
@@ -179,15 +179,11 @@ async fn begin(
     }
     let founders = known.clone();
     let mut opened = Opened::open(&config, &platform, &mut known).await?;
-    if config.stands_alone
-        && !opened.is_fresh()
-        && let Some(change) = known.stand_alone()
-    {
-        tracing::warn!("all other members are removed: this one goes on alone");
-        opened.decide(change, identity.member_id).await?;
+    if config.stands_alone {
+        stand_alone(&mut opened, &mut known).await?;
     }
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
-    let register = Arc::new(opened.register());
+    let register = keep_register(&opened, &platform, identity, &tasks).await;
     let allowance = Allowance::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
@@ -212,6 +208,7 @@ async fn begin(
     let members = known.members(&config, &platform).await?.to_vec();
     let storage = opened.begin(core_config(&config, &platform, identity), &platform).await?;
     ballast.hold(&platform.disk).await;
+    let peers = others.keys().copied().collect();
     let equipment = Equipment {
         config,
         platform,
@@ -227,8 +224,34 @@ async fn begin(
         others,
     };
     let member = Running::start(equipment, storage);
+    member.introduce(peers);
     member.serve_clients(listeners.client, listeners.metrics);
     Ok((member, inbox))
+}
+
+/// Removes all other members of a cluster that has begun.
+async fn stand_alone(opened: &mut Opened, known: &mut Known) -> Result<(), Fatal> {
+    if !opened.is_fresh()
+        && let Some(change) = known.stand_alone()
+    {
+        tracing::warn!("all other members are removed: this one goes on alone");
+        opened.decide(change, known.identity.member_id).await?;
+    }
+    Ok(())
+}
+
+/// What the disk knows of the peers. A task writes down each further peer.
+async fn keep_register(
+    opened: &Opened,
+    platform: &Platform,
+    identity: Identity,
+    tasks: &Tasks,
+) -> Arc<Register> {
+    let met = met_file::read(&*platform.disk, identity).await;
+    let register = Arc::new(opened.register(identity.member_id, met));
+    let writes = met_file::keep(platform.clone(), identity, register.clone());
+    tasks.spawn_lasting("writer of the peers met", ok(writes));
+    register
 }
 
 fn tell_ids(identity: Identity) {

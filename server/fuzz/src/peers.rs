@@ -7,9 +7,9 @@ use bytes::Bytes;
 use http_body_util::Full;
 use mettle_api::peer::peer_server::{Peer, PeerServer, SERVICE_NAME};
 use mettle_api::peer::{Frame, Head, LeaseRequest};
-use mettle_server::identity::Identity;
+use mettle_server::identity::{Identity, Life};
 use mettle_server::peer::{
-    Allowance, Closed, Inbox, PEER_FORMAT_VERSION, PeerService, Received, Register,
+    Acquaintances, Allowance, Closed, Inbox, PEER_FORMAT_VERSION, PeerService, Received, Register,
 };
 use mettle_server::platform::Platform;
 use mettle_server::platform::real::platform;
@@ -20,8 +20,8 @@ use tower_service::Service as _;
 use crate::given::{folder, pieces};
 
 /// What members ask each other.
-pub(crate) const PEER_METHODS: [&str; 7] =
-    ["Stream", "Snapshot", "Standing", "Members", "Lease", "State", "Records"];
+pub(crate) const PEER_METHODS: [&str; 8] =
+    ["Stream", "Snapshot", "Standing", "Members", "Lease", "State", "Records", "Introduce"];
 
 const OWN: Identity = Identity { cluster_id: 1, member_id: 1 };
 
@@ -69,9 +69,11 @@ pub fn peer(bytes: &[u8]) {
 }
 
 async fn ask(platform: &Platform, method: &str, body: Vec<u8>) {
+    // Nobody writes a disk here, so an introduction would wait.
+    let met = Acquaintances::new([(2, Life { incarnation: 1, boot: 1 })].into());
     let service = PeerService::new(
         OWN,
-        Arc::new(Register::default()),
+        Arc::new(Register::new(met)),
         platform.clock.clone(),
         Allowance::new(1 << 20),
         Duration::from_secs(1),

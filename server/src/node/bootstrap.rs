@@ -5,14 +5,21 @@
 //! empty logs, this member included: then nothing was ever acknowledged. A member that was
 //! declared and comes later begins when so many peers have answered that at least one of them took
 //! part in anything that a quorum with this member in it could have acknowledged.
+//!
+//! One of those peers also knows the member, if the member has ever promised anything. For before its first promise a member
+//! introduces itself, until the peers that have it on their disks are a quorum together with it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 
 use super::Fatal;
+use super::handle::Shared;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::peer::{self, Beginning, Speaker, Standing};
@@ -44,7 +51,7 @@ fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
     if let Some((&peer, _)) = known.filter(|_| !planted!("S2", "S12")) {
         return Verdict::Known(peer);
     }
-    let quorum = members / 2 + 1;
+    let quorum = witnesses(members) + 1;
     let empty = 1 + answers.values().filter(|said| said.is_empty).count();
     if empty >= quorum || answers.len() > members - quorum {
         return Verdict::Begin;
@@ -98,13 +105,43 @@ pub async fn ask(
     Ok(())
 }
 
+/// Introduces a newcomer to its peers, until so many have it on their disks that it may promise something.
+pub(crate) async fn introduce(shared: Arc<Shared>, peers: Vec<NodeId>) {
+    let tell = async |to: NodeId| {
+        for round in 0u32.. {
+            let Err(status) = shared.peers.introduce(to).await else { return };
+            if round % ROUNDS_BETWEEN_WORDS == 1 {
+                let (to, why) = (format!("{to:x}"), status.message());
+                tracing::info!(
+                    to,
+                    why,
+                    "this member is new: it takes part once peers have noted it"
+                );
+            }
+            shared.platform.clock.sleep(ASK_AGAIN_AFTER).await;
+        }
+    };
+    let told: FuturesUnordered<_> = peers.iter().copied().map(tell).collect();
+    told.take(witnesses(peers.len() + 1)).count().await;
+    shared.register.acquaintances().set_newcomer(false);
+}
+
+/// So many peers are a quorum together with the member itself.
+fn witnesses(members: usize) -> usize {
+    members / 2
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::identity::Life;
 
-    const EMPTY: Standing =
-        Standing { is_removed: false, is_empty: true, life: Life { incarnation: 0, boot: 0 } };
+    const EMPTY: Standing = Standing {
+        is_removed: false,
+        is_empty: true,
+        takes_introductions: true,
+        life: Life { incarnation: 0, boot: 0 },
+    };
     const OLD: Standing = Standing { is_empty: false, ..EMPTY };
 
     fn judged(members: usize, answers: &[Standing]) -> Verdict {
@@ -128,6 +165,14 @@ mod tests {
         assert_eq!(judged(3, &[OLD, OLD]), Verdict::Begin);
         assert_eq!(judged(5, &[OLD, OLD]), Verdict::Wait);
         assert_eq!(judged(5, &[OLD, OLD, OLD]), Verdict::Begin);
+    }
+
+    #[test]
+    fn a_late_member_does_not_begin_while_all_its_witnesses_are_silent() {
+        for members in 2..=7 {
+            let others = vec![OLD; members - 1 - witnesses(members)];
+            assert_eq!(judged(members, &others), Verdict::Wait, "{members} members");
+        }
     }
 
     #[test]

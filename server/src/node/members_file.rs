@@ -10,13 +10,13 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use super::whole_file;
 use crate::command::MemberRecord;
 use crate::identity::Identity;
 use crate::mvcc::record;
-use crate::platform::{Disk, Open};
+use crate::platform::Disk;
 
 pub(crate) const FILE: &str = "members";
-const FILE_NEW: &str = "members.new";
 
 /// See the head of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,9 +37,7 @@ impl Kept {
 
     /// What was written last; none when the file is missing, or cannot be read.
     pub(crate) async fn read(disk: &dyn Disk) -> Option<Kept> {
-        let file = disk.open(FILE, Open::Existing).await.ok()?;
-        let len = file.len().await.ok()?;
-        let sealed = file.read_at(0, usize::try_from(len).ok()?).await.ok()?;
+        let sealed = whole_file::read(disk, FILE).await.ok()?;
         record::open(FILE.as_bytes(), &sealed).ok().or_else(|| {
             let (founders, members) = record::open(FILE.as_bytes(), &sealed).ok()?;
             Some(Kept { founders, members, identity: None })
@@ -61,11 +59,7 @@ impl Kept {
 
     /// Writes it, whole or not at all.
     pub(crate) async fn write(&self, disk: &dyn Disk) -> io::Result<()> {
-        let file = disk.open(FILE_NEW, Open::Truncate).await?;
-        file.write_at(0, record::seal(FILE.as_bytes(), self).into()).await?;
-        file.sync_data().await?;
-        disk.rename(FILE_NEW, FILE).await?;
-        disk.sync_dir("").await
+        whole_file::write(disk, FILE, record::seal(FILE.as_bytes(), self)).await
     }
 }
 

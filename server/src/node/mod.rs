@@ -53,6 +53,7 @@ pub mod event_loop;
 pub mod handle;
 pub mod lessor;
 pub(crate) mod members_file;
+pub(crate) mod met_file;
 pub mod metrics;
 pub(crate) mod pace;
 mod promoter;
@@ -66,6 +67,7 @@ mod storing;
 mod sweeper;
 mod tasks;
 pub mod watchers;
+mod whole_file;
 pub mod writer;
 
 pub(crate) use entrance::Entrance;

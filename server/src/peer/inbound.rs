@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mettle_api::peer::{
-    Frame, Head, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
-    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
-    peer_server::Peer,
+    Frame, Head, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
+    MembersResponse, RecordsRequest, RecordsResponse, SnapshotEnd, StandingRequest,
+    StandingResponse, StateRequest, StreamEnd, peer_server::Peer,
 };
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::ReceiverStream;
@@ -27,7 +27,7 @@ use super::{lease, members, records};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{Identity, Life};
-use crate::platform::{Clock, Elapsed, Timer};
+use crate::platform::{Clock, Elapsed, Timer, timeout};
 use crate::{planted, probe};
 
 /// A stream of a snapshot on which nothing whole came for so long is ended; the sender may begin another one.
@@ -110,11 +110,14 @@ impl<I: Inbox> PeerService<I> {
         else {
             return Err(Status::invalid_argument("the first frame of a stream has a head"));
         };
-        let speaker = accept(head, self.identity)?;
+        Ok((self.meet(accept(head, self.identity)?)?, payload))
+    }
+
+    fn meet(&self, speaker: Speaker) -> Result<Guest, Status> {
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
         let met = self.register.meet(member, speaker.beginning);
         met.map_err(|stranger| refuse(self.identity, speaker, &stranger))?;
-        Ok((Guest { member, life }, payload))
+        Ok(Guest { member, life })
     }
 
     /// Who asks a question; refuses one that is meant for another member, and a member that was removed.
@@ -179,6 +182,7 @@ impl<I: Inbox> Peer for PeerService<I> {
             if said.is_empty() || said.len() > SAID_BYTES_MAX { None } else { open(&said)? };
         let counts = self.traffic.with(from.member);
         let _connected = counts.connects(self.clock.now(), own_url);
+        self.register.acquaintances().until_introduced().await;
         loop {
             let frame = frames.next(self.patience * SILENT_TIMES).await?;
             counts.hears(self.clock.now());
@@ -212,6 +216,7 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<SnapshotEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
         let (from, _) = self.welcome(&mut frames).await?;
+        self.register.acquaintances().until_introduced().await;
         let Some(first) = frames.next(SNAPSHOT_SILENCE_MAX).await? else {
             return Err(Status::invalid_argument("a snapshot without its message"));
         };
@@ -252,8 +257,20 @@ impl<I: Inbox> Peer for PeerService<I> {
             known_incarnation: life.incarnation,
             known_boot: life.boot,
             crc: 0,
+            takes_introductions: true,
         };
         Ok(Response::new(StandingResponse { crc: crc_of_standing(&answer), ..answer }))
+    }
+
+    async fn introduce(
+        &self,
+        request: Request<IntroduceRequest>,
+    ) -> Result<Response<Introduced>, Status> {
+        let guest = self.meet(self.asks(request.into_inner().head)?)?;
+        let durable = self.register.acquaintances().until_durable(guest.member);
+        let late = |Elapsed| Status::unavailable("the disk has not taken the new member yet");
+        timeout(&*self.clock, self.patience, durable).await.map_err(late)?;
+        Ok(Response::new(Introduced {}))
     }
 
     async fn members(

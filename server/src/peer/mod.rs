@@ -13,6 +13,7 @@
 //! disk than it had is refused ([`Register`]). A peer that is refused so is told, and ends; it believes
 //! nobody but the peer that it asked. Beside the head stands where the sender is reached (`whereabouts`).
 //!
+//! A new member has its peers write down that it is there (`introduce`, `acquaintances`).
 //! A member that has lost its log asks its peers to be taken in anew (`standing`), and one that has lost
 //! its state asks for theirs (`state`); what they do then is `server/repair`'s. One with damaged records asks for
 //! just those (`records`).
@@ -27,12 +28,14 @@
 //!
 //! What comes from a peer is [`Received`], and goes to an [`Inbox`]: this room does not know the loop.
 
+mod acquaintances;
 mod allowance;
 mod coming;
 #[cfg(test)]
 mod golden;
 mod head;
 mod inbound;
+mod introduce;
 mod lease;
 mod links;
 mod members;
@@ -49,6 +52,7 @@ mod state;
 mod traffic;
 mod whereabouts;
 
+pub use acquaintances::{Acquaintances, FirstLives};
 pub use allowance::{Allowance, Share};
 pub use head::{PEER_FORMAT_VERSION, Speaker};
 pub use inbound::PeerService;

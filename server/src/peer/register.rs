@@ -7,6 +7,8 @@
 //! - Through the log, for ever: each member publishes its life when it starts.
 //!   A member that has lost its log is taken in anew by an entry of the log, and only then begins a life that
 //!   says so itself ([`Life::disks_lost`]): what the old one promised is forgotten.
+//! - On this member's disk: that a peer was ever met ([`Acquaintances`]). That refuses nobody, and tells a peer with an
+//!   empty disk that it is not new.
 //! - In this process: the life that a peer said last and where its log stood when that life began; and
 //!   what the peer promised since, to this member: a vote in a term, or a log up to an index under a
 //!   leader's term. A promise is sent only when it is durable, so a later life begins at least there.
@@ -16,6 +18,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
+use super::acquaintances::Acquaintances;
 use crate::consensus::types::{Index, Message, MessageBody, NodeId, Term};
 use crate::identity::Life;
 use crate::{planted, probe};
@@ -84,7 +87,10 @@ pub enum Stranger {
 
 /// See the head of the file.
 #[derive(Debug, Default)]
-pub struct Register(Mutex<Known>);
+pub struct Register {
+    known: Mutex<Known>,
+    acquaintances: Acquaintances,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -104,8 +110,18 @@ struct Met {
 }
 
 impl Register {
+    /// Knows only whom the member has met before this process.
+    pub fn new(acquaintances: Acquaintances) -> Register {
+        Register { known: Mutex::default(), acquaintances }
+    }
+
+    /// Whom the member has ever met.
+    pub fn acquaintances(&self) -> &Acquaintances {
+        &self.acquaintances
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().expect("no holder panics")
+        self.known.lock().expect("no holder panics")
     }
 
     /// Notes what the log says of members' lives.
@@ -126,6 +142,7 @@ impl Register {
         if known.removed != *removed {
             known.removed.clone_from(removed);
             known.met.retain(|member, _| !removed.contains(member));
+            self.acquaintances.forget(removed);
         }
     }
 
@@ -144,7 +161,8 @@ impl Register {
         let known = self.known();
         let met = known.met.get(&member).map(|met| met.beginning.life);
         let published = known.published.get(&member).copied();
-        met.into_iter().chain(published).max_by_key(|life| life.boot).unwrap_or_default()
+        let latest = met.into_iter().chain(published).max_by_key(|life| life.boot);
+        latest.or_else(|| self.acquaintances.life_of(member)).unwrap_or_default()
     }
 
     /// Refuses a member that was removed, whatever it wants.
@@ -173,6 +191,7 @@ impl Register {
             return checked;
         }
         known.met.insert(member, Met { beginning, ..met });
+        self.acquaintances.meet(member, beginning.life);
         Ok(())
     }
 
@@ -260,6 +279,16 @@ mod tests {
         let later = Register::default();
         later.publish([(PEER, Life { incarnation: 7, boot: 1 })]);
         assert_eq!(later.meet(PEER, other), refused);
+    }
+
+    #[test]
+    fn a_peer_of_an_earlier_process_is_known_and_refuses_nobody() {
+        let register = Register::new(Acquaintances::new([(PEER, life(1))].into()));
+        assert_eq!(register.life_of(PEER), life(1));
+        let other = Life { incarnation: 8, boot: 1 };
+        let comes = Beginning { life: other, ..Beginning::default() };
+        register.meet(PEER, comes).expect("the log may have published that life meanwhile");
+        assert_eq!(register.life_of(PEER), other);
     }
 
     #[test]

@@ -45,7 +45,8 @@ pub(super) fn crc_of_head(head: &Head) -> u32 {
 
 /// The checksum over the other fields of an answer.
 pub(super) fn crc_of_standing(standing: &StandingResponse) -> u32 {
-    let StandingResponse { empty, known_incarnation, known_boot, crc: _ } = *standing;
+    let StandingResponse { empty, known_incarnation, known_boot, crc: _, takes_introductions: _ } =
+        *standing;
     crc_of(&[empty.into(), known_incarnation, known_boot])
 }
 

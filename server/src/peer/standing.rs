@@ -16,10 +16,10 @@ use crate::identity::{Identity, Life};
 use crate::platform::Platform;
 
 /// An answer is waited for so long.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// How a peer stands, and what it knows of the member that asks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     /// The cluster has removed this member.
     pub is_removed: bool,
@@ -27,6 +27,8 @@ pub struct Standing {
     pub is_empty: bool,
     /// The life in which the peer knows this member; of incarnation 0 when it does not.
     pub life: Life,
+    /// The peer's program keeps newcomers on its disk.
+    pub takes_introductions: bool,
 }
 
 /// Asks one peer. A speaker with a life asks to be taken in anew; the answer says that life once the log
@@ -45,14 +47,15 @@ pub async fn ask(
     request.set_timeout(ANSWER_WITHIN);
     let answer = match client.standing(request).await {
         Err(status) if is_removed(&status, Identity { member_id: to, ..own.identity }, own) => {
-            return Ok(Standing { is_removed: true, is_empty: false, life: Life::default() });
+            return Ok(Standing { is_removed: true, ..Standing::default() });
         }
         answer => answer?.into_inner(),
     };
-    let StandingResponse { empty, known_incarnation, known_boot, crc } = answer;
+    let StandingResponse { empty, known_incarnation, known_boot, crc, takes_introductions } =
+        answer;
     if crc != crc_of_standing(&answer) {
         return Err(damaged("answer"));
     }
     let life = Life { incarnation: known_incarnation, boot: known_boot };
-    Ok(Standing { is_removed: false, is_empty: empty, life })
+    Ok(Standing { is_removed: false, is_empty: empty, life, takes_introductions })
 }

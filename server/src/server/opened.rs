@@ -14,7 +14,7 @@ use crate::consensus::{self, Core};
 use crate::identity::{Identity, Life};
 use crate::mvcc::{Cluster, Store};
 use crate::node::{Fatal, snapshot};
-use crate::peer::{Beginning, Register};
+use crate::peer::{Acquaintances, Beginning, FirstLives, Register};
 use crate::planted;
 use crate::platform::Platform;
 use crate::probe::{self, Fact};
@@ -108,13 +108,17 @@ impl Opened {
         self.store.cluster()
     }
 
-    /// What is known of the peers from the state.
-    pub(super) fn register(&self) -> Register {
-        let register = Register::default();
+    /// What is known of the peers from the state, and of those that were `met`.
+    pub(super) fn register(&self, own: NodeId, met: FirstLives) -> Register {
+        let register = Register::new(Acquaintances::new(met));
         let cluster = self.cluster();
         register.publish(cluster.lives());
         register.remove(&cluster.members.removed);
         register.set_empty(self.last_index() == 0);
+        // A founder, a member that joins, or a restored one. A vote, an entry and a published life come after the introduction.
+        let has_promised = self.stored.hard_state.vote != 0 || !self.stored.entries.is_empty();
+        let is_published = cluster.lives().any(|(member, _)| member == own);
+        register.acquaintances().set_newcomer(!has_promised && !is_published && !planted!("S48"));
         register
     }
 

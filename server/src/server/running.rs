@@ -12,6 +12,7 @@ use super::{Listening, ok};
 use crate::api::{Only, Pages};
 use crate::command::MemberRecord;
 use crate::config::Config;
+use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::node::ballast::Ballast;
 use crate::node::event::Event;
@@ -20,7 +21,8 @@ use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
 use crate::node::pace::Pace;
 use crate::node::{
-    Findings, Handle, NodeStatus, Tasks, applier, compactor, lessor, scrub, watchers, writer,
+    Findings, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub, watchers,
+    writer,
 };
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
@@ -122,6 +124,14 @@ impl Running {
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
         let event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
         Running { tasks, event_loop, handle }
+    }
+
+    /// Has `peers` note this member, if it is a newcomer.
+    pub(super) fn introduce(&self, peers: Vec<NodeId>) {
+        let shared = self.handle.shared();
+        if shared.register.acquaintances().is_newcomer() {
+            self.tasks.spawn("introduction", ok(bootstrap::introduce(shared.clone(), peers)));
+        }
     }
 
     pub(super) fn serve_clients(&self, listeners: Vec<ForClients>, metrics: Vec<Pages>) {

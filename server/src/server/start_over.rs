@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::repair::{LOG_LOST, STATE_DIFFERS, STATE_LOST};
 use crate::node::snapshot::{self, STATE_FILE};
-use crate::node::{Fatal, members_file};
+use crate::node::{Fatal, members_file, met_file};
 use crate::platform::Disk;
 use crate::wal;
 
@@ -27,7 +27,8 @@ pub(super) async fn start_over(fatal: Fatal, may_join: bool, disk: &Arc<dyn Disk
     }
     let emptied = async {
         remove_log(disk).await?;
-        for name in [STATE_FILE, members_file::FILE, STATE_LOST, STATE_DIFFERS, LOG_LOST] {
+        let words = [STATE_LOST, STATE_DIFFERS, LOG_LOST];
+        for name in [STATE_FILE, members_file::FILE, met_file::FILE].into_iter().chain(words) {
             snapshot::remove_if_there(disk, name).await?;
         }
         disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))

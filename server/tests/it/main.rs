@@ -9,6 +9,7 @@ mod gateway;
 mod gzip;
 mod health;
 mod help;
+mod introductions;
 mod panics;
 mod ports;
 mod ranges;

@@ -8,8 +8,9 @@ use clap::Parser;
 use mettle_api::etcdserverpb::{PutRequest, kv_client::KvClient};
 use mettle_api::peer::peer_server::{Peer, PeerServer};
 use mettle_api::peer::{
-    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
-    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
+    Frame, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
+    MembersResponse, RecordsRequest, RecordsResponse, SnapshotEnd, StandingRequest,
+    StandingResponse, StateRequest, StreamEnd,
 };
 use mettle_server::config::Config;
 use mettle_server::flags::Flags;
@@ -17,57 +18,74 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::server;
 use mettle_server::transport::{Channel, Settings, serve};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::ports::free_addrs;
 
-/// A gateway in front of a peer, as it answers whatever it has no rule for.
-struct Gateway;
+/// A server at a peer's address that refuses every call with one code, like a gateway without a rule for it.
+pub(crate) struct Stranger {
+    pub(crate) code: Code,
+    /// The one answer that it may have.
+    pub(crate) standing: Option<StandingResponse>,
+}
 
-fn denied<T>() -> Result<Response<T>, Status> {
-    Err(Status::permission_denied("denied by policy"))
+impl Stranger {
+    pub(crate) fn service(self) -> PeerServer<Stranger> {
+        PeerServer::new(self)
+    }
+
+    fn denied<T>(&self) -> Result<Response<T>, Status> {
+        Err(Status::new(self.code, "denied by policy"))
+    }
 }
 
 #[tonic::async_trait]
-impl Peer for Gateway {
+impl Peer for Stranger {
     async fn stream(&self, _: Request<Streaming<Frame>>) -> Result<Response<StreamEnd>, Status> {
-        denied()
+        self.denied()
     }
     async fn snapshot(
         &self,
         _: Request<Streaming<Frame>>,
     ) -> Result<Response<SnapshotEnd>, Status> {
-        denied()
+        self.denied()
     }
     async fn standing(
         &self,
         _: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
-        denied()
+        self.standing.map(Response::new).map_or_else(|| self.denied(), Ok)
+    }
+
+    async fn introduce(
+        &self,
+        _: Request<IntroduceRequest>,
+    ) -> Result<Response<Introduced>, Status> {
+        self.denied()
     }
 
     async fn members(
         &self,
         _: Request<MembersRequest>,
     ) -> Result<Response<MembersResponse>, Status> {
-        denied()
+        self.denied()
     }
 
     async fn lease(&self, _: Request<LeaseRequest>) -> Result<Response<LeaseResponse>, Status> {
-        denied()
+        self.denied()
     }
 
     async fn records(
         &self,
         _: Request<RecordsRequest>,
     ) -> Result<Response<RecordsResponse>, Status> {
-        denied()
+        self.denied()
     }
 
     type StateStream = ReceiverStream<Result<Frame, Status>>;
 
     async fn state(&self, _: Request<StateRequest>) -> Result<Response<Self::StateStream>, Status> {
-        denied()
+        self.denied()
     }
 }
 
@@ -96,7 +114,8 @@ async fn a_gateway_that_denies_everything_ends_nobody() {
         (0..3).map(|n| real::platform(&dir.join(n.to_string())).unwrap()).collect();
     let Platform { net, clock, .. } = platforms[2].clone();
     let listener = net.listen(peers[2]).await.unwrap();
-    let routes = tonic::service::Routes::new(PeerServer::new(Gateway));
+    let gateway = Stranger { code: Code::PermissionDenied, standing: None };
+    let routes = tonic::service::Routes::new(gateway.service());
     tokio::spawn(serve(listener, routes, clock.clone(), Settings::peer()));
     let members: Vec<_> = (0..2)
         .map(|n| {

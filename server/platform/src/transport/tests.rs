@@ -22,8 +22,9 @@ use mettle_api::health::{HealthCheckRequest, HealthCheckResponse};
 use mettle_api::peer::peer_client::PeerClient;
 use mettle_api::peer::peer_server::{Peer, PeerServer};
 use mettle_api::peer::{
-    Frame, LeaseRequest, LeaseResponse, MembersRequest, MembersResponse, RecordsRequest,
-    RecordsResponse, SnapshotEnd, StandingRequest, StandingResponse, StateRequest, StreamEnd,
+    Frame, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
+    MembersResponse, RecordsRequest, RecordsResponse, SnapshotEnd, StandingRequest,
+    StandingResponse, StateRequest, StreamEnd,
 };
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
@@ -229,6 +230,13 @@ impl Peer for Answers {
         _: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
         Err(Status::unimplemented("standing"))
+    }
+
+    async fn introduce(
+        &self,
+        _: Request<IntroduceRequest>,
+    ) -> Result<Response<Introduced>, Status> {
+        Err(Status::unimplemented("introduce"))
     }
 
     async fn records(

@@ -1,0 +1,67 @@
+//! Who counts as having noted a newcomer: an earlier program does, and whoever else answers UNIMPLEMENTED does not.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mettle_api::peer::StandingResponse;
+use mettle_server::identity::Identity;
+use mettle_server::peer::{
+    Beginning, Closed, Inbox, Peers, Received, Speaker, Traffic, WaySettings,
+};
+use mettle_server::platform::real;
+use mettle_server::transport::{Settings, serve};
+use tonic::service::Routes;
+use tonic::{Code, Status};
+
+use super::ports::free_addr;
+use super::strangers::Stranger;
+
+#[derive(Clone)]
+struct Nowhere;
+
+impl Inbox for Nowhere {
+    async fn give(&self, _: Received) -> Result<(), Closed> {
+        Ok(())
+    }
+}
+
+/// Introduces a member to a server that knows no call but, perhaps, `Standing`.
+async fn introduce(name: &str, standing: Option<StandingResponse>) -> Result<(), Status> {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("introductions").join(name);
+    let (platform, addr) = (real::platform(&dir).unwrap(), free_addr());
+    let listener = platform.net.listen(addr).await.unwrap();
+    let routes = Routes::new(Stranger { code: Code::Unimplemented, standing }.service());
+    tokio::spawn(serve(listener, routes, platform.clock.clone(), Settings::peer()));
+    let identity = Identity { cluster_id: 1, member_id: 1 };
+    let own = Speaker { identity, beginning: Beginning::default() };
+    let settings = WaySettings {
+        outbox_messages: 1,
+        outbox_bytes: 1,
+        silence_max: Duration::from_secs(1),
+        traffic: Traffic::default(),
+        own_url: None,
+    };
+    let others = BTreeMap::from([(2, addr)]);
+    Peers::start(own, &platform, &others, settings, &Nowhere, Arc::new(drop)).introduce(2).await
+}
+
+fn standing(takes_introductions: bool) -> StandingResponse {
+    // The checksum is over three numbers that are 0.
+    let crc = crc32c::crc32c(&[0; 24]);
+    StandingResponse { crc, takes_introductions, ..StandingResponse::default() }
+}
+
+#[tokio::test]
+async fn an_earlier_program_is_not_waited_for() {
+    introduce("earlier", Some(standing(false))).await.unwrap();
+}
+
+#[tokio::test]
+async fn nobody_else_is_taken_for_an_earlier_program() {
+    for (name, standing) in [("other-server", None), ("damaged-path", Some(standing(true)))] {
+        let refused = introduce(name, standing).await.expect_err(name);
+        assert_eq!(refused.code(), Code::Unimplemented, "{name}: {refused}");
+    }
+}
