@@ -61,6 +61,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub redb: T::Number,
     /// 1: members compare their states at each start, every 3 s and after compactions; 0: only while entries come.
     pub corruption_checks: T::Number,
+    /// Seconds that a member waits for a client's first words, and for each piece of a request; 0: for ever.
+    pub slow_client_s: T::Number,
     /// Responses that wait for a watch stream.
     pub stream_responses: T::Number,
     /// Bytes of events that wait for all watch streams together.
@@ -82,6 +84,7 @@ impl LimitSettings<Draw> {
         let redb = keys.choice("redb", 0..=1, 0, Spread::Wide)?;
         let wal_read_back = keys.choice("wal_read_back", 0..=1, 0, Spread::Wide)?;
         let corruption_checks = keys.choice("corruption_checks", 0..=1, 0, Spread::Wide)?;
+        let slow_client_s = keys.choice("slow_client_s", 0..=3600, 30, Spread::Wide)?;
         let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
             keys.choice(key, least..=usual.max(1 << 30), usual, Spread::Wide)
@@ -106,6 +109,7 @@ impl LimitSettings<Draw> {
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,
             redb,
             corruption_checks,
+            slow_client_s,
             stream_responses: limit("stream_responses", 1, 128)?,
             streams_bytes: limit("streams_bytes", 1, 64 << 20)?,
             response_bytes: limit("response_bytes", 1, 1 << 20)?,
@@ -138,6 +142,7 @@ impl LimitSettings<Draw> {
             unstored_bytes: self.unstored_bytes.draw("unstored_bytes", keyed),
             redb: self.redb.draw("redb", keyed),
             corruption_checks: self.corruption_checks.draw("corruption_checks", keyed),
+            slow_client_s: self.slow_client_s.draw("slow_client_s", keyed),
             stream_responses: self.stream_responses.draw("stream_responses", keyed),
             streams_bytes: self.streams_bytes.draw("streams_bytes", keyed),
             response_bytes: self.response_bytes.draw("response_bytes", keyed),
@@ -165,8 +170,10 @@ impl Default for LimitSettings<Draw> {
 }
 
 impl Default for LimitSettings {
-    /// What a kept plan means where it is silent. Members kept no spare segments before that key was there.
+    /// What a kept plan means where it is silent. Before these keys were there, members kept no spare segments, and waited
+    /// for clients for ever.
     fn default() -> LimitSettings {
-        LimitSettings { wal_spare_segments: 0, ..LimitSettings::<Draw>::default().draw(&mut Least) }
+        let usual = LimitSettings::<Draw>::default().draw(&mut Least);
+        LimitSettings { wal_spare_segments: 0, slow_client_s: 0, ..usual }
     }
 }

@@ -217,8 +217,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
         unapplied_bytes: count(drawn.unapplied_bytes),
         outbox_messages: count(drawn.outbox_messages),
         outbox_bytes: count(drawn.outbox_bytes),
-        // No simulated client trickles. A timer that never fires would still move what kept plans do.
-        slow_client_seconds: 0,
+        slow_client_seconds: count(drawn.slow_client_s),
         // Small, since bits that rot in it hurt nobody.
         ballast_bytes: 128 << 10,
         wal_batch_bytes: count(drawn.wal_batch_bytes),

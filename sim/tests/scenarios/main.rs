@@ -67,6 +67,7 @@ fn main() -> ExitCode {
         trials.push(Trial::test(name_of(&path), move || kept::by_hand(&path)));
     }
     trials.push(Trial::test("kept plans of planted bugs catch them", kept::of_planted_bugs));
+    trials.push(Trial::test("a slow request is refused", simulator::refuses_a_slow_request));
     trials.push(Trial::test("a fork leaves the past as it was", why::the_past_stays));
     trials.push(Trial::test("own tests in the simulated world", simulator::own_tests));
     libtest_mimic::run(&arguments, trials).exit_code()

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use libtest_mimic::Failed;
 
-use super::simulated::{cargo, simulator, succeeds};
+use super::simulated::{cargo, output, root, simulator, succeeds, told};
 
 /// Runs one seed of a scenario; a pass is the only verdict that is not a failure. A sweep of one
 /// seed, since that writes a report for a failure only.
@@ -19,6 +19,16 @@ pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
     let seeds = format!("{seed}..={seed}");
     let mut sweep = Command::new(simulator()?);
     succeeds(sweep.arg("sweep").arg(scenario).args(["--seeds", &seeds, "--same", "100%"]))
+}
+
+/// A request without an end is refused. No checker would miss that refusal, since any request may get no answer.
+pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
+    let mut run = Command::new(simulator()?);
+    run.arg("run").arg(root().join("scenarios/traffic/impatience.toml"));
+    let ended = output(run.args(["--seed", "1", "--json"]))?;
+    let probe = r#""refused a request that came too slowly":1"#;
+    let is_reached = String::from_utf8_lossy(&ended.stdout).contains(probe);
+    if is_reached { Ok(()) } else { Err(format!("no {probe}\n{}", told(&run, &ended)).into()) }
 }
 
 /// Wakes the planted bugs one by one.
