@@ -43,8 +43,8 @@ pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck 
     check
 }
 
-/// Whether a member has come back that was struck before the leader took office, or as its heir. It may have been a
-/// candidate then, with a later term on its disk: the leader has to give way to that term, whoever leads next.
+/// Whether a member has come back that was struck before the leader took office, or while the office was open. It may have
+/// been a candidate then, with a later term on its disk: the leader has to give way to that term, whoever leads next.
 ///
 /// # Source
 /// Raft's paper, section 5.1.
@@ -54,22 +54,25 @@ fn is_overtaken(run: &ServedRun<'_>, before: &LeaderChange, change: &LeaderChang
         let settled_ns = span.end_ns.saturating_add(run.settings.recovery_ns);
         let is_back = span.end_ns <= change.at_ns && change.at_ns <= settled_ns;
         let missed_election = span.start_ns <= before.at_ns && before.at_ns < span.end_ns;
-        is_back && (missed_election || may_strike_heir(run, before, span))
+        is_back && (missed_election || may_strike_successor(run, before, span))
     })
 }
 
-/// Whether a fault began to strike another member while the leader handed its office over. An heir begins its term
-/// without asking whether it would win.
+/// Whether a fault began to strike another member while the leader handed its office over, or was out of service. An heir
+/// begins its term without asking whether it would win. Whoever asks while the leader is silent is told that it would.
 ///
 /// # Source
-/// Ongaro's thesis, section 3.10.
-fn may_strike_heir(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
-    let mut handovers =
-        run.faults.iter().filter(|one| one.hands_over && one.group.contains(&leader.member));
+/// Ongaro's thesis, sections 3.10 and 9.6.
+fn may_strike_successor(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
+    let opens_office = |one: &&FaultSpan| {
+        let silences = one.strikes == Strikes::Members && !one.degrades;
+        one.group.contains(&leader.member) && (one.hands_over || silences)
+    };
+    let mut openings = run.faults.iter().filter(opens_office);
     !span.hands_over
         && leader.at_ns <= span.start_ns
         && span.group.iter().any(|member| *member != leader.member)
-        && handovers.any(|one| (one.start_ns..one.end_ns).contains(&span.start_ns))
+        && openings.any(|one| (one.start_ns..one.end_ns).contains(&span.start_ns))
 }
 
 /// Each fault grants a few changes of leader, and more while it holds. A member that is alone leads from each

@@ -432,6 +432,25 @@ fn a_leader_gives_way_to_the_term_of_an_heir_that_comes_back() {
     assert_eq!(story("slow disk of m1", 1, 20_010).broken(), [LEADER], "nobody was told to");
 }
 
+/// The candidate stored its term and died before anybody heard of that term. The leader woke, and went on.
+#[test]
+fn a_leader_gives_way_to_the_term_of_a_candidate_that_comes_back() {
+    let story = |paused: u64, killed_ms: u64| {
+        let mut told = calm();
+        told.fault("pause", &[paused], &[], 20_000..22_000);
+        told.fault("kill of m3", &[3], &[], killed_ms..35_000);
+        told.leader(1, 35_200);
+        told
+    };
+    let mut told = story(1, 21_400);
+    assert_eq!(told.broken(), [""; 0]);
+    told.leader(1, 50_000);
+    assert_eq!(told.broken(), [LEADER], "once is enough");
+    assert_eq!(story(1, 19_000).broken(), [LEADER], "it was down before");
+    assert_eq!(story(1, 23_000).broken(), [LEADER], "the leader was back");
+    assert_eq!(story(2, 21_400).broken(), [LEADER], "m2 did not lead");
+}
+
 /// A member that was paused while it stood for election hears of its votes when another one leads already.
 #[test]
 fn a_leader_of_a_term_that_is_over_has_no_office_to_lose() {
