@@ -16,8 +16,8 @@ impl Peers {
     /// # Errors
     /// When the peer does not answer, refuses this member, or has a disk that takes too long.
     pub async fn introduce(&self, to: NodeId) -> Result<(), Status> {
-        let Inner { own, platform, links } = &*self.0;
-        let addr = links.get(to).ok_or_else(|| Status::unavailable("no such peer"))?.place.now();
+        let Inner { own, platform, .. } = &*self.0;
+        let addr = self.address(to).ok_or_else(|| Status::unavailable("no such peer"))?;
         let mut request = Request::new(IntroduceRequest { head: Some(introduction(*own, to)) });
         request.set_timeout(ANSWER_WITHIN);
         let Err(status) = PeerClient::new(channel(platform, addr)).introduce(request).await else {

@@ -125,6 +125,11 @@ impl Peers {
         self.0.links.follow(peers);
     }
 
+    /// Where a peer is looked for now; nowhere if it is no peer.
+    fn address(&self, to: NodeId) -> Option<SocketAddr> {
+        self.0.links.get(to).map(|link| link.place.now())
+    }
+
     /// Whether a proposal of so many bytes can be passed on to `to` now.
     pub fn takes_proposal(&self, to: NodeId, bytes: usize) -> bool {
         self.0.links.get(to).is_some_and(|link| link.proposals.has_room(bytes))
@@ -166,7 +171,7 @@ impl Peers {
         mark: SnapshotMark,
         chunks: mpsc::Receiver<Bytes>,
     ) -> bool {
-        let place = || self.0.links.get(to).map(|link| link.place.now());
+        let place = || self.address(to);
         let from = self.0.own.identity.member_id;
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
         sending::snapshot(&self.0.platform, self.0.own, place, message, chunks).await

@@ -37,8 +37,7 @@ impl Peers {
         names: Vec<RecordName>,
         bytes: usize,
     ) -> Result<Lent, Status> {
-        let addr = self.0.links.get(to).map(|link| link.place.now());
-        let addr = addr.ok_or_else(|| Status::not_found("no such member"))?;
+        let addr = self.address(to).ok_or_else(|| Status::not_found("no such member"))?;
         ask(&self.0.platform, self.0.own, to, addr, names, bytes).await
     }
 }
