@@ -1,7 +1,6 @@
 //! Who counts as having noted a newcomer: an earlier program does, and whoever else answers UNIMPLEMENTED does not.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use mettle_server::transport::{Settings, serve};
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
+use super::boot::folder;
 use super::ports::free_addr;
 use super::strangers::Stranger;
 
@@ -29,7 +29,7 @@ impl Inbox for Nowhere {
 
 /// Introduces a member to a server that knows no call but, perhaps, `Standing`.
 async fn introduce(name: &str, standing: Option<StandingResponse>) -> Result<(), Status> {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("introductions").join(name);
+    let dir = folder(&format!("introductions-{name}"));
     let (platform, addr) = (real::platform(&dir).unwrap(), free_addr());
     let listener = platform.net.listen(addr).await.unwrap();
     let routes = Routes::new(Stranger { code: Code::Unimplemented, standing }.service());
