@@ -45,6 +45,7 @@ mod received;
 mod records;
 mod refusal;
 mod register;
+mod retries;
 mod seal;
 mod sending;
 mod standing;
@@ -87,7 +88,7 @@ pub struct WaySettings {
     pub outbox_messages: usize,
     /// Bytes of such messages; a single message may be larger.
     pub outbox_bytes: usize,
-    /// A connection on which the peer is silent for about so long is made anew.
+    /// The election timeout. A connection on which the peer is silent for about so long is made anew.
     pub silence_max: Duration,
     /// Where is counted what goes over them.
     pub traffic: Traffic,

@@ -15,6 +15,7 @@ use super::head::{Speaker, head};
 use super::outbox::Emptier;
 use super::received::{Inbox, Received};
 use super::refusal::refused;
+use super::retries::{CONNECT_TIMEOUT, Retries};
 use super::traffic::Counts;
 use super::whereabouts::Whereabouts;
 use crate::consensus::types::NodeId;
@@ -23,10 +24,6 @@ use crate::platform::{Elapsed, Platform, Timer};
 use crate::transport::{Channel, Settings};
 use crate::{planted, probe};
 
-/// Pause before a broken way is tried again.
-pub(super) const RECONNECT_AFTER: Duration = Duration::from_millis(200);
-/// A connection is tried for so long.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Frames between the outbox and the wire.
 const FRAMES_MAX: usize = 8;
 
@@ -58,7 +55,7 @@ pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier
     while outbox.fills().await {
         let is_closed = way.stream(&mut outbox).await;
         if !is_closed {
-            way.platform.clock.sleep(RECONNECT_AFTER).await;
+            way.platform.clock.sleep(way.pause).await;
             way.counts.drops(outbox.clear());
         }
         let told = way.inbox.give(Received::ProposalsLost { to: way.to }).await;
@@ -80,6 +77,8 @@ pub(super) struct Way<I> {
     channel: Channel,
     /// After so long without a message the sender says that it is there.
     beat_after: Duration,
+    /// How long a broken way rests.
+    pause: Duration,
     /// Why the peer was not reached at each address, as it was said last; empty once a stream has held.
     told: BTreeMap<SocketAddr, String>,
     counts: Arc<Counts>,
@@ -111,6 +110,7 @@ impl<I: Inbox> Way<I> {
             place,
             inbox,
             beat_after: silence_max,
+            pause: Retries::new(silence_max).pause,
             told: BTreeMap::new(),
             counts,
         }
@@ -119,7 +119,7 @@ impl<I: Inbox> Way<I> {
     /// The stream broke: waits a little, and throws away what came since.
     async fn lose(&self, outbox: &mut Emptier) {
         let longer = if planted!("M47") { 25 } else { 1 };
-        self.platform.clock.sleep(RECONNECT_AFTER * longer).await;
+        self.platform.clock.sleep(self.pause * longer).await;
         self.counts.drops(outbox.clear());
     }
 
@@ -194,7 +194,7 @@ impl<I: Inbox> Way<I> {
         }
     }
 
-    /// Tried five times a second: the same reason is said once.
+    /// Tried five times a second or more: the same reason is said once.
     async fn tell(&mut self, status: &Status) {
         let peer = Identity { member_id: self.to, ..self.own.identity };
         if let Some(disowned) = refused(status, peer, self.own) {
@@ -221,6 +221,7 @@ fn lasting(platform: &Platform, addr: SocketAddr, silence_max: Duration) -> Chan
     let settings = Settings {
         keepalive_interval: Some(silence_max / 2),
         keepalive_timeout: silence_max,
+        redial_after: Some(Retries::new(silence_max).redial_after),
         ..Settings::peer()
     };
     connection(platform, addr, settings)

@@ -12,7 +12,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use super::head::{Speaker, head};
-use super::outbound::{RECONNECT_AFTER, channel};
+use super::outbound::channel;
+use super::retries::RECONNECT_AFTER;
 use super::seal::seal;
 use crate::consensus::types::Message;
 use crate::limits::SNAPSHOT_KEPT_BYTES_MAX;

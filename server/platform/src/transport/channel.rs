@@ -14,8 +14,9 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
+use super::dial::dial;
 use super::{Executor, Settings, Timer, deadline, error};
-use crate::{BoxFuture, Clock, Net, timeout};
+use crate::{BoxFuture, Clock, Net};
 
 /// How often a request that hyper hands back untouched is tried on a new connection.
 const UNTOUCHED_RETRIES_MAX: u32 = 2;
@@ -177,11 +178,10 @@ impl Inner {
         let failed = |why: &dyn std::fmt::Display| {
             Status::unavailable(format!("connect to {}: {why}", self.to))
         };
-        let stream =
-            timeout(&*self.clock, self.settings.connect_timeout, self.net.connect(self.to))
-                .await
-                .map_err(|_| failed(&"timed out"))?
-                .map_err(|error| failed(&error))?;
+        let stream = dial(&*self.net, &*self.clock, self.to, &self.settings)
+            .await
+            .map_err(|_| failed(&"timed out"))?
+            .map_err(|error| failed(&error))?;
         let (sender, connection) = hyper::client::conn::http2::Builder::new(Executor)
             .timer(Timer::new(self.clock.clone()))
             .keep_alive_interval(self.settings.keepalive_interval)

@@ -7,7 +7,7 @@
 //! - [`serve`] accepts connections and serves a tower service on them. A broken connection ends
 //!   alone; a failing `accept` is tried again.
 //! - [`Channel`] is what a generated client calls: it connects when first asked, connects again
-//!   when the connection is gone, and has one dial under way at a time.
+//!   when the connection is gone, and makes one connection at a time.
 //! - [`DeadlineLayer`] holds a whole RPC, response body included, to its `grpc-timeout`.
 //! - [`Patience`] has a client take its large answer, or lose its connection.
 //! - [`SlowClients`] has a client open its connection and send its requests in time.
@@ -24,6 +24,7 @@ mod authority;
 mod channel;
 mod cork;
 mod deadline;
+mod dial;
 mod error;
 mod gather;
 mod limit;

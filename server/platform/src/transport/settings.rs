@@ -21,6 +21,8 @@ pub struct Settings {
     pub connection_window_bytes: u32,
     /// How long a channel waits for a connection.
     pub connect_timeout: Duration,
+    /// A channel dials anew, beside its first dial, each time that so long has passed without an answer.
+    pub redial_after: Option<Duration>,
     /// How long a server that stops lets running calls finish.
     pub drain_timeout: Duration,
     /// How long a server waits for what clients have to send; `None` waits for ever, and sets no timer.
@@ -38,6 +40,7 @@ impl Settings {
             stream_window_bytes: 1 << 20,
             connection_window_bytes: 2 << 20,
             connect_timeout: Duration::from_secs(5),
+            redial_after: None,
             drain_timeout: Duration::from_secs(1),
             slow_clients: None,
         }
