@@ -189,6 +189,7 @@ impl RunContext {
             clock: platform.clock,
             now_ns: Arc::new(move || environment.now_ns()),
             trace: self.environment.trace.clone(),
+            election_ms: self.plan.cluster.election_ms,
         };
         Client::new(place, number, self.plan.members, self.recorder.clone())
     }

@@ -8,6 +8,7 @@
 //! goes on as a new process.
 
 mod ask;
+mod connection;
 #[cfg(madsim)]
 mod forms;
 mod from_wire;
@@ -27,6 +28,7 @@ mod watching;
 #[cfg(madsim)]
 mod wrong;
 
+pub use connection::notices_silence_ns;
 #[cfg(madsim)]
 pub use forms::{Form, REFLECTION};
 #[cfg(madsim)]
@@ -42,7 +44,7 @@ use std::time::Duration;
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{ErrorAnswer, Outcome, Request, Response};
-use mettle_platform::transport::{Channel, Dial, Settings, never_sent};
+use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
 use tonic::Status;
 
@@ -63,16 +65,8 @@ pub struct Place {
     pub now_ns: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// Where its calls leave a line.
     pub trace: Trace,
-}
-
-/// So much may come on a stream before its client has read it: as etcd's clients, which leave gRPC's
-/// first window as it is. A watcher that stops reading is felt by the server after as much.
-const STREAM_WINDOW_BYTES: u32 = 65_535;
-
-/// After so long a client notices that nothing comes back on a connection (ns).
-pub fn notices_silence_ns() -> u64 {
-    let Settings { keepalive_interval, keepalive_timeout, .. } = Settings::peer();
-    (keepalive_interval.unwrap_or_default() + keepalive_timeout).as_nanos() as u64
+    /// The election timeout of the cluster that it calls (ms).
+    pub election_ms: u64,
 }
 
 /// One sequential process on a client's host, with the host's channel to each member.
@@ -87,7 +81,7 @@ pub struct Client {
 impl Client {
     /// Client `number` (its host is `Host::Client(number)`) of a cluster of `members`.
     pub fn new(place: Place, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
-        let settings = Settings { stream_window_bytes: STREAM_WINDOW_BYTES, ..Settings::peer() };
+        let settings = connection::settings(place.election_ms);
         let channels = Member::all(members)
             .map(|member| {
                 let to = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
