@@ -5,7 +5,7 @@ mod still;
 use std::collections::BTreeMap;
 
 use mettle_checker::history;
-use mettle_checker::service::{Call, FaultSpan};
+use mettle_checker::service::{Call, Candidacy, FaultSpan};
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::{FaultCount, Operations};
 use mettle_scenarios::tape::Tape;
@@ -47,6 +47,8 @@ pub struct Outcome {
     pub timeline: Timeline,
     /// Whom faults struck, as the judge of the service is told.
     pub strikes: Vec<FaultSpan>,
+    /// Who began each term, if anybody looked inside the members.
+    pub candidacies: Option<Vec<Candidacy>>,
     /// Members that started with other files than they had, and when each had a log to go on with.
     pub newcomers: Vec<Newcomer>,
     /// Operations by outcome.

@@ -54,7 +54,20 @@ fn is_overtaken(run: &ServedRun<'_>, before: &LeaderChange, change: &LeaderChang
         let settled_ns = span.end_ns.saturating_add(run.settings.recovery_ns);
         let is_back = span.end_ns <= change.at_ns && change.at_ns <= settled_ns;
         let missed_election = span.start_ns <= before.at_ns && before.at_ns < span.end_ns;
-        is_back && (missed_election || may_strike_successor(run, before, span))
+        is_back
+            && (missed_election || may_strike_successor(run, before, span))
+            && brings_a_term(run, before, span)
+    })
+}
+
+/// Whether the term after the leader's began before the fault ended, or at a member that the fault struck: such a member
+/// may act on pre-votes that have waited for it. Where candidacies are not known, it may have.
+fn brings_a_term(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
+    let Some(candidacies) = run.candidacies else { return true };
+    let first = candidacies.iter().find(|one| one.term > leader.term);
+    first.is_some_and(|one| {
+        let mut struck = span.group.iter().chain(&span.rest);
+        one.at_ns <= span.end_ns || struck.any(|member| *member == one.member)
     })
 }
 

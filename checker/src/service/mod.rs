@@ -142,6 +142,17 @@ pub struct LeaderChange {
     pub term: u64,
 }
 
+/// A member stood for election: it began a term, whether anybody heard of that or not. A pre-vote is no candidacy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Candidacy {
+    /// When (ns).
+    pub at_ns: u64,
+    /// Which member.
+    pub member: u64,
+    /// In which term.
+    pub term: u64,
+}
+
 /// What the recorder knows of a call beside its record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Call {
@@ -166,6 +177,8 @@ pub struct ServedRun<'a> {
     pub faults: &'a [FaultSpan],
     /// Who became leader, in order of time.
     pub leaders: &'a [LeaderChange],
+    /// The first candidacy of each term, in order of time; `None` where nobody looked inside the members.
+    pub candidacies: Option<&'a [Candidacy]>,
     /// The end of the run (ns).
     pub end_ns: u64,
     /// What is asked.

@@ -33,6 +33,7 @@ struct Told {
     calls: BTreeMap<u64, Call>,
     faults: Vec<FaultSpan>,
     leaders: Vec<LeaderChange>,
+    candidacies: Option<Vec<Candidacy>>,
 }
 
 impl Told {
@@ -137,6 +138,7 @@ impl Told {
             members: 3,
             faults: &self.faults,
             leaders: &self.leaders,
+            candidacies: self.candidacies.as_deref(),
             end_ns: 60_000 * MS,
             settings: settings(),
         })
@@ -449,6 +451,22 @@ fn a_leader_gives_way_to_the_term_of_a_candidate_that_comes_back() {
     assert_eq!(story(1, 19_000).broken(), [LEADER], "it was down before");
     assert_eq!(story(1, 23_000).broken(), [LEADER], "the leader was back");
     assert_eq!(story(2, 21_400).broken(), [LEADER], "m2 did not lead");
+}
+
+#[test]
+fn a_member_that_comes_back_without_a_later_term_explains_no_election() {
+    let story = |candidate: u64, at_ms: u64| {
+        let mut told = calm();
+        told.fault("pause of m1", &[1], &[], 20_000..22_000);
+        told.fault("kill of m3", &[3], &[], 21_400..35_000);
+        let term = told.leaders.last().expect("somebody leads").term + 1;
+        told.candidacies = Some(vec![Candidacy { at_ns: at_ms * MS, member: candidate, term }]);
+        told.leader(1, 35_200);
+        told.broken()
+    };
+    assert_eq!(story(3, 21_399), [""; 0], "m3 died with the term");
+    assert_eq!(story(3, 35_010), [""; 0], "pre-votes waited for m3");
+    assert_eq!(story(2, 35_100), [LEADER], "m2 began the term, with no fault left");
 }
 
 /// A member that was paused while it stood for election hears of its votes when another one leads already.

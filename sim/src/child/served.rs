@@ -59,6 +59,7 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> V
         members: plan.members.into(),
         faults: &spans,
         leaders: &leaders,
+        candidacies: outcome.candidacies.as_deref(),
         end_ns: *end_ns,
         settings,
     })

@@ -10,6 +10,7 @@ pub use said::{
 
 use std::collections::BTreeMap;
 
+use mettle_checker::service::Candidacy;
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::Plan;
 use mettle_server::probe::{Fact, Talk};
@@ -66,6 +67,7 @@ pub struct Rules {
     calm: Calm,
     examined: Examined,
     leaders: Vec<Leadership>,
+    candidacies: Vec<Candidacy>,
     /// Who leads, in which term, and since when.
     in_office: BTreeMap<Member, (u64, u64)>,
     violations: Vec<Violation>,
@@ -139,6 +141,7 @@ impl Rules {
 
     /// Takes in what happens in the consensus of `member` at `now_ns`.
     pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
+        self.candidacy(now_ns, member, talk);
         self.care.talk(member, talk, media);
         let broken = self.talks.hear(member, talk).or(self.spared.hear(now_ns, member, talk));
         self.note(now_ns, broken);
@@ -252,6 +255,11 @@ impl Rules {
             #[cfg(madsim)]
             &self.calm.cases(),
         ])
+    }
+
+    /// Hands over who began each term.
+    pub fn take_candidacies(&mut self) -> Vec<Candidacy> {
+        std::mem::take(&mut self.candidacies)
     }
 
     /// Hands over what was collected.

@@ -304,6 +304,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         let mut rules = run.observer.take_rules();
         outcome.examined = rules.examined();
         outcome.examined.extend(run.recorder.take_cases());
+        outcome.candidacies = Some(rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
         outcome.strikes = run.ledger.strikes();

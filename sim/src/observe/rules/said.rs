@@ -1,6 +1,8 @@
 //! What one member says must agree with what all members have said before.
 
+use mettle_checker::service::Candidacy;
 use mettle_reports::timeline::Leadership;
+use mettle_server::probe::{Note, Talk, Word};
 
 use super::Rules;
 use crate::member::Member;
@@ -59,6 +61,15 @@ impl Rules {
         let first = *self.leader_of.entry(term).or_insert(member);
         (first != member)
             .then(|| (ONE_LEADER, format!("{first} and {member} both lead term {term}")))
+    }
+
+    /// The first vote of a term is a candidate's own. It counts before it is durable: a failed sync may keep it.
+    pub(super) fn candidacy(&mut self, at_ns: u64, member: Member, talk: &Talk<'_>) {
+        if let Talk::Says(Note { term, word: Word::VoteGranted, .. }) = *talk
+            && self.candidacies.last().is_none_or(|last| last.term < term)
+        {
+            self.candidacies.push(Candidacy { at_ns, member: u32::from(member).into(), term });
+        }
     }
 
     pub(super) fn vote(&mut self, member: Member, term: u64, candidate: u64) -> Broken {
