@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
+use super::guests::explain;
 use super::origin::{self, Resolver};
 use crate::Stream;
 
@@ -62,7 +63,8 @@ impl Entrance {
         match admitted.await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => {
-                tracing::warn!(remote_addr = %from, %error, "rejected connection on {} endpoint", self.whose);
+                let why = explain(&error, self.whose);
+                tracing::warn!(remote_addr = %from, error = why, "rejected connection on {} endpoint", self.whose);
                 Err(error)
             }
         }

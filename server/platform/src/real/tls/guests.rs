@@ -5,6 +5,7 @@
 //! lists of revoked certificates mean.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::files::roots;
+use super::origin::subjects;
 use super::provider;
 use super::revoked::Revoked;
 
@@ -37,25 +39,55 @@ pub struct Guests {
 impl Guests {
     /// Whether a certificate has one of the names that are wanted.
     fn admits(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        let wrong = || Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
         if !self.hosts.is_empty() {
             let parsed = ParsedCertificate::try_from(certificate)?;
-            let names =
+            let mut names =
                 self.hosts.iter().filter_map(|host| ServerName::try_from(host.as_str()).ok());
-            names
-                .map(|name| verify_server_name(&parsed, &name))
-                .find(Result::is_ok)
-                .ok_or_else(wrong)??;
+            if !names.any(|name| verify_server_name(&parsed, &name).is_ok()) {
+                let (addresses, names) = subjects(certificate).unwrap_or_default();
+                let addresses = addresses.iter().map(ToString::to_string);
+                return Err(not_allowed(names.into_iter().chain(addresses).collect()));
+            }
         }
         if !self.common_names.is_empty() {
-            let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| wrong())?;
+            let (_, parsed) = X509Certificate::from_der(certificate)
+                .map_err(|_| Error::from(CertificateError::BadEncoding))?;
             // Of several common names Go knows the last, and so does an authority that is written in Go.
             let name = parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
-            name.filter(|name| self.common_names.iter().any(|wanted| wanted == name))
-                .ok_or_else(wrong)?;
+            if !name.is_some_and(|name| self.common_names.iter().any(|wanted| wanted == name)) {
+                return Err(not_allowed(name.iter().map(|name| format!("CN={name}")).collect()));
+            }
         }
         Ok(())
     }
+}
+
+/// The refusal of a certificate with these names. Its owner gets the alert `bad_certificate`, as from etcd.
+fn not_allowed(presented: Vec<String>) -> Error {
+    // rustls has room for one name that is wanted. Here it is a list, and `explain` names its flag.
+    let expected = ServerName::from(Ipv4Addr::UNSPECIFIED);
+    CertificateError::NotValidForNameContext { expected, presented }.into()
+}
+
+/// Why a handshake has failed, for the operator. `whose` is `client` or `peer`.
+///
+/// # Source
+/// The first four words are etcd's, for whoever searches a log.
+pub(super) fn explain(error: &io::Error, whose: &str) -> String {
+    let Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+        presented, ..
+    })) = error.get_ref().and_then(|inner| inner.downcast_ref())
+    else {
+        return error.to_string();
+    };
+    let names = if presented.is_empty() { "no name".to_owned() } else { presented.join(", ") };
+    let lists = match whose {
+        "peer" => "--peer-cert-allowed-cn or --peer-cert-allowed-hostname",
+        _ => "--client-cert-allowed-hostname",
+    };
+    format!(
+        "client certificate authentication failed: the certificate is for {names}; only what {lists} lists is let in"
+    )
 }
 
 /// Looks at the certificates of those who connect.
@@ -147,5 +179,21 @@ mod tests {
         assert!(!admits(&["m1.test"], &["m1.test"]));
         assert!(!admits(&["member"], &[]));
         assert!(!admits(&[], &["first"]));
+    }
+
+    #[test]
+    fn a_refusal_says_the_names_and_the_flag() {
+        let mut params =
+            CertificateParams::new(["m1.test", "10.0.0.1"].map(str::to_owned)).unwrap();
+        params.distinguished_name.push(DnType::CommonName, "member");
+        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let said = |guests: Guests, whose| {
+            explain(&io::Error::other(guests.admits(certificate.der()).unwrap_err()), whose)
+        };
+        let other = vec!["m2.test".to_owned()];
+        let of_hosts = said(Guests { hosts: other.clone(), ..Guests::default() }, "client");
+        assert!(of_hosts.contains("for m1.test, 10.0.0.1; only what --client-cert-"), "{of_hosts}");
+        let of_names = said(Guests { common_names: other, ..Guests::default() }, "peer");
+        assert!(of_names.contains("for CN=member; only what --peer-cert-allowed-cn"), "{of_names}");
     }
 }

@@ -74,7 +74,7 @@ fn fits(name: &str, found: &str) -> bool {
 }
 
 /// The addresses and the host names in a certificate.
-fn subjects(certificate: &[u8]) -> io::Result<(Vec<IpAddr>, Vec<String>)> {
+pub(super) fn subjects(certificate: &[u8]) -> io::Result<(Vec<IpAddr>, Vec<String>)> {
     let (_, parsed) = parse_x509_certificate(certificate).map_err(io::Error::other)?;
     let listed = parsed.subject_alternative_name().map_err(io::Error::other)?;
     let malformed = || io::Error::other("the certificate has a malformed name");
