@@ -32,6 +32,8 @@ pub(super) enum Unfit {
     LongJson { bytes_max: usize },
     #[error("{0}")]
     NoJson(String),
+    #[error("the answer cannot be told as JSON: {0}")]
+    NoJsonAnswer(String),
     #[error("the request asks nothing: set `message_request`")]
     EmptyReflection,
     #[error("this address serves gRPC alone; HTTP is at --listen-client-http-urls")]
@@ -40,7 +42,7 @@ pub(super) enum Unfit {
 
 impl Unfit {
     /// The probes of all.
-    pub(super) fn probes() -> [&'static str; 12] {
+    pub(super) fn probes() -> [&'static str; 13] {
         let one_of_each = [
             Unfit::Service(String::new()),
             Unfit::Method { method: "", service: "" },
@@ -52,6 +54,7 @@ impl Unfit {
             Unfit::LongWatchResponse { bytes: 0 },
             Unfit::LongJson { bytes_max: 0 },
             Unfit::NoJson(String::new()),
+            Unfit::NoJsonAnswer(String::new()),
             Unfit::EmptyReflection,
             Unfit::NoCall,
         ];
@@ -71,6 +74,7 @@ impl Unfit {
             Unfit::LongWatchResponse { .. } => (ResourceExhausted, "refused to tell 4 GiB at once"),
             Unfit::LongJson { .. } => (ResourceExhausted, "refused too much JSON"),
             Unfit::NoJson(_) => (InvalidArgument, "refused malformed JSON"),
+            Unfit::NoJsonAnswer(_) => (Internal, "refused to tell an answer as JSON"),
             Unfit::EmptyReflection => (InvalidArgument, "refused an empty question to reflection"),
             Unfit::NoCall => (InvalidArgument, "refused HTTP at an address for gRPC"),
         }

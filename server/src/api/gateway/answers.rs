@@ -14,6 +14,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use crate::api::room::written;
+use crate::api::unfit::Unfit;
 
 /// A gRPC message begins with a byte for its compression and four for its length.
 const HEAD: usize = 5;
@@ -135,7 +136,7 @@ impl Answers {
         }
         self.came.advance(HEAD);
         let message = DynamicMessage::decode(self.output.clone(), self.came.split_to(length));
-        Some(message.map_err(|cause| Status::internal(cause.to_string())))
+        Some(message.map_err(|cause| Unfit::NoJsonAnswer(cause.to_string()).into()))
     }
 }
 
