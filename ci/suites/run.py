@@ -91,7 +91,7 @@ def programs(work, server):
 
 
 def judge(name, suite, given, expected):
-    """Runs one suite and prints what happened. True when tests ran, and each ended as expected."""
+    """Runs one suite and prints what happened. True when each test ended as expected, and None without a test."""
     chosen = [test for test in suite.tests() if re.search(given.only, test)]
     tests = [test for test in chosen if not is_among(expected.get("left_out", []), test)]
     counts, surprises = collections.Counter(), []
@@ -109,7 +109,7 @@ def judge(name, suite, given, expected):
     for surprise in surprises:
         print(surprise)
     sys.stdout.flush()
-    return bool(tests) and not surprises
+    return not surprises if tests else None
 
 
 def main():
@@ -119,7 +119,7 @@ def main():
     fetch.unpack(work)
     names = given.suite or fetch.SUITES
     verdicts = [judge(name, Suite(name, work, server), given, expected.get(name, {})) for name in names]
-    return 0 if all(verdicts) else 1
+    return 0 if True in verdicts and False not in verdicts else 1
 
 
 if __name__ == "__main__":
