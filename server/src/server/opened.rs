@@ -154,9 +154,11 @@ pub(super) async fn open_log(
     platform: &Platform,
     identity: Identity,
 ) -> Result<(Wal, Recovered), Fatal> {
+    // A follower writes a message as one batch. A leader with smaller batches would fall behind what is committed.
+    let message_bytes = if planted!("S50") { 0 } else { config.limits.append_bytes };
     let options = wal::Options {
         segment_bytes: config.wal_segment_bytes,
-        batch_bytes: config.limits.wal_batch_bytes,
+        batch_bytes: config.limits.wal_batch_bytes.max(message_bytes),
         buffer_bytes: config.limits.wal_buffer_bytes,
         reads_back: config.limits.wal_reads_back,
         spare_segments: config.limits.wal_spare_segments,

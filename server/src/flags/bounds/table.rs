@@ -142,7 +142,7 @@ pub(super) static BOUNDS: &[Bound] = &[
         what: "bytes of entries in one batch of the log",
         takes: 1..=GIB,
         field: |limits| &mut limits.wal_batch_bytes,
-        beyond: "the next batch takes them",
+        beyond: "the next batch takes them; a batch has room for one message at least",
     },
     Bound {
         flag: "bound-wal-buffer-bytes",
