@@ -9,6 +9,9 @@ use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
 use crate::encoding;
 use crate::identity::Life;
 
+/// No log gets beyond this index, and there is room to count on from it.
+const INDEX_MAX: Index = Index::MAX / 2;
+
 /// The body of a batch as it is read.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Record {
@@ -67,6 +70,10 @@ impl Content {
     pub(super) fn add(&mut self, sequence: u64, body: &[u8]) -> Result<(), Damage> {
         let record: Record =
             postcard::from_bytes(body).map_err(|_undecodable| Damage::Body { sequence })?;
+        let marks = record.restart.iter().chain(&record.start).map(|mark| mark.index);
+        if marks.chain(record.entries.iter().map(|entry| entry.index)).any(|at| at > INDEX_MAX) {
+            return Err(Damage::Body { sequence });
+        }
         if let Some(mark) = record.restart {
             self.entries.clear();
             self.start = mark;
@@ -106,5 +113,18 @@ impl Content {
             return Err(Damage::Commit { commit: self.hard_state.commit, last });
         }
         Ok((self.hard_state, self.start, entries))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_begins_after_the_last_index_is_damaged() {
+        let mark = SnapshotMark { index: Index::MAX, ..SnapshotMark::default() };
+        let body = RecordRef { restart: Some(&mark), ..RecordRef::default() }.encode();
+        let added = Content::default().add(7, &body);
+        assert!(matches!(added, Err(Damage::Body { sequence: 7 })), "{added:?}");
     }
 }
