@@ -28,7 +28,7 @@ use mettle_api::peer::{
     StandingResponse, StateRequest, StreamEnd,
 };
 use tokio::io::DuplexStream;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -113,6 +113,8 @@ struct Pipes {
     listeners: Mutex<BTreeMap<SocketAddr, mpsc::UnboundedSender<DuplexStream>>>,
     connects: AtomicU32,
     hang: Mutex<bool>,
+    /// The next dial goes on when this is told, even if later ones hang.
+    slow: Mutex<Option<oneshot::Receiver<()>>>,
 }
 
 impl Net for Pipes {
@@ -125,13 +127,17 @@ impl Net for Pipes {
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
         self.connects.fetch_add(1, Ordering::Relaxed);
-        if *self.hang.lock().unwrap() {
+        let slow = self.slow.lock().unwrap().take();
+        if slow.is_none() && *self.hang.lock().unwrap() {
             return Box::pin(std::future::pending());
         }
         let (near, far) = tokio::io::duplex(64 << 10);
         let listeners = self.listeners.lock().unwrap();
         let reached = listeners.get(&addr).is_some_and(|tx| tx.send(far).is_ok());
         Box::pin(async move {
+            if let Some(slow) = slow {
+                slow.await.unwrap();
+            }
             if reached {
                 Ok(Box::new(near) as Box<dyn Stream>)
             } else {

@@ -33,6 +33,20 @@ async fn a_later_dial_gets_through_where_earlier_ones_hang() {
 }
 
 #[tokio::test]
+async fn a_slow_first_dial_gets_through_beside_later_ones() {
+    let world = World::new();
+    let _server = world.serve().await;
+    let (answer, slow) = oneshot::channel();
+    *world.pipes.slow.lock().unwrap() = Some(slow);
+    let call = waiting_call(&world).await;
+    pass(&world, EVERY).await;
+    pass(&world, EVERY).await;
+    assert_eq!((world.connects(), call.is_finished()), (3, false));
+    answer.send(()).expect("the first dial is not given up");
+    call.await.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn all_dials_end_with_the_time_of_the_first() {
     let world = World::new();
     let call = waiting_call(&world).await;
