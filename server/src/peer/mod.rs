@@ -80,6 +80,7 @@ use tokio::sync::mpsc;
 use crate::consensus::types::{Message, MessageBody, NodeId, SnapshotMark, Term};
 use crate::platform::Platform;
 use links::Links;
+use retries::Retries;
 
 /// How ways to peers are kept.
 #[derive(Clone, Debug)]
@@ -104,6 +105,7 @@ struct Inner {
     own: Speaker,
     platform: Platform,
     links: Links,
+    retries: Retries,
 }
 
 impl Peers {
@@ -116,9 +118,10 @@ impl Peers {
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
+        let retries = Retries::new(settings.silence_max);
         let links = Links::new(own, platform.clone(), settings, inbox.clone(), spawn);
         links.follow(peers);
-        Peers(Arc::new(Inner { own, platform: platform.clone(), links }))
+        Peers(Arc::new(Inner { own, platform: platform.clone(), links, retries }))
     }
 
     /// These are the peers from now on. Whoever stays where he was keeps his streams.
@@ -175,6 +178,7 @@ impl Peers {
         let place = || self.address(to);
         let from = self.0.own.identity.member_id;
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
-        sending::snapshot(&self.0.platform, self.0.own, place, message, chunks).await
+        sending::snapshot(&self.0.platform, self.0.own, place, self.0.retries, message, chunks)
+            .await
     }
 }

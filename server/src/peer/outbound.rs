@@ -55,7 +55,7 @@ pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier
     while outbox.fills().await {
         let is_closed = way.stream(&mut outbox).await;
         if !is_closed {
-            way.platform.clock.sleep(way.pause).await;
+            way.platform.clock.sleep(way.retries.pause).await;
             way.counts.drops(outbox.clear());
         }
         let told = way.inbox.give(Received::ProposalsLost { to: way.to }).await;
@@ -77,8 +77,7 @@ pub(super) struct Way<I> {
     channel: Channel,
     /// After so long without a message the sender says that it is there.
     beat_after: Duration,
-    /// How long a broken way rests.
-    pause: Duration,
+    retries: Retries,
     /// Why the peer was not reached at each address, as it was said last; empty once a stream has held.
     told: BTreeMap<SocketAddr, String>,
     counts: Arc<Counts>,
@@ -101,16 +100,17 @@ impl<I: Inbox> Way<I> {
         silence_max: Duration,
         inbox: I,
     ) -> Way<I> {
+        let retries = Retries::new(silence_max);
         Way {
             platform: platform.clone(),
             own,
             own_url,
             to: id,
-            channel: lasting(platform, place.now(), silence_max),
+            channel: lasting(platform, place.now(), silence_max, retries),
             place,
             inbox,
             beat_after: silence_max,
-            pause: Retries::new(silence_max).pause,
+            retries,
             told: BTreeMap::new(),
             counts,
         }
@@ -119,7 +119,7 @@ impl<I: Inbox> Way<I> {
     /// The stream broke: waits a little, and throws away what came since.
     async fn lose(&self, outbox: &mut Emptier) {
         let longer = if planted!("M47") { 25 } else { 1 };
-        self.platform.clock.sleep(self.pause * longer).await;
+        self.platform.clock.sleep(self.retries.pause * longer).await;
         self.counts.drops(outbox.clear());
     }
 
@@ -129,7 +129,7 @@ impl<I: Inbox> Way<I> {
     async fn stream(&mut self, outbox: &mut Emptier) -> bool {
         let addr = self.place.now();
         if self.channel.to() != addr {
-            self.channel = lasting(&self.platform, addr, self.beat_after);
+            self.channel = lasting(&self.platform, addr, self.beat_after, self.retries);
         }
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut client = PeerClient::new(self.channel.clone());
@@ -208,20 +208,31 @@ impl<I: Inbox> Way<I> {
     }
 }
 
-/// A connection for one snapshot or one question, which may take longer than a message.
+/// A connection for one question, which may take longer than a message.
 pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
     connection(platform, addr, Settings::peer())
 }
 
+/// The same for one snapshot. The peer waits for it, so it is dialled as often as a way.
+pub(super) fn urgent(platform: &Platform, addr: SocketAddr, retries: Retries) -> Channel {
+    let redial_after = Some(retries.redial_after);
+    connection(platform, addr, Settings { redial_after, ..Settings::peer() })
+}
+
 /// A connection that is taken for dead when the peer's machine is silent for about `silence_max`.
-fn lasting(platform: &Platform, addr: SocketAddr, silence_max: Duration) -> Channel {
+fn lasting(
+    platform: &Platform,
+    addr: SocketAddr,
+    silence_max: Duration,
+    retries: Retries,
+) -> Channel {
     if planted!("S17") {
         return channel(platform, addr);
     }
     let settings = Settings {
         keepalive_interval: Some(silence_max / 2),
         keepalive_timeout: silence_max,
-        redial_after: Some(Retries::new(silence_max).redial_after),
+        redial_after: Some(retries.redial_after),
         ..Settings::peer()
     };
     connection(platform, addr, settings)

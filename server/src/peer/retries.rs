@@ -10,7 +10,7 @@ use crate::planted;
 /// A connection is tried for so long, whatever the election timeout is.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest pause before a broken way is tried again.
-pub(super) const RECONNECT_AFTER: Duration = Duration::from_millis(200);
+const RECONNECT_AFTER: Duration = Duration::from_millis(200);
 /// Shorter election timeouts count as this one: a peer that is down is dialled 50 times a second at most.
 const ELECTION_MIN: Duration = Duration::from_millis(50);
 

@@ -12,12 +12,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use super::head::{Speaker, head};
-use super::outbound::channel;
-use super::retries::RECONNECT_AFTER;
+use super::outbound::urgent;
+use super::retries::Retries;
 use super::seal::seal;
 use crate::consensus::types::Message;
 use crate::limits::SNAPSHOT_KEPT_BYTES_MAX;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
+use crate::transport::Channel;
 use crate::{planted, probe};
 
 /// Chunks between the disk and the wire.
@@ -50,13 +51,17 @@ pub(super) async fn snapshot(
     platform: &Platform,
     own: Speaker,
     place: impl Fn() -> Option<SocketAddr>,
+    retries: Retries,
     message: Message,
     chunks: mpsc::Receiver<Bytes>,
 ) -> bool {
     let mut sending = Sending::new(platform.entropy.next_u64(), chunks);
     let pinned = if planted!("S42") { place() } else { None };
     while let Some(addr) = pinned.or_else(&place) {
-        let Err(status) = sending.stream(platform, own, addr, &message).await else { return true };
+        let channel = urgent(platform, addr, retries);
+        let Err(status) = sending.stream(platform, own, channel, &message).await else {
+            return true;
+        };
         let now = platform.clock.now();
         let broken = *sending.broken.get_or_insert(now);
         if is_refusal(&status) || now.saturating_duration_since(broken) > SILENCE_MAX {
@@ -64,7 +69,7 @@ pub(super) async fn snapshot(
             return false;
         }
         probe!("snapshot stream broke");
-        platform.clock.sleep(RECONNECT_AFTER).await;
+        platform.clock.sleep(retries.pause).await;
     }
     false
 }
@@ -93,12 +98,12 @@ impl Sending {
         &mut self,
         platform: &Platform,
         own: Speaker,
-        addr: SocketAddr,
+        channel: Channel,
         message: &Message,
     ) -> Result<(), Status> {
         let silent = |Elapsed| Status::deadline_exceeded("the peer takes nothing of a snapshot");
         let first = Frame { number: self.id, payload: seal(message).into(), head: None };
-        let mut client = PeerClient::new(channel(platform, addr));
+        let mut client = PeerClient::new(channel);
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut call = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
         tokio::select! {
