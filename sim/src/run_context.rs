@@ -168,7 +168,8 @@ impl RunContext {
         if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
             planned.fault
         {
-            self.ledger.noticed(span, now_ns + client::notices_silence_ns());
+            let silence_ns = client::notices_silence_ns(self.plan.cluster.election_ms);
+            self.ledger.noticed(span, now_ns + silence_ns);
         }
         self.observer.happened(&Happening::Ended(id));
     }

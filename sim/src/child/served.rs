@@ -9,6 +9,7 @@ use mettle_checker::service::{
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 
+use crate::client::notices_silence_ns;
 use crate::outcome::{Newcomer, Outcome};
 use crate::sabotage::sabotaged;
 
@@ -19,10 +20,6 @@ const RESTART_NS: u64 = 1_250 * MILLISECOND_NS;
 
 /// The longest time in which a member gets its log or its state back, once the others serve.
 const REPAIR_NS: u64 = 3_000 * MILLISECOND_NS;
-
-/// The longest time until a client hears of a dead connection: it asks after 2 s without an answer, and
-/// waits for 3 s.
-const KEEPALIVE_NS: u64 = 5_000 * MILLISECOND_NS;
 
 /// What each MiB of an answer may take on its way (ns). HTTP/2 lets a client's window come at a time, however quick the
 /// member is: over a network of 2 ms, answers of 1 to 15 MiB took 75 to 110 ms for each.
@@ -153,7 +150,7 @@ fn settings(plan: &Plan) -> ServiceSettings {
         usual_ns: asked.usual_latency_ns,
         mib_ns: mib_ns(plan),
         recovery_ns: asked.recovery * plan.cluster.election_ms * MILLISECOND_NS,
-        silence_ns: KEEPALIVE_NS,
+        silence_ns: notices_silence_ns(plan.cluster.election_ms),
         pending_ns: asked.pending_ns,
         changes_per_fault: asked.changes_per_fault,
         change_every_ns: asked.change_every_ns,

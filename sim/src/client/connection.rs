@@ -30,8 +30,9 @@ pub(super) fn settings(election_ms: u64) -> Settings {
     }
 }
 
-/// After so long at the latest a client notices that nothing comes back on a connection (ns).
-pub fn notices_silence_ns() -> u64 {
-    let Settings { keepalive_interval, keepalive_timeout, .. } = Settings::peer();
+/// After so long at the latest a client notices that nothing comes back on a connection (ns), in a cluster with this
+/// election timeout (ms).
+pub fn notices_silence_ns(election_ms: u64) -> u64 {
+    let Settings { keepalive_interval, keepalive_timeout, .. } = settings(election_ms);
     (keepalive_interval.unwrap_or_default() + keepalive_timeout).as_nanos() as u64
 }
