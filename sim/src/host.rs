@@ -9,6 +9,8 @@ use crate::member::Member;
 
 /// Port of the client API.
 pub const CLIENT_PORT: u16 = 2379;
+/// Port of the JSON gateway, where a plan parts it from gRPC.
+pub const HTTP_PORT: u16 = 2378;
 /// Port between members.
 pub const PEER_PORT: u16 = 2380;
 

@@ -191,6 +191,8 @@ impl RunContext {
             now_ns: Arc::new(move || environment.now_ns()),
             trace: self.environment.trace.clone(),
             election_ms: self.plan.cluster.election_ms,
+            // Real members do not get the limits of a plan.
+            is_http_apart: cfg!(madsim) && self.plan.limits.http_apart == 1,
         };
         Client::new(place, number, self.plan.members, self.recorder.clone())
     }

@@ -61,6 +61,8 @@ pub struct LimitSettings<T: Value = u64> {
     pub redb: T::Number,
     /// 1: members compare their states at each start, every 3 s and after compactions; 0: only while entries come.
     pub corruption_checks: T::Number,
+    /// 1: JSON is served at an address of its own, in every life, as with `--listen-client-http-urls`; 0: beside gRPC.
+    pub http_apart: T::Number,
     /// Seconds that a member waits for a client's first words, and for each piece of a request; 0: for ever.
     pub slow_client_s: T::Number,
     /// Responses that wait for a watch stream.
@@ -84,6 +86,7 @@ impl LimitSettings<Draw> {
         let redb = keys.choice("redb", 0..=1, 0, Spread::Wide)?;
         let wal_read_back = keys.choice("wal_read_back", 0..=1, 0, Spread::Wide)?;
         let corruption_checks = keys.choice("corruption_checks", 0..=1, 0, Spread::Wide)?;
+        let http_apart = keys.choice("http_apart", 0..=1, 0, Spread::Wide)?;
         let slow_client_s = keys.choice("slow_client_s", 0..=3600, 30, Spread::Wide)?;
         let alternate = keys.choice("alternate", 0..=1, 0, Spread::Wide)?;
         let mut limit = |key, least, usual: u64| -> Result<Number, LoadError> {
@@ -109,6 +112,7 @@ impl LimitSettings<Draw> {
             unstored_bytes: limit("unstored_bytes", 0, 16 << 20)?,
             redb,
             corruption_checks,
+            http_apart,
             slow_client_s,
             stream_responses: limit("stream_responses", 1, 128)?,
             streams_bytes: limit("streams_bytes", 1, 64 << 20)?,
@@ -142,6 +146,7 @@ impl LimitSettings<Draw> {
             unstored_bytes: self.unstored_bytes.draw("unstored_bytes", keyed),
             redb: self.redb.draw("redb", keyed),
             corruption_checks: self.corruption_checks.draw("corruption_checks", keyed),
+            http_apart: self.http_apart.draw("http_apart", keyed),
             slow_client_s: self.slow_client_s.draw("slow_client_s", keyed),
             stream_responses: self.stream_responses.draw("stream_responses", keyed),
             streams_bytes: self.streams_bytes.draw("streams_bytes", keyed),
@@ -159,7 +164,8 @@ impl LimitSettings {
     #[must_use]
     pub fn in_life(&self, life: u64) -> LimitSettings {
         let is_usual = self.alternate == 1 && life.is_multiple_of(2);
-        if is_usual { LimitSettings::default() } else { self.clone() }
+        let usual = || LimitSettings { http_apart: self.http_apart, ..LimitSettings::default() };
+        if is_usual { usual() } else { self.clone() }
     }
 }
 

@@ -48,7 +48,7 @@ use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
 use tonic::Status;
 
-use crate::host::{CLIENT_PORT, ClientNumber, Host};
+use crate::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
 use crate::recorder::{CallResult, Count, Recorder};
 use crate::trace::{Kind, Trace};
@@ -67,6 +67,8 @@ pub struct Place {
     pub trace: Trace,
     /// The election timeout of the cluster that it calls (ms).
     pub election_ms: u64,
+    /// Whether the members serve JSON at a port of its own.
+    pub is_http_apart: bool,
 }
 
 /// One sequential process on a client's host, with the host's channel to each member.
@@ -76,29 +78,37 @@ pub struct Client {
     recorder: Recorder,
     process: u64,
     channels: Vec<Channel>,
+    /// To the gateway of each member: the same channels, unless JSON has a port of its own.
+    gateways: Vec<Channel>,
 }
 
 impl Client {
     /// Client `number` (its host is `Host::Client(number)`) of a cluster of `members`.
     pub fn new(place: Place, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
         let settings = connection::settings(place.election_ms);
-        let channels = Member::all(members)
-            .map(|member| {
-                let to = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
-                Channel::new(place.net.clone(), place.clock.clone(), to, settings.clone())
-            })
-            .collect();
+        let to_each = |port| -> Vec<Channel> {
+            let addrs =
+                Member::all(members).map(|member| SocketAddr::new(Host::Member(member).ip(), port));
+            addrs
+                .map(|to| {
+                    Channel::new(place.net.clone(), place.clock.clone(), to, settings.clone())
+                })
+                .collect()
+        };
+        let channels = to_each(CLIENT_PORT);
+        let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
         let process = recorder.process();
-        Client { place, number, recorder, process, channels }
+        Client { place, number, recorder, process, channels, gateways }
     }
 
     /// Another process on the same host: it shares the connections, and calls for itself.
     #[must_use]
     pub fn beside(&self) -> Client {
-        let Client { place, number, recorder, process: _, channels } = self;
+        let Client { place, number, recorder, process: _, channels, gateways } = self;
         let (place, recorder) = (place.clone(), recorder.clone());
         let process = recorder.process();
-        Client { place, number: *number, recorder, process, channels: channels.clone() }
+        let (channels, gateways) = (channels.clone(), gateways.clone());
+        Client { place, number: *number, recorder, process, channels, gateways }
     }
 
     /// True time (ns).

@@ -13,6 +13,7 @@ use http::{HeaderMap, Request};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use mettle_platform::timeout;
+use mettle_platform::transport::{Channel, is_grpc};
 use tonic::body::Body;
 use tonic::codegen::Service as _;
 use tonic::{Code, Status};
@@ -59,15 +60,26 @@ pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
 }
 
 impl Client {
-    /// Sends a request. Answers the whole body, or the refusal, be it of gRPC or of the gateway.
+    /// Sends a request to the address for its protocol. Answers the whole body, or the refusal, be it of gRPC or of the gateway.
     pub(super) async fn raw(
         &self,
         at: Member,
         request: Request<Body>,
         deadline_ns: u64,
     ) -> Result<Bytes, Status> {
+        let channels = if is_grpc(request.headers()) { &self.channels } else { &self.gateways };
+        self.raw_over(channels[at.index()].clone(), request, deadline_ns).await
+    }
+
+    /// The same, over any channel.
+    pub(super) async fn raw_over(
+        &self,
+        mut channel: Channel,
+        request: Request<Body>,
+        deadline_ns: u64,
+    ) -> Result<Bytes, Status> {
         let asking = Box::pin(async {
-            let (head, body) = self.channel(at).call(request).await?.into_parts();
+            let (head, body) = channel.call(request).await?.into_parts();
             unrefused(&head.headers)?;
             let body = body.collect().await?;
             body.trailers().map_or(Ok(()), unrefused)?;

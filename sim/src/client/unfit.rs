@@ -1,8 +1,8 @@
 //! Bytes that are no call which a member could serve, each with the refusal that they must get.
 //!
 //! # Source
-//! grpc-go `server.go` and `rpc_util.go`. The words for a cut message, for JSON, for reflection and for a slow request are
-//! the server's own.
+//! grpc-go `server.go` and `rpc_util.go`. The words for a cut message, for JSON, for reflection, for the wrong address and for a
+//! slow request are the server's own.
 
 use std::sync::LazyLock;
 
@@ -34,6 +34,8 @@ pub enum Unfit {
     LongJson,
     /// The JSON is malformed.
     NoJson,
+    /// JSON goes to an address that serves gRPC alone.
+    Misaddressed,
     /// A question to reflection asks nothing.
     EmptyReflection,
     /// A method of [`UNBUILT`].
@@ -43,7 +45,7 @@ pub enum Unfit {
 }
 
 /// All that are refused at once, but for the methods of [`UNBUILT`].
-pub const UNFIT: [Unfit; 9] = [
+pub const UNFIT: [Unfit; 10] = [
     Unfit::Service,
     Unfit::Encoding,
     Unfit::CutMessage,
@@ -52,6 +54,7 @@ pub const UNFIT: [Unfit; 9] = [
     Unfit::LongMessage,
     Unfit::LongJson,
     Unfit::NoJson,
+    Unfit::Misaddressed,
     Unfit::EmptyReflection,
 ];
 
@@ -91,6 +94,7 @@ impl Unfit {
             Unfit::LongMessage => (ResourceExhausted, "grpc: received message larger than max (…"),
             Unfit::LongJson => (ResourceExhausted, "the request is larger than …"),
             Unfit::NoJson => (InvalidArgument, "expected value …"),
+            Unfit::Misaddressed => (InvalidArgument, "this address serves gRPC alone…"),
             Unfit::EmptyReflection => (InvalidArgument, "the request asks nothing…"),
             Unfit::Unbuilt(_) => (Unimplemented, "unknown method …"),
             Unfit::Endless => (DeadlineExceeded, "the request came too slowly…"),
@@ -99,6 +103,11 @@ impl Unfit {
 }
 
 impl Client {
+    /// Whether these bytes are unfit for the cluster of this client.
+    pub fn can_ask(&self, unfit: Unfit) -> bool {
+        self.place.is_http_apart || !matches!(unfit, Unfit::Misaddressed)
+    }
+
     /// Sends unfit bytes. `Ok` when the member has served them.
     pub async fn ask_unfit(
         &self,
@@ -117,6 +126,10 @@ impl Client {
             Unfit::LongMessage => grpc(RANGE, None, message(false, 1000 * MIB, &[])),
             Unfit::LongJson => json(JSON_RANGE, " ".repeat(4 * MIB + 1)),
             Unfit::NoJson => json(JSON_RANGE, "{\"key\":}".to_owned()),
+            Unfit::Misaddressed => {
+                let request = json(JSON_RANGE, r#"{"key":"Zm9ybQ=="}"#.to_owned());
+                return self.raw_over(self.channel(at), request, deadline_ns).await.map(drop);
+            }
             Unfit::EmptyReflection => grpc(super::forms::REFLECTION[0], None, empty()),
             Unfit::Unbuilt(method) => grpc(&format!("/etcdserverpb.Auth/{method}"), None, empty()),
             Unfit::Endless => grpc(RANGE, None, endless()),

@@ -44,7 +44,9 @@ async fn one_after_another(run: &RunContext, client: &Client) {
                 continue;
             }
         };
-        judge(run, member, client.ask_unfit(member, unfit, deadline_ns).await, unfit.refusal());
+        if client.can_ask(unfit) {
+            judge(run, member, client.ask_unfit(member, unfit, deadline_ns).await, unfit.refusal());
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use mettle_server::wal::{Scan, WalError};
 
 use super::{Cause, DurableLog, Ended, LogReader, Process, Seat, System};
 use crate::disk::FileClass;
-use crate::host::{CLIENT_PORT, Host, MOVED_PEER_PORT, PEER_PORT, client_url};
+use crate::host::{CLIENT_PORT, HTTP_PORT, Host, MOVED_PEER_PORT, PEER_PORT, client_url};
 use crate::member::Member;
 
 /// A leader notes this often what long leases have left: a run does not last five minutes.
@@ -174,7 +174,9 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
     Config {
         name: format!("{number}"),
         listen_client: vec![client],
-        listen_client_http: vec![],
+        listen_client_http: Vec::from_iter(
+            (drawn.http_apart == 1).then(|| addr(number, HTTP_PORT)),
+        ),
         listen_peer: vec![peer],
         listen_metrics: vec![],
         advertise_client_urls: vec![client_url(number, life)],
