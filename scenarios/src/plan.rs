@@ -89,7 +89,9 @@ impl Plan {
             matches!(
                 planned.fault,
                 Fault::Clock(ClockFault::ClockDrift { .. })
-                    | Fault::Process(ProcessFault::Pause | ProcessFault::SlowCpu { .. })
+                    | Fault::Process(
+                        ProcessFault::Pause | ProcessFault::Suspend | ProcessFault::SlowCpu { .. }
+                    )
             )
         })
     }

@@ -60,6 +60,8 @@ pub enum ProcessFault<T: Value = u64> {
     },
     /// The processes are frozen for the duration, as under SIGSTOP.
     Pause,
+    /// The same, and their monotonic clocks stand still meanwhile, as in a virtual machine that is paused.
+    Suspend,
     /// While armed (from `at` on, for the duration) the first member of the group that reaches the
     /// probe dies there, once. It starts again after `down_ns`.
     CrashAt {
@@ -96,6 +98,7 @@ pub(super) static FAMILY: Family = Family {
         &STOP,
         &SLOW_CPU,
         &PAUSE,
+        &SUSPEND,
         &CRASH_AT,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Process),
@@ -209,6 +212,14 @@ static PAUSE: Kind = Kind {
     ..Kind::USUAL
 };
 
+static SUSPEND: Kind = Kind {
+    word: "suspend",
+    about: "The processes are frozen together with their monotonic clocks, as in a paused virtual machine.",
+    read: |_| Ok(ProcessFault::Suspend.into()),
+    only_simulated: Some("the monotonic clock of the machine cannot be stopped"),
+    ..PAUSE
+};
+
 static CRASH_AT: Kind = Kind {
     word: "crash_at",
     about: "The first member of the group that reaches a probe dies there, once.",
@@ -241,6 +252,7 @@ impl<T: Value> ProcessFault<T> {
             ProcessFault::Stop => &STOP,
             ProcessFault::SlowCpu { .. } => &SLOW_CPU,
             ProcessFault::Pause => &PAUSE,
+            ProcessFault::Suspend => &SUSPEND,
             ProcessFault::CrashAt { .. } => &CRASH_AT,
         }
     }
@@ -275,6 +287,7 @@ impl ProcessFault<Draw> {
                 period_ns: period_ns.draw(random),
             },
             ProcessFault::Pause => ProcessFault::Pause,
+            ProcessFault::Suspend => ProcessFault::Suspend,
             ProcessFault::CrashAt { probe, by, down_ns } => ProcessFault::CrashAt {
                 probe: probe.clone(),
                 by: *by,

@@ -89,7 +89,7 @@ pub(super) fn unseats(rule: &FaultRule) -> bool {
         Target::Both(groups) => groups.contains(&Group::Leader),
         Target::Link(_) => false,
     };
-    let also = ["crash_loop", "lost_unsynced", "torn_write", "lost_rename"];
+    let also = ["crash_loop", "suspend", "lost_unsynced", "torn_write", "lost_rename"];
     strikes_leader && (UNSEATING.contains(&word) || also.contains(&word))
 }
 

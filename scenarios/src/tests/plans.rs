@@ -56,6 +56,7 @@ fn any_fault() -> impl Strategy<Value = Fault> {
             }
         ),
         Just(ProcessFault::Pause.into()),
+        Just(ProcessFault::Suspend.into()),
         (".*", any::<u64>()).prop_map(|(probe, down_ns)| crash_at(&probe, down_ns)),
         any::<bool>()
             .prop_map(|sticky| DiskFault::ReadError { files: FileClass::Any, sticky }.into()),

@@ -11,6 +11,9 @@
 //!
 //! **Pause.** The executor holds the tasks of a paused process: its timers fire when the process is
 //! resumed, and its clocks run on, as under SIGSTOP. This room needs to know nothing of a pause.
+//!
+//! **Suspension** is a pause in which the monotonic clock stands still. A paused process reads no clock. So the clock
+//! runs on, and [`Clocks::rewind`] sets the clock back before the process is resumed.
 
 #[cfg(madsim)]
 mod adapter;
@@ -66,6 +69,8 @@ pub struct HostClock {
     monotonic_ns: u64,
     /// Parts per million by which the monotonic clock is fast.
     drift_ppm: i64,
+    /// By so much the monotonic clock was set back in all. The wall clock has kept that time.
+    rewound_ns: u64,
     /// The wall clock is off by this.
     offset_ns: i64,
     /// The wall clock stands still at this.
@@ -85,10 +90,15 @@ impl HostClock {
         self.monotonic_ns + u64::try_from(scaled).unwrap_or(0)
     }
 
+    /// What the monotonic clock would show, had it never been set back.
+    fn unwound(&self, now_ns: u64) -> u64 {
+        self.monotonic(now_ns) + self.rewound_ns
+    }
+
     /// Wall time, in nanoseconds since 1970.
     pub fn wall(&self, now_ns: u64) -> u64 {
         self.frozen_ns.unwrap_or_else(|| {
-            (WALL_START_NS + self.monotonic(now_ns)).saturating_add_signed(self.offset_ns)
+            (WALL_START_NS + self.unwound(now_ns)).saturating_add_signed(self.offset_ns)
         })
     }
 
@@ -185,9 +195,10 @@ impl Clocks {
         self.wall(host).wrapping_sub(WALL_START_NS + self.now.ns()) as i64
     }
 
-    /// By how much a host's monotonic clock is ahead of true time.
+    /// By how much a host's monotonic clock has drifted ahead of true time.
     pub fn monotonic_error_ns(&self, host: Host) -> i64 {
-        self.monotonic(host).wrapping_sub(self.now.ns()) as i64
+        let now_ns = self.now.ns();
+        self.entry(host).standing().clock.unwound(now_ns).wrapping_sub(now_ns) as i64
     }
 
     /// A host's clocks run faster (or slower, below 0) by so many parts per million.
@@ -197,6 +208,18 @@ impl Clocks {
         });
         let sleepers = std::mem::take(&mut self.entry(host).standing().sleepers);
         sleepers.iter().filter_map(Weak::upgrade).for_each(Wake::wake);
+    }
+
+    /// A host's monotonic clock shows `monotonic_ns` again, unless it shows less. The wall clock goes on as it did.
+    ///
+    /// No process of the host may have seen a later time.
+    pub fn rewind(&self, host: Host, monotonic_ns: u64) {
+        self.change(host, format_args!("rewind to {monotonic_ns} ns"), |clock, now_ns| {
+            let shown_ns = clock.monotonic(now_ns);
+            let lost_ns = shown_ns.saturating_sub(monotonic_ns);
+            (clock.since_ns, clock.monotonic_ns) = (now_ns, shown_ns - lost_ns);
+            clock.rewound_ns += lost_ns;
+        });
     }
 
     /// A host's wall clock is off by so much from now on.
@@ -230,7 +253,7 @@ impl Clocks {
         self.set_drift(host, 0);
         self.thaw(host);
         self.change(host, format_args!("heal"), |clock, now_ns| {
-            let ahead_ns = clock.monotonic(now_ns) as i64 - now_ns as i64;
+            let ahead_ns = clock.unwound(now_ns) as i64 - now_ns as i64;
             clock.offset_ns = -ahead_ns;
         });
     }

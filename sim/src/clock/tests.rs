@@ -43,6 +43,21 @@ fn a_frozen_wall_clock_stands_still_while_time_goes_on() {
 }
 
 #[test]
+fn a_rewind_sets_back_the_monotonic_clock_only() {
+    let (time, clocks) = world();
+    time.store(7 * S as u64, std::sync::atomic::Ordering::Relaxed);
+    clocks.rewind(HOST, 2 * S as u64);
+    clocks.rewind(HOST, 3 * S as u64);
+    time.store(8 * S as u64, std::sync::atomic::Ordering::Relaxed);
+    assert_eq!(clocks.monotonic(HOST), 3 * S as u64, "the second of two leaves the clock alone");
+    assert_eq!((clocks.wall_error_ns(HOST), clocks.monotonic_error_ns(HOST)), (0, 0));
+    clocks.set_offset(HOST, S);
+    assert_eq!(clocks.wall_error_ns(HOST), S, "later faults count from the right time");
+    clocks.heal(HOST);
+    assert_eq!(clocks.wall_error_ns(HOST), 0);
+}
+
+#[test]
 fn drift_moves_both_clocks_and_its_end_keeps_what_was_gained() {
     let (time, clocks) = world();
     clocks.set_drift(HOST, 100_000);

@@ -149,6 +149,11 @@ impl Cluster {
         true
     }
 
+    /// Whether the process that a fault froze is still frozen.
+    pub fn is_frozen_by(&self, number: Member, fault: FaultId) -> bool {
+        self.members()[&number].frozen_by.contains(&fault)
+    }
+
     /// A fault thaws the process that it froze, unless another fault keeps it frozen.
     pub fn resume(&self, number: Member, fault: FaultId) {
         let mut members = self.members();

@@ -51,7 +51,9 @@ pub(super) async fn run(
             let quota = lives::Quota { share_permille: *share_permille, period_ns: *period_ns };
             lives::slow_cpu(run, planned, resolved, quota).await;
         }
-        ProcessFault::Pause => pause(run, planned, resolved).await,
+        ProcessFault::Pause => pause(run, planned, resolved, |_| ()).await,
+        #[cfg(madsim)]
+        ProcessFault::Suspend => suspend(run, planned, resolved).await,
         #[cfg(madsim)]
         ProcessFault::CrashAt { probe, by, down_ns } => {
             power::crash_at(run, planned, resolved, probe, *by, *down_ns);
@@ -62,6 +64,7 @@ pub(super) async fn run(
         | ProcessFault::LostUnsynced
         | ProcessFault::TornWrite
         | ProcessFault::LostRename
+        | ProcessFault::Suspend
         | ProcessFault::CrashAt { .. } => unreachable!("a machine cannot do it: it was left out"),
     }
 }
@@ -89,7 +92,13 @@ fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
     }
 }
 
-async fn pause(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
+/// `thaws` is called for each member just before the fault lets go of it.
+async fn pause(
+    run: &RunContext,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    thaws: impl Fn(Member),
+) {
     let group = &resolved.group;
     let id = FaultId(planned.id);
     let frozen: Vec<Member> =
@@ -108,8 +117,28 @@ async fn pause(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarg
         run.ledger.effect(planned.id, Effect::Seen);
     }
     for member in frozen {
+        thaws(member);
         run.cluster.resume(member, id);
         run.ledger.effect(planned.id, Effect::Missed { member, from_ns, to_ns });
     }
     run.fault_ends(planned, span);
+}
+
+/// A pause after which the monotonic clocks show what they showed before.
+#[cfg(madsim)]
+async fn suspend(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
+    use std::collections::BTreeMap;
+
+    use crate::host::Host;
+
+    let clocks = &run.environment.clock;
+    let shown = |member: &Member| (*member, clocks.monotonic(Host::Member(*member)));
+    let before: BTreeMap<Member, u64> = resolved.group.iter().map(shown).collect();
+    let rewind = |member| {
+        // Another fault may have ended the process. The next process has seen a later time.
+        if run.cluster.is_frozen_by(member, FaultId(planned.id)) {
+            clocks.rewind(Host::Member(member), before[&member]);
+        }
+    };
+    pause(run, planned, resolved, rewind).await;
 }

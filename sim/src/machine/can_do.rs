@@ -35,6 +35,7 @@ mod tests {
             "sync_error",
             "wipe",
             "clock_step",
+            "suspend",
             "corrupt_bytes",
             "reorder",
             "replace_member",
