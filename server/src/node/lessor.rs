@@ -94,6 +94,7 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
         renewed: BTreeSet::new(),
         inherited: 0,
         looked_up: BTreeMap::new(),
+        last_round: (clock.now(), false),
         looked: Looked {
             applied: 0,
             is_behind: false,
@@ -112,6 +113,7 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
             biased;
             Some(done) = lessor.proposed.next() => lessor.learn(done),
             Some((is_confirmed, asks)) = lessor.confirmed.next() => {
+                lessor.last_round.1 = is_confirmed;
                 if is_confirmed {
                     lessor.answer(asks);
                 } else {
@@ -162,6 +164,8 @@ struct Lessor {
     inherited: u64,
     /// Only for the planted bug X6: leases as they were before their renewals began to wait.
     looked_up: BTreeMap<i64, Lease>,
+    /// Only for the planted bug M69: when the last round began, and whether a quorum has answered.
+    last_round: (Instant, bool),
     looked: Looked,
 }
 

@@ -23,6 +23,7 @@ mod stepping_down;
 mod there_and_back;
 mod turning;
 mod waiting;
+mod woken;
 
 use super::Attempt;
 use crate::client::Client;
@@ -57,7 +58,9 @@ impl Attempt<'_> {
         self.recover(client, stalled).await?;
         self.make_room_again(client).await?;
         self.stop_the_leader(client).await?;
-        self.pass_a_long_lease_on(client).await
+        self.pass_a_long_lease_on(client).await?;
+        let suspended = woken::wake(run, client, &self.members()).await;
+        self.recover(client, Vec::from_iter(suspended)).await
     }
 
     /// The time to converge begins anew, and a put through each of these members succeeds.

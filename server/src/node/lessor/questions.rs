@@ -28,9 +28,20 @@ impl Lessor {
     pub(super) fn confirm(&mut self, asks: Vec<Ask>) {
         self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
         let node = self.node.clone();
-        self.confirmed.push(Box::pin(async move {
-            (planted!("X5") || node.read_index().await.is_ok(), asks)
-        }));
+        let is_trusted = if planted!("M69") { self.trusts_last_round() } else { planted!("X5") };
+        self.confirmed
+            .push(Box::pin(async move { (is_trusted || node.read_index().await.is_ok(), asks) }));
+    }
+
+    /// Only for the planted bug M69. No follower campaigns by itself a tenth of an election timeout after a round.
+    /// But the clock of the leader may have stood still (docs/decisions/0037).
+    fn trusts_last_round(&mut self) -> bool {
+        let (now, (began, is_answered)) = (self.node.platform().clock.now(), self.last_round);
+        let is_recent = is_answered && now < began + self.node.config().election_timeout / 10;
+        if !is_recent {
+            self.last_round = (now, false);
+        }
+        is_recent && self.node.store().applied().index >= self.node.status().commit_index
     }
 
     /// Answers in the name of the leader, or not at all.

@@ -82,10 +82,17 @@ async fn write_and_read(run: &RunContext, client: &Client, heir: Member, minorit
     client.beside().call(heir, put(KEY, "deposed.after".to_owned()), election_ns).await;
     // A read that begins in the very instant of the answer counts as concurrent, and may miss the write.
     run.sleep(Duration::from_millis(1)).await;
-    let asked = minority.iter().flat_map(|member| reads().map(|read| (*member, read)));
-    let calls: Vec<_> =
-        asked.map(|(at, read)| ask(client.beside(), at, read, election_ns)).collect();
-    join_all(calls).await;
+    let asked = minority.iter().flat_map(|member| reads(KEY).map(|read| (*member, read)));
+    ask_all(client, asked, election_ns).await;
+}
+
+/// Makes all of these calls at once, each at its member.
+pub(super) fn ask_all(
+    client: &Client,
+    asked: impl Iterator<Item = (Member, Request)>,
+    deadline_ns: u64,
+) -> impl Future<Output = Vec<()>> {
+    join_all(asked.map(|(at, request)| ask(client.beside(), at, request, deadline_ns)))
 }
 
 async fn ask(mut client: Client, at: Member, read: Request, deadline_ns: u64) {
@@ -93,9 +100,9 @@ async fn ask(mut client: Client, at: Member, read: Request, deadline_ns: u64) {
 }
 
 /// Every form of a read that no member may answer by itself.
-fn reads() -> [Request; 7] {
-    let get = RangeRequest { key: Blob::from(KEY), ..RangeRequest::default() };
-    let range = RangeRequest { range_end: Blob::from(format!("{KEY}~")), ..get.clone() };
+pub(super) fn reads(key: &str) -> [Request; 7] {
+    let get = RangeRequest { key: Blob::from(key), ..RangeRequest::default() };
+    let range = RangeRequest { range_end: Blob::from(format!("{key}~")), ..get.clone() };
     let op = |serializable| RequestOp::Range(RangeRequest { serializable, ..get.clone() });
     let txn = |success, failure| Request::Txn(TxnRequest { compare: Vec::new(), success, failure });
     [
