@@ -1,10 +1,14 @@
 //! Leases: granted, renewed, ended, and what they have left.
 
+mod piles;
+
 use std::future::pending;
 use std::pin::Pin;
+use std::task::Poll;
 
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::future::FutureExt as _;
+use futures_util::stream::{self, StreamExt as _};
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_server;
 use tokio_stream::Stream;
@@ -16,6 +20,7 @@ use crate::command::{LeaseGrant, LeaseRevoke, Rejected};
 use crate::node::Handle;
 use crate::planted;
 use crate::platform::BoxFuture;
+use piles::Piles;
 
 /// The longest time that a lease is granted for (s).
 ///
@@ -26,11 +31,12 @@ const TTL_MAX: i64 = 9_000_000_000;
 /// The Lease service of a member.
 pub(super) struct Lease {
     node: Handle,
+    piles: Piles,
 }
 
 impl Lease {
     pub(super) fn new(node: Handle) -> Self {
-        Lease { node }
+        Lease { node, piles: Piles::new() }
     }
 
     /// Half as long again as an election timeout, in whole seconds: a lease outlives an election.
@@ -56,16 +62,16 @@ impl Lease {
     }
 }
 
-/// Answers the next renewal; a lease that is not there has the time 0. Nothing when the client has no more.
+/// Answers a renewal; a lease that is not there has the time 0.
 async fn renewal(
-    node: &Handle,
-    asked: &mut Streaming<pb::LeaseKeepAliveRequest>,
-) -> Result<Option<pb::LeaseKeepAliveResponse>, Status> {
-    let Some(pb::LeaseKeepAliveRequest { id }) = asked.message().await? else { return Ok(None) };
+    node: Handle,
+    asked: Result<pb::LeaseKeepAliveRequest, Status>,
+) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    let id = asked?.id;
     let time = node.lease_time(id, true).await.map_err(Refusal::from)?;
     let ttl = time.map_or(0, |time| time.granted);
-    let header = Some(header(node, node.store().revision()));
-    Ok(Some(pb::LeaseKeepAliveResponse { header, id, ttl }))
+    let header = Some(header(&node, node.store().revision()));
+    Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
 }
 
 #[tonic::async_trait]
@@ -96,27 +102,23 @@ impl lease_server::Lease for Lease {
     type LeaseKeepAliveStream =
         Pin<Box<dyn Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> + Send>>;
 
-    /// Answers one renewal after another, until nobody leads if the client asked for a leader.
+    /// Answers renewals in their order, until nobody leads if the client asked for a leader.
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         let node = self.node.clone();
-        let leader_lost: BoxFuture<'static, ()> =
+        let mut leader_lost: BoxFuture<'static, ()> =
             if require_leader::asks(request.metadata().as_ref()) {
-                Box::pin(require_leader::leader_lost(node.clone()))
+                Box::pin(require_leader::leader_lost(node.clone()).fuse())
             } else {
                 Box::pin(pending())
             };
-        // The stream moves these for each renewal, and tonic's decoder is large.
-        let start = (node, Box::new(request.into_inner()), leader_lost);
-        let answers = stream::try_unfold(start, async |(node, mut asked, mut leader_lost)| {
-            let answer = tokio::select! {
-                biased;
-                () = &mut leader_lost => return Err(Refusal::NoLeader.into()),
-                answer = renewal(&node, &mut asked) => answer?,
-            };
-            Ok::<_, Status>(answer.map(|answer| (answer, (node, asked, leader_lost))))
+        let answer = move |asked| renewal(node.clone(), asked);
+        let mut answers = self.piles.clone().answers(request.into_inner(), answer).boxed();
+        let answers = stream::poll_fn(move |cx| match leader_lost.poll_unpin(cx) {
+            Poll::Ready(()) => Poll::Ready(Some(Err(Refusal::NoLeader.into()))),
+            Poll::Pending => answers.poll_next_unpin(cx),
         });
         Ok(Response::new(Box::pin(answers)))
     }

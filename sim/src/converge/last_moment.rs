@@ -13,9 +13,8 @@ use futures_util::future::join_all;
 use mettle_checker::history::{
     LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, Request, Response,
 };
-use tonic::Code;
 
-use super::MILLISECOND_NS;
+use super::{MILLISECOND_NS, renewals};
 use crate::client::{Called, Client};
 use crate::disk::DiskFault;
 use crate::member::Member;
@@ -34,9 +33,6 @@ const LEAST: &str = "a lease is granted for the time asked, and outlives an elec
 /// The rule about an id that is used again.
 const ANEW: &str = "a lease that is granted again begins anew";
 
-/// The rule about streams of renewals.
-const EACH: &str = "each renewal on a stream is answered";
-
 /// Names what is done to the disks; no fault of a plan has it.
 const SLOWS: FaultId = FaultId(u32::MAX - 40);
 
@@ -51,9 +47,6 @@ const STEP_NS: u64 = 60 * MILLISECOND_NS;
 
 /// So many syncs fit into an election timeout: no disk is taken for one that hangs.
 const SYNCS_AN_ELECTION: u64 = 6;
-
-/// A stream may have bad luck. A member is wrong when it is wrong so often in a row.
-const TRIES: u32 = 3;
 
 /// Grants, renews and revokes at one member, in some runs. What is left runs out by itself.
 pub(super) async fn renew(run: &RunContext, client: &Client, members: &[Member]) {
@@ -79,9 +72,10 @@ pub(super) async fn renew(run: &RunContext, client: &Client, members: &[Member])
     if let Some(again_ns) = again_ns
         && trial.lives_on(again_ns).await
     {
-        trial.renew_on_one_stream().await;
+        renewals::each(run, client, member, TWICE, TWICE - 1).await;
     }
     trial.call(Request::LeaseRevoke(LeaseRequest { id: TWICE })).await;
+    renewals::together(run, client, member, TWICE - 1).await;
 }
 
 struct Trial<'a> {
@@ -159,26 +153,5 @@ impl Trial<'_> {
             self.run.broken(ANEW, reason);
         }
         told.ttl > 1
-    }
-
-    /// A lease that is not there has the time 0, and the stream goes on.
-    async fn renew_on_one_stream(&self) {
-        let (member, ids) = (self.member, [TWICE, TWICE - 1, TWICE]);
-        for number in 1..=TRIES {
-            let renewed = self.client.renew_each(member, &ids, self.run.plan.traffic.deadline_ns);
-            let told = match renewed.await {
-                Ok(told) if told.iter().map(|(id, _)| id).eq(&ids) && told[1].1 == 0 => {
-                    return self.run.looked(EACH);
-                }
-                Ok(told) => format!("{told:x?}"),
-                Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
-                Err(_) => return,
-            };
-            if number == TRIES {
-                self.run.looked(EACH);
-                self.run
-                    .broken(EACH, format!("{member} answered renewals of {ids:x?} with {told}"));
-            }
-        }
     }
 }

@@ -42,6 +42,8 @@ mod moments;
 mod notices;
 mod reads;
 #[cfg(madsim)]
+mod renewals;
+#[cfg(madsim)]
 mod trials;
 mod upkeep;
 

@@ -48,6 +48,7 @@ pub(super) const NAMES: &[&str] = &[
     "peers stay connected while no stream breaks",
     "progress is told",
     "reflection lists what is served",
+    "renewals on a stream do not wait for each other",
     "status says what can be",
     "the members are those that the answers say",
     "the started voters stay a quorum",

@@ -11,7 +11,7 @@ use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
 use crate::limits::{
     CHANGES_BYTES_MAX, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX, LOG_BYTES_MAX,
-    PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
+    PILE_MAX, PILED_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
 };
 
 const HEAD: &str = "# How much `mettled` takes at a time
@@ -80,7 +80,7 @@ fn with_own_flag(bound: &Bound) -> Row {
     (bound.what, bound.usual(), format!("`--{}`, {}", bound.flag, bound.range()), bound.beyond)
 }
 
-fn constants() -> [Row; 10] {
+fn constants() -> [Row; 11] {
     [
         (
             "bytes of proposals that wait for their answers",
@@ -117,6 +117,12 @@ fn constants() -> [Row; 10] {
             RELAYED_MAX.to_string(),
             String::new(),
             "the next ones wait",
+        ),
+        (
+            "renewals, of a fixed size, that are answered together with others of their stream",
+            format!("{PILE_MAX} of one stream, {PILED_MAX} of all"),
+            String::new(),
+            "the next ones wait; a stream always has room for one",
         ),
         (
             "bytes of checksums of the changes that the last compaction has taken away, 24 for each",

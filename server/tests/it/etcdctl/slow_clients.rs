@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -13,7 +14,7 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_server::platform::{real, timeout};
-use mettle_server::transport::Channel;
+use mettle_server::transport::{Channel, Settings};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
@@ -127,4 +128,48 @@ async fn slow_clients_are_dropped_and_idle_ones_are_not() {
     let watch = &mut idle[1];
     let is_told = || watch.goes_on() && String::from_utf8_lossy(&watch.heard).contains("\"ZW5k\"");
     wait_until(is_told).expect("the watch hears of the last put");
+}
+
+/// The lessor's queue has 4,096 places. Streams that nobody read once took them all, and kept them.
+#[tokio::test]
+async fn streams_whose_answers_nobody_reads_hold_up_no_renewal() {
+    let cluster = Cluster::start(Program::Mettled, 1);
+    let platform = real::platform(Path::new(&cluster.path("client"))).unwrap();
+    let (net, clock) = (&platform.net, &platform.clock);
+    let mut honest = LeaseClient::new(cluster.channel(0, net, clock));
+    let id = honest.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.unwrap();
+    let renewal = pb::LeaseKeepAliveRequest { id: id.into_inner().id };
+    let (release, released) = tokio::sync::watch::channel(false);
+    let mut unread = Vec::new();
+    for _ in 0..200 {
+        let settings = Settings { stream_window_bytes: 1, ..Settings::client_api() };
+        let channel = Channel::new(net.clone(), clock.clone(), cluster.client_addr(0), settings);
+        let opened = (0..50).map(|_| {
+            let (mut deaf, mut released) = (LeaseClient::new(channel.clone()), released.clone());
+            let renewals = stream::once(async move {
+                released.changed().await.unwrap();
+                stream::iter([renewal; 4]).chain(stream::pending())
+            });
+            async move { deaf.lease_keep_alive(renewals.flatten()).await.unwrap() }
+        });
+        unread.extend(join_all(opened).await);
+    }
+    // All renewals are there at once when the member goes on.
+    cluster.signal(0, "-STOP");
+    release.send(true).unwrap();
+    clock.sleep(Duration::from_secs(1)).await;
+    cluster.signal(0, "-CONT");
+    // On a busy machine the first renewals may time out behind all the others.
+    let (mut renewed, mut refused) = (0, 0);
+    while renewed < 20 {
+        let answers = honest.lease_keep_alive(stream::iter([renewal])).await.unwrap();
+        match answers.into_inner().message().await {
+            Ok(answer) => {
+                assert_eq!(answer.unwrap().ttl, 600);
+                renewed += 1;
+            }
+            Err(_) if refused < 4 => refused += 1,
+            Err(status) => panic!("after {renewed} renewals: {status}"),
+        }
+    }
 }
