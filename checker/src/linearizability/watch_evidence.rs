@@ -1,9 +1,11 @@
 //! Evidence from outside the quorum: watch events, and reads from one member's own store. This
 //! evidence may be wrong. If no order fits it, `order` tries again without it.
 
+use std::collections::BTreeMap;
+
 use super::by_revision::ByRevision;
 use super::ops::Ops;
-use crate::history::{Event, EventType, Record, Recorded, Request, Response};
+use crate::history::{Event, EventType, KeyValue, Record, Recorded, Request, Response};
 use crate::model::{Change, Mismatch, Scope, Store, View, differ};
 use crate::streams::{Streams, Watcher};
 use crate::words;
@@ -29,6 +31,8 @@ pub(crate) struct EventMismatch<'a> {
 #[derive(Debug)]
 pub(crate) struct WatchEvidence<'a, 'b> {
     received: ByRevision<ReceivedEvent<'a>>,
+    /// The `prev_kv` of events, by the revision that wrote it, where no watcher received that revision.
+    earlier: BTreeMap<i64, &'a KeyValue>,
     watchers: &'b [Watcher<'a>],
     /// For each watcher: the last revision up to which it must have received every event.
     heard: Vec<i64>,
@@ -51,7 +55,16 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         let top =
             ops.locals.all().last().map_or(events_top, |(revision, _)| events_top.max(*revision));
         let heard = watchers.iter().map(Watcher::heard).collect();
-        WatchEvidence { received: ByRevision::new(received), watchers, heard, top }
+        let received = ByRevision::new(received);
+        let before = received.all().iter().filter_map(|(_, one)| one.event.prev_kv.as_ref());
+        let unheard = before.filter(|kv| received.at(kv.mod_revision).is_empty());
+        let earlier = unheard.map(|kv| (kv.mod_revision, kv)).collect();
+        WatchEvidence { received, earlier, watchers, heard, top }
+    }
+
+    /// What a revision without events has put, if a later event shows that as its `prev_kv`.
+    pub(crate) fn shown_later(&self, revision: i64) -> Option<&'a KeyValue> {
+        self.earlier.get(&revision).copied()
     }
 
     /// The events of one revision.

@@ -13,5 +13,6 @@ mod many_lost_puts;
 mod minimal_evidence;
 mod omitted_keys;
 mod one_wrong_watcher;
+mod shown_as_previous;
 mod soak;
 mod world;

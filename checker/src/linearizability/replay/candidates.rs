@@ -57,7 +57,8 @@ impl Replay<'_, '_> {
             gathered
                 .ranked
                 .sort_unstable_by_key(|(fit, worth, number)| (*fit, *worth, Reverse(*number)));
-            let pool = gathered.ranked.iter().map(|(_, _, number)| *number).collect();
+            let mut pool: Vec<u32> = gathered.ranked.iter().map(|(_, _, number)| *number).collect();
+            self.prefer_shown_later(hole, &mut pool);
             let mut point = ChoicePoint::new(hole, pool, false);
             point.stands_for_others = gathered.stands_for_others;
             point.conflicts = gathered.conflicts;
@@ -70,6 +71,14 @@ impl Replay<'_, '_> {
             point.pool.insert(0, hinted);
         }
         self.push_point(point);
+    }
+
+    /// Moves the puts to the front whose value a later event shows as written at the hole. The search would otherwise
+    /// learn of a wrong choice only at that event. No candidate is dropped: the event may be wrong.
+    fn prefer_shown_later(&self, hole: i64, pool: &mut [u32]) {
+        let Some(kv) = self.watch_evidence.and_then(|all| all.shown_later(hole)) else { return };
+        let putters = self.indeterminate.putters(&kv.key, Some(&kv.value));
+        pool.sort_by_key(|number| !putters.contains(number));
     }
 
     /// The unused write that a hint names for a hole at which no answer shows a value.

@@ -1,0 +1,61 @@
+//! Lost puts that no watcher saw, and that later events show as their `prev_kv`.
+
+use mettle_checker::history::{History, Limits, Reader};
+use mettle_checker::{Options, Verdict, check};
+use serde_json::{Value, json};
+
+const KEYS: i64 = 40;
+
+/// Each key has a lost put, and later an answered one. A watcher sees only the answered puts. Its first event says that
+/// the key was written at `first_shown` before.
+fn history(first_shown: i64) -> History {
+    let (mut lines, mut events) = (vec![json!({"version": 1})], Vec::new());
+    let mut record = |op: &str, request: Value, response: Option<Value>| {
+        let id = lines.len();
+        let mut line = json!({"id": id, "process": id, "member": 1, "op": op, "call_ns": 10 * id});
+        line["request"] = request;
+        line["outcome"] = json!("unknown");
+        if op != "put" || response.is_some() {
+            let took_ns = usize::from(op == "put");
+            (line["outcome"], line["return_ns"]) = (json!("ok"), json!(10 * id + took_ns));
+        }
+        if let Some(response) = response {
+            line["response"] = response;
+        }
+        lines.push(line);
+    };
+    for key in 0..KEYS {
+        record("put", json!({"key": format!("k{key}"), "value": "lost"}), None);
+    }
+    for key in 0..KEYS {
+        let (name, created, revision) = (format!("k{key}"), 2 + key, 2 + KEYS + key);
+        let header = json!({"header": {"revision": revision}});
+        record("put", json!({"key": name, "value": "answered"}), Some(header));
+        let kv = |value, revision, version| json!({"key": name, "value": value, "create_revision": created, "mod_revision": revision, "version": version});
+        let before = kv("lost", if key == 0 { first_shown } else { created }, 1);
+        events.push(json!({"type": "PUT", "kv": kv("answered", revision, 2), "prev_kv": before}));
+    }
+    let watch = json!({"stream": 1, "key": "k", "range_end": "l", "start_revision": 2 + KEYS, "prev_kv": true});
+    record("watch_create", watch, None);
+    for (field, value) in [("created", json!(true)), ("events", json!(events))] {
+        let response = json!({"header": {"revision": 1 + 2 * KEYS}, "watch_id": 0, field: value});
+        record("watch_response", json!({"stream": 1}), Some(response));
+    }
+    let text = lines.iter().map(Value::to_string).collect::<Vec<_>>().join("\n") + "\n";
+    let mut reader =
+        Reader::new("shown".to_owned(), text.as_bytes(), Limits::default()).expect("opens");
+    let records: Result<Vec<_>, _> = (&mut reader).collect();
+    History { origin: reader.origin().clone(), records: records.expect("reads") }
+}
+
+#[test]
+fn a_previous_value_leads_the_search() {
+    let few_steps = Options { steps: 5_000, ..Options::default() };
+    assert_eq!(check(&history(2), &few_steps).verdict, Verdict::Legal);
+}
+
+#[test]
+fn a_wrong_previous_value_is_not_believed() {
+    let verdict = check(&history(3), &Options::default()).verdict;
+    assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
+}
