@@ -272,7 +272,8 @@ fn core_config(
         election_timeout_ticks: election_ticks(config),
         heartbeat_ticks: 1,
         append_bytes_max: config.limits.append_bytes,
-        inflight_max: config.limits.inflight_appends,
+        inflight_max: in_flight(config.limits.inflight_appends, config.limits.outbox_messages),
+        inflight_bytes_max: in_flight(consensus::INFLIGHT_BYTES_MAX, config.limits.outbox_bytes),
         seed: platform.entropy.next_u64(),
     }
 }
@@ -281,4 +282,10 @@ fn core_config(
 async fn ok(work: impl Future<Output = ()>) -> Result<(), Fatal> {
     work.await;
     Ok(())
+}
+
+/// What is in flight to a follower fills half of an outbox at most. After an append is dropped, the leader sends all again
+/// that the follower has not answered. If those too were more than the outbox takes, repeats would crowd out new entries.
+fn in_flight(wanted: usize, outbox: usize) -> usize {
+    if crate::planted!("S52") { wanted } else { wanted.min(outbox.div_ceil(2)) }
 }

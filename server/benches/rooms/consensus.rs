@@ -47,6 +47,7 @@ impl Cluster {
                 heartbeat_ticks: 1,
                 append_bytes_max: 512 << 10,
                 inflight_max: 512,
+                inflight_bytes_max: mettle_server::consensus::INFLIGHT_BYTES_MAX,
                 seed: 1,
             };
             let membership = Membership { voters: MEMBERS.to_vec(), ..Membership::default() };

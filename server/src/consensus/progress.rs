@@ -12,12 +12,12 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::types::Index;
+use super::types::{Config, Index};
 use crate::probe;
 
-/// No further append leaves while those in flight have so many bytes of entries.
+/// The usual [`Config::inflight_bytes_max`].
 ///
-/// That is well below what may wait for a peer. With more, the appends for a follower that is far behind would be
+/// That has to be well below what may wait for a peer. With more, the appends for a follower that is far behind would be
 /// dropped, and made again after each of its answers.
 pub const INFLIGHT_BYTES_MAX: usize = 8 << 20;
 
@@ -74,10 +74,10 @@ impl Progress {
     }
 
     /// Whether nothing may be sent now.
-    pub(super) fn is_paused(&self, inflight_max: usize) -> bool {
+    pub(super) fn is_paused(&self, config: &Config) -> bool {
         match &self.state {
             ProgressState::Probe { paused } => *paused,
-            ProgressState::Replicate { inflight } => is_full(inflight, inflight_max),
+            ProgressState::Replicate { inflight } => is_full(inflight, config),
             ProgressState::Snapshot { .. } => true,
         }
     }
@@ -139,11 +139,11 @@ impl Progress {
     }
 
     /// An answer to a heartbeat: one more append may go.
-    pub(super) fn heard(&mut self, inflight_max: usize) {
+    pub(super) fn heard(&mut self, config: &Config) {
         self.active = true;
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = false,
-            ProgressState::Replicate { inflight } if is_full(inflight, inflight_max) => {
+            ProgressState::Replicate { inflight } if is_full(inflight, config) => {
                 probe!("consensus full window opened by a heartbeat");
                 inflight.pop_front();
             }
@@ -182,8 +182,8 @@ impl Progress {
 }
 
 /// Whether the window has no room for another append.
-fn is_full(inflight: &VecDeque<(Index, Range<u64>)>, inflight_max: usize) -> bool {
+fn is_full(inflight: &VecDeque<(Index, Range<u64>)>, config: &Config) -> bool {
     let bytes =
         inflight.front().zip(inflight.back()).map_or(0, |(first, last)| last.1.end - first.1.start);
-    inflight.len() >= inflight_max || bytes >= INFLIGHT_BYTES_MAX as u64
+    inflight.len() >= config.inflight_max || bytes >= config.inflight_bytes_max as u64
 }

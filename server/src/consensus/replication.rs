@@ -145,7 +145,7 @@ impl Core {
         // down because the answer is of a higher term.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(follower) = leader.progress.get_mut(&from) else { return };
-        follower.heard(self.config.inflight_max);
+        follower.heard(&self.config);
         let is_probed = matches!(follower.state, ProgressState::Probe { .. });
         let is_behind = follower.matched < self.log.last_index();
         self.on_round_answered(from, context);
@@ -202,7 +202,7 @@ impl Core {
         let (commit, remembers) = (self.told_commit(), self.remembers_membership());
         let leader = self.role_state.expect_leader();
         let Some(follower) = leader.progress.get_mut(&to) else { return };
-        while !follower.is_paused(self.config.inflight_max) {
+        while !follower.is_paused(&self.config) {
             let prev_index = follower.next - 1;
             let Some(prev_term) = self.log.term_at(prev_index) else {
                 if follower.active {

@@ -196,6 +196,8 @@ pub struct Config {
     pub append_bytes_max: usize,
     /// Most appends in flight to one follower.
     pub inflight_max: usize,
+    /// No further append leaves for a follower while those in flight have so many bytes of entries.
+    pub inflight_bytes_max: usize,
     /// Seeds the election timeouts; from the platform's entropy.
     pub seed: u64,
 }

@@ -64,7 +64,10 @@ fn write_ns(
     let in_append = (limits.append_bytes / bytes).max(1);
     let loop_ns = EVENTS_PER_WRITE * disk.event_ns;
     let round_trip_ns = 2 * mean_ns(network.latency) + sync_ns;
-    let follower_ns = round_trip_ns / (in_append * limits.inflight_appends).max(1);
+    // What is in flight fills half of an outbox at most.
+    let appends = limits.inflight_appends.min(limits.outbox_messages / 2);
+    let in_flight = (in_append * appends).min(limits.outbox_bytes / 2 / bytes);
+    let follower_ns = round_trip_ns / in_flight.max(1);
     log_ns.max(follower_ns).max(loop_ns).min(SECOND_NS)
 }
 

@@ -77,6 +77,7 @@ impl Bench {
             heartbeat_ticks: 1,
             append_bytes_max: 1 << 20,
             inflight_max: 16,
+            inflight_bytes_max: crate::consensus::INFLIGHT_BYTES_MAX,
             seed,
         };
         Self {

@@ -74,6 +74,7 @@ impl Cluster {
                 heartbeat_ticks: 1,
                 append_bytes_max: setup.append_bytes_max,
                 inflight_max: setup.inflight_max,
+                inflight_bytes_max: crate::consensus::INFLIGHT_BYTES_MAX,
                 seed: setup.seed,
             };
             let membership =

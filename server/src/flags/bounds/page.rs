@@ -89,7 +89,7 @@ fn constants() -> [Row; 11] {
             "`etcdserver: too many requests`",
         ),
         (
-            "bytes of entries that a follower has not answered",
+            "bytes of entries that a follower has not answered; at most half of those that may wait for a peer",
             size(INFLIGHT_BYTES_MAX),
             String::new(),
             "the next message waits for an answer",

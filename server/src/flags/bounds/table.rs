@@ -118,7 +118,7 @@ pub(super) static BOUNDS: &[Bound] = &[
     },
     Bound {
         flag: "bound-inflight-appends",
-        what: "messages with entries that a follower has not answered",
+        what: "messages with entries that a follower has not answered; at most half of those that may wait for a peer",
         takes: 1..=COUNT_MAX,
         field: |limits| &mut limits.inflight_appends,
         beyond: "the next waits for an answer",
