@@ -4,11 +4,9 @@ use mettle_checker::history::{History, Limits, Reader};
 use mettle_checker::{Options, Verdict, check};
 use serde_json::{Value, json};
 
-const KEYS: i64 = 40;
-
 /// Each key has a lost put, and later an answered one. A watcher sees only the answered puts. Its first event says that
 /// the key was written at `first_shown` before.
-fn history(first_shown: i64) -> History {
+fn history(keys: i64, first_shown: i64) -> History {
     let (mut lines, mut events) = (vec![json!({"version": 1})], Vec::new());
     let mut record = |op: &str, request: Value, response: Option<Value>| {
         let id = lines.len();
@@ -24,21 +22,21 @@ fn history(first_shown: i64) -> History {
         }
         lines.push(line);
     };
-    for key in 0..KEYS {
+    for key in 0..keys {
         record("put", json!({"key": format!("k{key}"), "value": "lost"}), None);
     }
-    for key in 0..KEYS {
-        let (name, created, revision) = (format!("k{key}"), 2 + key, 2 + KEYS + key);
+    for key in 0..keys {
+        let (name, created, revision) = (format!("k{key}"), 2 + key, 2 + keys + key);
         let header = json!({"header": {"revision": revision}});
         record("put", json!({"key": name, "value": "answered"}), Some(header));
         let kv = |value, revision, version| json!({"key": name, "value": value, "create_revision": created, "mod_revision": revision, "version": version});
         let before = kv("lost", if key == 0 { first_shown } else { created }, 1);
         events.push(json!({"type": "PUT", "kv": kv("answered", revision, 2), "prev_kv": before}));
     }
-    let watch = json!({"stream": 1, "key": "k", "range_end": "l", "start_revision": 2 + KEYS, "prev_kv": true});
+    let watch = json!({"stream": 1, "key": "k", "range_end": "l", "start_revision": 2 + keys, "prev_kv": true});
     record("watch_create", watch, None);
     for (field, value) in [("created", json!(true)), ("events", json!(events))] {
-        let response = json!({"header": {"revision": 1 + 2 * KEYS}, "watch_id": 0, field: value});
+        let response = json!({"header": {"revision": 1 + 2 * keys}, "watch_id": 0, field: value});
         record("watch_response", json!({"stream": 1}), Some(response));
     }
     let text = lines.iter().map(Value::to_string).collect::<Vec<_>>().join("\n") + "\n";
@@ -51,11 +49,12 @@ fn history(first_shown: i64) -> History {
 #[test]
 fn a_previous_value_leads_the_search() {
     let few_steps = Options { steps: 5_000, ..Options::default() };
-    assert_eq!(check(&history(2), &few_steps).verdict, Verdict::Legal);
+    assert_eq!(check(&history(40, 2), &few_steps).verdict, Verdict::Legal);
 }
 
+/// Few keys: to refute the event, the search tries every order of the lost puts.
 #[test]
 fn a_wrong_previous_value_is_not_believed() {
-    let verdict = check(&history(3), &Options::default()).verdict;
+    let verdict = check(&history(4, 3), &Options::default()).verdict;
     assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
 }
