@@ -59,8 +59,10 @@ impl Attempt<'_> {
         self.make_room_again(client).await?;
         self.stop_the_leader(client).await?;
         self.pass_a_long_lease_on(client).await?;
-        let suspended = woken::wake(run, client, &self.members()).await;
-        self.recover(client, Vec::from_iter(suspended)).await
+        match woken::wake(run, client, &self.members()).await {
+            Some(suspended) => self.recover(client, vec![suspended]).await,
+            None => Ok(()),
+        }
     }
 
     /// The time to converge begins anew, and a put through each of these members succeeds.
