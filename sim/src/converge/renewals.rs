@@ -26,7 +26,22 @@ const TAILS: u64 = 4;
 
 /// A lease that is not there has the time 0, and the stream goes on. `absent` is the id of no lease.
 pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: i64, absent: i64) {
-    let ids = [&[id, absent][..], &[id; MANY]].concat();
+    // A slow network may not carry the many in time, and no answer is no verdict. The few are judged all the same.
+    for again in [1, MANY] {
+        answered(run, client, member, id, absent, again).await;
+    }
+}
+
+/// Renews `id`, then `absent`, and then `id` so many times `again`.
+async fn answered(
+    run: &RunContext,
+    client: &Client,
+    member: Member,
+    id: i64,
+    absent: i64,
+    again: usize,
+) {
+    let ids = [vec![id, absent], vec![id; again]].concat();
     for number in 1..=TRIES {
         let told = match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
             Ok(told) if told.iter().map(|(id, _)| id).eq(&ids) && told[1].1 == 0 => {
@@ -38,7 +53,7 @@ pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: 
         };
         if number == TRIES {
             run.looked(EACH);
-            let asked = format!("{id:x}, {absent:x} and {MANY} times {id:x}");
+            let asked = format!("{id:x}, {absent:x} and {again} times {id:x}");
             run.broken(EACH, format!("{member} answered renewals of {asked} with {told}"));
         }
     }
