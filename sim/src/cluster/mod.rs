@@ -65,8 +65,8 @@ struct MemberProcess {
     condition: Condition,
     /// The faults that keep it from running.
     held_by: BTreeSet<FaultId>,
-    /// The faults that have frozen it.
-    frozen_by: BTreeSet<FaultId>,
+    /// The faults that have frozen it. A fault that has stopped the clock too has what the monotonic clock showed.
+    frozen_by: BTreeMap<FaultId, Option<u64>>,
     /// Counts starts; names one life of the process.
     life: u64,
     /// When the supervisor started it again (ns).
@@ -161,7 +161,7 @@ impl Cluster {
             node: node.build().id(),
             condition: Condition::Down,
             held_by: BTreeSet::new(),
-            frozen_by: BTreeSet::new(),
+            frozen_by: BTreeMap::new(),
             life: 0,
             restarts: Vec::new(),
             refused: false,

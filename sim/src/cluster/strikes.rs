@@ -6,6 +6,7 @@ use super::supervisor::Event;
 use super::{Cluster, Condition};
 use crate::disk::{DiskEffect, FileClass, PowerLoss, PowerLossEffect};
 use crate::environment::Environment;
+use crate::host::Host;
 use crate::member::Member;
 use crate::stream::FaultId;
 
@@ -136,6 +137,15 @@ impl Cluster {
 
     /// Freezes a running process. False when it does not run.
     pub fn pause(&self, number: Member, fault: FaultId) -> bool {
+        self.freeze(number, fault, None)
+    }
+
+    /// A pause after which the monotonic clock shows what it showed before.
+    pub fn suspend(&self, number: Member, fault: FaultId) -> bool {
+        self.freeze(number, fault, Some(self.0.environment.clock.monotonic(Host::Member(number))))
+    }
+
+    fn freeze(&self, number: Member, fault: FaultId, shown_ns: Option<u64>) -> bool {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
         if member.condition != Condition::Up {
@@ -145,20 +155,20 @@ impl Cluster {
             self.note(number, format_args!("is frozen"));
             self.0.handle.pause(member.node);
         }
-        member.frozen_by.insert(fault);
+        member.frozen_by.insert(fault, shown_ns);
         true
-    }
-
-    /// Whether the process that a fault froze is still frozen.
-    pub fn is_frozen_by(&self, number: Member, fault: FaultId) -> bool {
-        self.members()[&number].frozen_by.contains(&fault)
     }
 
     /// A fault thaws the process that it froze, unless another fault keeps it frozen.
     pub fn resume(&self, number: Member, fault: FaultId) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        if member.frozen_by.remove(&fault) && member.frozen_by.is_empty() {
+        // Another fault may have ended the process. The next process has seen a later time.
+        let Some(shown_ns) = member.frozen_by.remove(&fault) else { return };
+        if let Some(shown_ns) = shown_ns {
+            self.0.environment.clock.rewind(Host::Member(number), shown_ns);
+        }
+        if member.frozen_by.is_empty() {
             self.note(number, format_args!("is thawed"));
             self.0.handle.resume(member.node);
         }

@@ -9,7 +9,11 @@ mod power;
 use mettle_scenarios::fault::ProcessFault;
 use mettle_scenarios::plan::PlannedFault;
 
+#[cfg(madsim)]
+use crate::cluster::Cluster;
 use crate::effects::Effect;
+#[cfg(not(madsim))]
+use crate::machine::Cluster;
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
@@ -51,9 +55,9 @@ pub(super) async fn run(
             let quota = lives::Quota { share_permille: *share_permille, period_ns: *period_ns };
             lives::slow_cpu(run, planned, resolved, quota).await;
         }
-        ProcessFault::Pause => pause(run, planned, resolved, |_| ()).await,
+        ProcessFault::Pause => freeze(run, planned, resolved, Cluster::pause).await,
         #[cfg(madsim)]
-        ProcessFault::Suspend => suspend(run, planned, resolved).await,
+        ProcessFault::Suspend => freeze(run, planned, resolved, Cluster::suspend).await,
         #[cfg(madsim)]
         ProcessFault::CrashAt { probe, by, down_ns } => {
             power::crash_at(run, planned, resolved, probe, *by, *down_ns);
@@ -92,17 +96,17 @@ fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
     }
 }
 
-/// `thaws` is called for each member just before the fault lets go of it.
-async fn pause(
+/// Freezes the members for the duration. `strike` freezes one, and says whether that member ran.
+async fn freeze(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    thaws: impl Fn(Member),
+    strike: fn(&Cluster, Member, FaultId) -> bool,
 ) {
     let group = &resolved.group;
     let id = FaultId(planned.id);
     let frozen: Vec<Member> =
-        group.iter().copied().filter(|member| run.cluster.pause(*member, id)).collect();
+        group.iter().copied().filter(|member| strike(&run.cluster, *member, id)).collect();
     if frozen.is_empty() {
         return;
     }
@@ -117,28 +121,8 @@ async fn pause(
         run.ledger.effect(planned.id, Effect::Seen);
     }
     for member in frozen {
-        thaws(member);
         run.cluster.resume(member, id);
         run.ledger.effect(planned.id, Effect::Missed { member, from_ns, to_ns });
     }
     run.fault_ends(planned, span);
-}
-
-/// A pause after which the monotonic clocks show what they showed before.
-#[cfg(madsim)]
-async fn suspend(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
-    use std::collections::BTreeMap;
-
-    use crate::host::Host;
-
-    let clocks = &run.environment.clock;
-    let shown = |member: &Member| (*member, clocks.monotonic(Host::Member(*member)));
-    let before: BTreeMap<Member, u64> = resolved.group.iter().map(shown).collect();
-    let rewind = |member| {
-        // Another fault may have ended the process. The next process has seen a later time.
-        if run.cluster.is_frozen_by(member, FaultId(planned.id)) {
-            clocks.rewind(Host::Member(member), before[&member]);
-        }
-    };
-    pause(run, planned, resolved, rewind).await;
 }

@@ -46,9 +46,9 @@ pub(super) async fn wake(run: &RunContext, client: &Client, members: &[Member]) 
     let leader = run.observer.leader().filter(|leader| members.contains(leader))?;
     let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
     let id = renewed_lease(&mut client.beside(), leader, election_ns).await?;
-    let (net, clocks, host) = (&run.environment.net, &run.environment.clock, Host::Member(leader));
-    let (from_ns, shown_ns) = (run.environment.now_ns(), clocks.monotonic(host));
-    if !run.cluster.pause(leader, SUSPENDS) {
+    let (net, host, from_ns) =
+        (&run.environment.net, Host::Member(leader), run.environment.now_ns());
+    if !run.cluster.suspend(leader, SUSPENDS) {
         return None;
     }
     for peer in members.iter().filter(|member| **member != leader) {
@@ -63,7 +63,6 @@ pub(super) async fn wake(run: &RunContext, client: &Client, members: &[Member]) 
     let asked = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
     let wakes = async {
         run.sleep(STEP).await;
-        clocks.rewind(host, shown_ns);
         run.cluster.resume(leader, SUSPENDS);
     };
     join(ask_all(client, asked, election_ns), wakes).await;
