@@ -13,7 +13,7 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
-use super::raw::{JSON_RANGE, RANGE, grpc, gzip, json, message};
+use super::raw::{JSON_KEY, JSON_RANGE, RANGE, grpc, gzip, json, message};
 use super::{Client, timed};
 use crate::member::Member;
 
@@ -44,7 +44,7 @@ impl Client {
     ) -> Result<Option<i64>, Status> {
         Ok(match form {
             Form::Json => {
-                let asked = json(JSON_RANGE, r#"{"key":"Zm9ybQ=="}"#.to_owned());
+                let asked = json(JSON_RANGE, JSON_KEY.to_owned());
                 revision_in_json(&self.raw(at, asked, deadline_ns).await?)
             }
             Form::Gzip => {

@@ -26,6 +26,9 @@ pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 /// Where the gateway has Range.
 pub(super) const JSON_RANGE: &str = "/v3/kv/range";
 
+/// A fit body for [`JSON_RANGE`].
+pub(super) const JSON_KEY: &str = r#"{"key":"Zm9ybQ=="}"#;
+
 /// A call of gRPC. Without an `encoding` its messages are plain.
 pub(super) fn grpc(path: &str, encoding: Option<&str>, body: Body) -> Request<Body> {
     let mut request = Request::post(path).header(CONTENT_TYPE, "application/grpc");

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use tonic::{Code, Status};
 
 use super::Client;
-use super::raw::{JSON_RANGE, RANGE, endless, grpc, gzip, json, message};
+use super::raw::{JSON_KEY, JSON_RANGE, RANGE, endless, grpc, gzip, json, message};
 use super::wrong::Refusal;
 use crate::member::Member;
 
@@ -127,7 +127,7 @@ impl Client {
             Unfit::LongJson => json(JSON_RANGE, " ".repeat(4 * MIB + 1)),
             Unfit::NoJson => json(JSON_RANGE, "{\"key\":}".to_owned()),
             Unfit::Misaddressed => {
-                let request = json(JSON_RANGE, r#"{"key":"Zm9ybQ=="}"#.to_owned());
+                let request = json(JSON_RANGE, JSON_KEY.to_owned());
                 return self.raw_over(self.channel(at), request, deadline_ns).await.map(drop);
             }
             Unfit::EmptyReflection => grpc(super::forms::REFLECTION[0], None, empty()),
