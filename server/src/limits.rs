@@ -26,11 +26,14 @@ pub const CHANGES_BYTES_MAX: usize = 1 << 20;
 /// While so many questions about leases are on their way to the leader, the next ones wait.
 pub const RELAYED_MAX: usize = 4096;
 
+/// Most questions about leases in the lessor's queue.
+pub const LEASES_ASKED_MAX: usize = 4096;
+
 /// Most renewals of one stream that are answered together.
 pub const PILE_MAX: usize = 64;
 
-/// Most renewals of all streams that are answered together with an earlier one: a quarter of the lessor's queue.
-pub const PILED_MAX: usize = 1024;
+/// Most renewals of all streams that are answered together with an earlier one.
+pub const PILED_MAX: usize = LEASES_ASKED_MAX / 4;
 
 /// Most bytes of the checksums that are kept of the last compaction: enough for 349,000 changes.
 pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;

@@ -14,6 +14,7 @@ use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
+use crate::limits::LEASES_ASKED_MAX;
 use crate::node::ballast::Ballast;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
@@ -28,9 +29,6 @@ use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::serve;
 use crate::watch::Hub;
-
-/// Questions about leases that wait for an answer.
-const LEASES_ASKED_MAX: usize = 4096;
 
 /// What every part of a member is given.
 pub(super) struct Equipment {

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 
 use futures_util::future::{FutureExt as _, join_all};
 use futures_util::stream::{self, Stream, StreamExt as _};
@@ -42,7 +41,9 @@ impl Piles {
                 if has_waited || planted!("S51") {
                     return Some((answer(first).await, state));
                 }
-                let_answers_go().await;
+                // tonic sends the answers so far when the stream pauses, and the stream then rests until the client has
+                // room for them. A renewal that had begun before would hold its place in the lessor's queue for so long.
+                tokio::task::yield_now().await;
                 let (mut pile, mut shares) = (vec![first], Vec::new());
                 // What follows an error is no message.
                 while pile.len() < PILE_MAX
@@ -70,20 +71,6 @@ async fn next<S: Stream + Unpin>(asked: &mut S) -> Option<(S::Item, bool)> {
         polled
     });
     Some((next.await?, has_waited))
-}
-
-/// Pauses once. tonic sends the answers so far when the stream pauses, and the stream then rests until the client has
-/// room for them. A renewal that had begun before would hold its place in the lessor's queue for so long.
-async fn let_answers_go() {
-    let mut has_paused = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_paused, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 #[cfg(all(test, not(madsim)))]
