@@ -31,27 +31,48 @@ fn assert_mended(cluster: &Cluster, n: usize, what: &str, by: &str) {
     assert_eq!(said, Ok(()), "{}", cluster.log(n));
 }
 
-#[test]
-fn a_wiped_member_is_taken_in_anew_and_the_acknowledged_write_stays() {
-    if etcdctl_missing() {
-        return;
-    }
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+/// The second member loses its disk, and with it a write that the third has missed. `replace` fills the new disk.
+fn keeps_the_acknowledged_write(cluster: &mut Cluster, replace: impl FnOnce(&Cluster)) {
     cluster.etcdctl(&["put", "k", "old"], "");
     cluster.kill(2);
     assert_eq!(cluster.etcdctl(&["put", "k", "acknowledged"], ""), "OK\n");
     cluster.kill(0);
     cluster.kill(1);
     cluster.wipe(1);
+    replace(cluster);
     cluster.start_member(2);
     cluster.start_member(1);
-    assert!(get(&cluster, 2).starts_with("Error:"), "one of three is no quorum");
+    assert!(get(cluster, 2).starts_with("Error:"), "one of three is no quorum");
     cluster.start_member(0);
     cluster.wait_until_serving();
     for n in 0..3 {
-        assert_eq!(get(&cluster, n), "acknowledged\n");
+        assert_eq!(get(cluster, n), "acknowledged\n");
     }
-    assert_mended(&cluster, 1, "log", "peer");
+    assert_mended(cluster, 1, "log", "peer");
+}
+
+#[test]
+fn a_restored_member_that_is_wiped_or_restored_again_is_taken_in_anew() {
+    if etcdctl_missing() {
+        return;
+    }
+    let before = Cluster::start(Program::Mettled, 1);
+    let file = before.path("backup.db");
+    before.etcdctl(&["snapshot", "save", &file], "");
+    let restored = || Cluster::restore(Program::Mettled, 3, &file);
+    keeps_the_acknowledged_write(&mut restored(), |_| ());
+    keeps_the_acknowledged_write(&mut restored(), |cluster| {
+        cluster.restore_member(1, Program::Mettled, &file, &[]);
+    });
+}
+
+#[test]
+fn a_wiped_member_is_taken_in_anew_and_the_acknowledged_write_stays() {
+    if etcdctl_missing() {
+        return;
+    }
+    let mut cluster = Cluster::start(Program::Mettled, 3);
+    keeps_the_acknowledged_write(&mut cluster, |_| ());
     let unharmed = "mettle_damage_found_total{what=\"log\",by=\"peer\"} 0";
     assert!(cluster.metrics(0).contains(unharmed));
     // The first member's log begins at the first entry, and the new log of the second does not.
