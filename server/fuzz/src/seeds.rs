@@ -1,6 +1,7 @@
 //! Writes samples to start from: `corpus/TARGET/` for each target.
 
 use std::fs;
+use std::iter::once;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use mettle_api::etcdserverpb::{
 };
 use mettle_server::apply::apply_batch;
 use mettle_server::command::{Body, Command, Header, KeyValue, ProposalId};
+use mettle_server::command::{CompactRequest, DeleteRangeRequest as Delete, KeyRange, LeaseGrant};
 use mettle_server::command::{PutRequest as Put, RequestOp as Change, TxnRequest as Txn};
 use mettle_server::consensus::types::{Entry, Payload};
 use mettle_server::etcd_file::Writer;
@@ -79,7 +81,8 @@ pub fn seeds() {
         &[&[4][..], &record].concat(),
     ];
     write("snapshot", "one", &sections.map(piece).concat());
-    write("etcd_file", "one", &saved());
+    write("etcd_file", "one", &saved([Body::Put(put())]));
+    write("etcd_file", "lived", &saved(lived()));
     write(
         "etcd_log",
         "entry",
@@ -100,15 +103,30 @@ fn txn() -> Txn {
     Txn { compare: Vec::new(), success: vec![Change::Put(put())], failure: Vec::new() }
 }
 
-/// A store with one key, as etcd saves it.
-fn saved() -> Vec<u8> {
+/// A lease, keys for several pages, a value longer than a page, second versions, deletions and a compaction.
+fn lived() -> impl Iterator<Item = Body> {
+    let numbered = |n: i64| {
+        let value = vec![b'v'; if n == 50 { 5000 } else { 40 }].into();
+        Body::Put(Put { key: format!("k{}", n % 60).into(), value, lease: n % 2, ..put() })
+    };
+    let range = KeyRange { key: "k1".into(), range_end: "k2".into() };
+    let last = [
+        Body::DeleteRange(Delete { range, prev_kv: false }),
+        Body::Compact(CompactRequest { revision: 65, physical: false }),
+    ];
+    once(Body::LeaseGrant(LeaseGrant { id: 1, ttl: 60 })).chain((0..80).map(numbered)).chain(last)
+}
+
+/// A store that has applied these commands, as etcd saves it.
+fn saved(bodies: impl IntoIterator<Item = Body>) -> Vec<u8> {
     let identity = Identity { cluster_id: 1, member_id: 1 };
     let store = Store::open(Box::<MemoryFile>::default(), identity, StoreLimits::default())
         .expect("an empty store");
-    let id = ProposalId { member: 1, boot: 1, sequence: 1 };
-    let command = Command { header: Header::of(id), body: Body::Put(put()) }.encode();
-    apply_batch(&store, &[Entry { term: 1, index: 1, payload: Payload::Command(command) }])
-        .expect("a put");
+    for (index, body) in (1..).zip(bodies) {
+        let id = ProposalId { member: 1, boot: 1, sequence: index };
+        let payload = Payload::Command(Command { header: Header::of(id), body }.encode());
+        apply_batch(&store, &[Entry { term: 1, index, payload }]).expect("a command");
+    }
     let mut file = Vec::new();
     let mut writer = Writer::begin(Arc::new(store)).expect("it can be read");
     while let Some((piece, _)) = writer.next_piece().expect("it can be read") {

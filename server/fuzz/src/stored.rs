@@ -8,7 +8,7 @@ use mettle_server::command::Command;
 use mettle_server::etcd_file::{Reader, Waived, last_request};
 use mettle_server::identity::Identity;
 use mettle_server::limits::StoreLimits;
-use mettle_server::mvcc::{Build, Import, Revision, Store, StoreError};
+use mettle_server::mvcc::{Build, Import, Revision, Store};
 use mettle_server::platform::real::platform;
 use mettle_server::wal::{Options, Scan, Wal, damage_in};
 use tokio::runtime::Runtime;
@@ -97,9 +97,9 @@ pub fn snapshot(bytes: &[u8]) {
         }
         frames.extend(frame(&content));
     }
-    let Ok(mut import) = begin_import() else { return };
+    let mut import = begin_import();
     let _ = import.take(bytes);
-    let Ok(mut import) = begin_import() else { return };
+    let mut import = begin_import();
     let chunk = postcard::to_stdvec(&(true, &frames[..])).expect("plain bytes");
     if import.take(&sealed(&0_u64.to_le_bytes(), &chunk)).is_ok()
         && let Ok(store) = import.finish(false)
@@ -108,8 +108,9 @@ pub fn snapshot(bytes: &[u8]) {
     }
 }
 
-fn begin_import() -> Result<Import, StoreError> {
+fn begin_import() -> Import {
     Import::begin(Box::<MemoryFile>::default(), OWNER, StoreLimits::default())
+        .expect("an empty file")
 }
 
 fn frame(content: &[u8]) -> Vec<u8> {
@@ -142,7 +143,7 @@ pub fn etcd_file(bytes: &[u8]) {
     let Ok(reader) = Reader::open(file, length, Waived { hash: true, auth: true }) else { return };
     let leases = reader.leases().iter().map(|(id, lease)| (*id, lease.clone()));
     let mut build = Build::begin(OWNER.cluster_id, reader.standing(), leases);
-    let Ok(mut import) = begin_import() else { return };
+    let mut import = begin_import();
     let done = reader.changes(&mut |revision, kv| {
         let mut chunks = build.add(revision, &kv);
         let taken = chunks.try_for_each(|chunk| import.take(&chunk));
