@@ -177,21 +177,11 @@ pub const NAMES: &[&str] = &[
     "write refused for want of space",
 ];
 
+pub use mettle_platform::hook::is_one_of;
+
 /// Whether a probe of this name exists.
 pub const fn is_known(name: &str) -> bool {
     is_one_of(NAMES, name)
-}
-
-/// Whether a list has a word, for constants.
-pub const fn is_one_of(words: &[&str], word: &str) -> bool {
-    let mut place = 0;
-    while place < words.len() {
-        if words[place].len() == word.len() && contains(words[place], word) {
-            return true;
-        }
-        place += 1;
-    }
-    false
 }
 
 /// Whether a text has a part, for constants.

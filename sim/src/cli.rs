@@ -91,8 +91,8 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         Ok(cli) => cli,
         Err((code, page)) => return if page.print().is_ok() { code } else { EXIT_HARNESS },
     };
-    if !sabotage::awake().is_empty() {
-        let names = sabotage::awake().join(", ");
+    if !sabotage::enabled().is_empty() {
+        let names = sabotage::enabled().join(", ");
         let _ = writeln!(anstream::stderr(), "sabotaged, no verdict counts: {names}");
     }
     let surroundings = match &cli.command {

@@ -4,13 +4,12 @@
 //! of `select!` and hash seeds leak between two simulations in one process; so a process runs one
 //! simulation.
 
-mod answer;
 mod interrupt;
 mod pool;
 mod process;
 mod program;
 
-pub(crate) use answer::{Answer, Judged, Strike};
+pub(crate) use mettle_harness::child::{Answer, Judged, Strike};
 pub(crate) use interrupt::Interrupt;
 pub(crate) use pool::{cores, each};
 pub(crate) use process::{Cost, RunEnd, RunJob, Says, listed, run, run_judged};

@@ -192,3 +192,19 @@ pub fn fact(fact: Fact) {
 pub fn planted(bug: &'static str) -> bool {
     HOOK.get().is_some_and(|hook| hook.planted(bug))
 }
+
+/// Whether `names` contains `name`. Macros use it to check a name at compile time.
+pub const fn is_one_of(names: &[&str], name: &str) -> bool {
+    const fn equal(one: &[u8], other: &[u8]) -> bool {
+        let mut at = 0;
+        while at < one.len() && at < other.len() && one[at] == other[at] {
+            at += 1;
+        }
+        at == one.len() && at == other.len()
+    }
+    let mut index = 0;
+    while index < names.len() && !equal(names[index].as_bytes(), name.as_bytes()) {
+        index += 1;
+    }
+    index < names.len()
+}

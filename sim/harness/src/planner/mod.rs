@@ -1,0 +1,248 @@
+//! Draws a plan from a scenario and a seed: every choice that can be made before time starts.
+//!
+//! The planner is a pure function. Each choice has a random stream of its own, named by its purpose:
+//! adding or removing a fault leaves the times of all other faults as they were. A fault that
+//! repeats is expanded here. Only words such as `leader` are left to the run: they are resolved when
+//! the fault fires.
+
+mod capacity;
+mod chosen;
+mod moments;
+mod taped;
+
+use std::collections::BTreeMap;
+
+use mettle_scenarios::Scenario;
+use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Start, Target};
+use mettle_scenarios::plan::{self, Plan, PlannedFault};
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::settings::{
+    ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights, Traffic,
+};
+
+use crate::planner::chosen::{dropped, rules};
+use crate::sabotage::sabotaged;
+use crate::stream::Streams;
+
+/// Ids of one rule's faults lie below this distance from the next rule's.
+const IDS_PER_RULE: u32 = 1000;
+/// From the id of one step to that of the next.
+const IDS_PER_STEP: u32 = 10_000_000;
+
+/// Draws the plan of a run.
+pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+    let streams = Streams::new(seed);
+    let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
+        numbers(scenario, streams);
+    if scenario.swarm.is_some() {
+        capacity::temper(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
+    }
+    let faults = faults(scenario, members, streams);
+    if scenario.swarm.is_some() {
+        // Nobody else saw which of hundreds of writes without an answer were done.
+        traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
+    }
+    let fired = least_fired(&faults, members, scenario.unrestricted);
+    let floor = if let Some(tape) = &scenario.tape {
+        taped::cover(&mut traffic, tape);
+        taped::floor(&scenario.floor, fired)
+    } else {
+        scenario.floor.of(fired, traffic.evidence || traffic.watchers > 0)
+    };
+    let mut plants = plants.to_vec();
+    plants.sort_unstable();
+    plants.dedup();
+    Plan {
+        version: plan::VERSION,
+        scenario: scenario.name.clone(),
+        title: scenario.title.clone(),
+        seed,
+        members,
+        unrestricted: scenario.unrestricted,
+        duration_ns: scenario.duration_ns,
+        converge_ns: scenario.converge_ns,
+        plants,
+        cluster,
+        limits,
+        network,
+        disk,
+        traffic,
+        service: scenario.service.clone(),
+        floor,
+        faults,
+        dropped: dropped(scenario, members, streams),
+        tape: scenario.tape.clone(),
+    }
+}
+
+/// Of more numbers than these only those that say most are told.
+const DRAWN_MOST: usize = 6;
+
+/// What the seed drew of the numbers that the scenario leaves open, in words; nothing if it leaves
+/// none open.
+pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
+    let Numbers { members, open, .. } = numbers(scenario, Streams::new(seed));
+    let is_told =
+        |key: &str| open.drawn.len() <= DRAWN_MOST || ["members", "clients"].contains(&key);
+    let told = open.drawn.iter().filter(|(key, _)| is_told(key));
+    let mut words: Vec<String> = told.map(|(key, number)| format!("{key} {number}")).collect();
+    if words.len() < open.drawn.len() {
+        words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
+    }
+    let rules = rules(scenario, members, Streams::new(seed));
+    let without = rules.iter().filter(|rule| !rule.fits(members));
+    words.extend(without.map(|rule| format!("no {}, which needs more members", rule.fault.word())));
+    if scenario.swarm.is_some() {
+        let plan = plan(scenario, seed, &[]);
+        let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+        for planned in &plan.faults {
+            *kinds.entry(planned.fault.word()).or_default() += 1;
+        }
+        let often = |count| if count > 1 { format!(" ×{count}") } else { String::new() };
+        let kinds = kinds.into_iter().map(|(word, count)| format!("{word}{}", often(count)));
+        words.push(format!("faults: {}", kinds.collect::<Vec<_>>().join(", ")));
+    }
+    (!words.is_empty()).then(|| words.join(", "))
+}
+
+/// What holds numbers that a scenario may leave open.
+struct Numbers {
+    members: u32,
+    cluster: ClusterSettings,
+    limits: LimitSettings,
+    network: NetworkSettings,
+    disk: DiskSettings,
+    traffic: Traffic,
+    open: Open,
+}
+
+fn numbers(scenario: &Scenario, streams: Streams) -> Numbers {
+    let mut open = Open { streams, fault: 0, drawn: Vec::new() };
+    let members = scenario.members.draw("members", &mut open) as u32;
+    let cluster = scenario.cluster.draw(&mut open);
+    let mut times = streams.open("plan traffic", 0, 0);
+    let mut traffic = scenario.traffic.draw(&mut times, &mut open);
+    if sabotaged!("clients have the usual mix") {
+        traffic.weights = OpWeights::usual();
+    }
+    let limits = scenario.limits.draw(&mut open);
+    let network = scenario.network.draw(&mut streams.open("plan network", 0, 0), &mut open);
+    let disk = scenario.disk.draw(&mut streams.open("plan disk", 0, 0), &mut open);
+    if let Some(swarm) = &scenario.swarm {
+        swarm.mix(&mut traffic, &streams);
+    }
+    Numbers { members, cluster, limits, network, disk, traffic, open }
+}
+
+/// Draws numbers that are left open, each from the stream of its key, and remembers them.
+struct Open {
+    streams: Streams,
+    /// The id of the fault that has these numbers; 0 for settings.
+    fault: u32,
+    drawn: Vec<(&'static str, u64)>,
+}
+
+impl Keyed for Open {
+    fn between(&mut self, key: &'static str, low: u64, high: u64) -> u64 {
+        let entity = u64::from(self.fault);
+        self.streams.open(&format!("plan number {key}"), entity, 0).between(low, high)
+    }
+
+    fn drawn(&mut self, key: &'static str, number: u64) {
+        self.drawn.push((key, number));
+    }
+}
+
+/// The faults that are possible in a cluster of `members`.
+fn faults(scenario: &Scenario, members: u32, streams: Streams) -> Vec<PlannedFault> {
+    let mut faults = Vec::new();
+    let rules = rules(scenario, members, streams);
+    let possible = (1u32..).zip(&rules).filter(|(_, rule)| rule.fits(members));
+    for (number, rule) in possible {
+        expand(number, rule, scenario.duration_ns, streams, &mut faults);
+    }
+    faults.sort_by_key(|fault| (fault.at_ns, fault.id));
+    faults
+}
+
+/// How many faults a run needs to have shown anything: all that are certain, and one where each waits for
+/// something that may not happen.
+fn least_fired(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
+    certain(faults, members, unrestricted).max(usize::from(!faults.is_empty()))
+}
+
+/// How many faults happen in every run: those that wait for nothing but their time, and find as many
+/// copies to damage as they need.
+fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
+    let mut left = if unrestricted { u32::MAX } else { (members - 1) / 2 };
+    let happens = |fault: &&PlannedFault| {
+        let needs = copies(fault, members);
+        let fits = needs <= left;
+        left = left.saturating_sub(needs);
+        fits && fault.start.is_none()
+    };
+    faults.iter().filter(happens).count()
+}
+
+/// How many copies a fault damages at most.
+fn copies(fault: &PlannedFault, members: u32) -> u32 {
+    match fault.target {
+        _ if !fault.fault.kind().damages => 0,
+        _ if fault.fault == Fault::Image(ImageFault::Swap) => 2,
+        Target::Group(Group::Any | Group::Leader | Group::Follower | Group::Member(_)) => 1,
+        Target::Group(Group::Minority) => (members - 1) / 2,
+        _ => members,
+    }
+}
+
+/// The number of the rule that made a fault of this id, whatever its repeat and its step.
+pub fn rule_of(id: u32) -> u32 {
+    id % IDS_PER_STEP / IDS_PER_RULE
+}
+
+/// Adds a rule's fault with its steps, and its repeats until the traffic ends.
+fn expand(
+    number: u32,
+    rule: &FaultRule,
+    duration_ns: u64,
+    streams: Streams,
+    faults: &mut Vec<PlannedFault>,
+) {
+    let mut starts = streams.open("plan fault starts", u64::from(number), 0);
+    let mut at_ns = rule.at.draw(&mut starts);
+    let most = rule.times.map_or(IDS_PER_RULE, |times| times as u32).min(IDS_PER_RULE);
+    for repeat in 0..most {
+        if at_ns >= duration_ns {
+            break;
+        }
+        let next_ns = rule.every.map(|every| at_ns + every.draw(&mut starts));
+        let id = number * IDS_PER_RULE + repeat;
+        let until_ns = next_ns.unwrap_or(duration_ns).min(duration_ns);
+        let mut follows = None;
+        for (step, rule) in (0u32..).zip(rule.steps()) {
+            let stream = &mut match step {
+                0 => streams.open("plan fault", u64::from(number), u64::from(repeat)),
+                _ => streams.open("plan fault step", u64::from(id), u64::from(step)),
+            };
+            let duration_ns = rule.lasts.draw(stream);
+            let id = rule.id.unwrap_or(id + step * IDS_PER_STEP);
+            let fault =
+                rule.fault.draw(stream, &mut Open { streams, fault: id, drawn: Vec::new() });
+            let waits = step > 0 || rule.after.is_some();
+            let start = waits.then(|| Start {
+                follows,
+                after: rule.after.clone(),
+                delay_ns: rule.delay.draw(stream),
+                until_ns,
+            });
+            follows = Some(id);
+            let (target, name) = (rule.target, rule.name.clone());
+            faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name, start });
+        }
+        let Some(next_ns) = next_ns else { break };
+        at_ns = next_ns;
+    }
+}
+
+#[cfg(test)]
+mod tests;
