@@ -25,7 +25,7 @@ const SCAN_EVENTS: u32 = 256;
 impl Core {
     /// Asserts the invariants after an event, the expensive ones now and then.
     pub(super) fn check_after_event(&mut self) {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             self.events_checked = self.events_checked.wrapping_add(1);
             self.check_invariants();
             if self.events_checked.is_multiple_of(SCAN_EVENTS) {

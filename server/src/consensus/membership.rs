@@ -128,7 +128,7 @@ impl Core {
         leader.needs_broadcast = true;
         leader.changes_after = index;
         self.log.push(Entry { term, index, payload });
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             self.log.check_changes();
         }
     }

@@ -52,7 +52,7 @@ impl Index {
             *digest = digest.wrapping_add(entry.share());
             *added += 1;
         }));
-        if cfg!(debug_assertions) && self.added / SCAN_ADDED > scans {
+        if cfg!(any(debug_assertions, madsim)) && self.added / SCAN_ADDED > scans {
             self.check_invariants();
         }
     }
@@ -157,7 +157,7 @@ impl Index {
         self.bytes -= gone.iter().map(|entry| u64::from(entry.bytes)).sum::<u64>();
         self.digest = gone.iter().fold(self.digest, |sum, entry| sum.wrapping_sub(entry.share()));
         gone.sort_unstable_by_key(|entry| entry.revision);
-        if cfg!(debug_assertions) && gone.len() < enough {
+        if cfg!(any(debug_assertions, madsim)) && gone.len() < enough {
             self.check_invariants();
         }
         gone

@@ -172,11 +172,10 @@ pub(super) fn encode_batch(
     let crc = checksum(stamp.identity, &out[start..], body);
     out.extend_from_slice(&crc.to_le_bytes());
     out.extend_from_slice(body);
-    debug_assert_eq!(
-        decode_batch(&out[start..], stamp),
-        Some(Batch { header, crc, body }),
-        "a batch as it is read back"
-    );
+    if cfg!(any(debug_assertions, madsim)) {
+        let batch = Some(Batch { header, crc, body });
+        assert_eq!(decode_batch(&out[start..], stamp), batch, "a batch as it is read back");
+    }
     crc
 }
 

@@ -12,7 +12,7 @@ const SCAN_CALLS: u32 = 64;
 impl Hub {
     /// Asserts the invariants after a call, the expensive ones now and then.
     pub(super) fn check_after_call(&mut self) {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             self.calls_checked = self.calls_checked.wrapping_add(1);
             self.check_invariants();
             if self.calls_checked.is_multiple_of(SCAN_CALLS) {

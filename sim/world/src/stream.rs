@@ -99,7 +99,7 @@ impl Stream {
 
     /// A number from `low` to `high`, both included. Always consumes one draw.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        debug_assert!(low <= high, "an empty range: {low}..={high}");
+        assert!(low <= high, "an empty range: {low}..={high}");
         let span = high.saturating_sub(low);
         low + if span == u64::MAX { self.next_u64() } else { self.below(span + 1) }
     }

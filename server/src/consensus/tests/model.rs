@@ -207,6 +207,7 @@ fn applies(state: &State) -> bool {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn every_order_of_two_elections_and_their_first_entries_is_safe() {
     let bounds = Bounds { terms: 2, proposals: 0, crashes: 0, candidates: [1, 2] };
     let checker = bounds.checker().threads(2).spawn_bfs().join();
@@ -216,6 +217,7 @@ fn every_order_of_two_elections_and_their_first_entries_is_safe() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn with_power_loss_and_proposals_the_first_hundred_thousand_states_are_safe() {
     let bounds = Bounds { terms: 2, proposals: 1, crashes: 1, candidates: [1, 2] };
     let checker = bounds.checker().threads(2).target_state_count(100_000).spawn_bfs().join();

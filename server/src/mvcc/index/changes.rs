@@ -21,7 +21,7 @@ type Run = Arc<[IndexEntry]>;
 
 impl KeyChanges {
     pub(super) fn new(first: IndexEntry) -> KeyChanges {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             first.check_follows(None);
         }
         KeyChanges { last: first, older: None }
@@ -39,7 +39,7 @@ impl KeyChanges {
 
     /// Adds a change, newer than all others.
     pub(super) fn push(&mut self, entry: IndexEntry) {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             entry.check_follows(Some(&self.last));
         }
         let runs = self.older.get_or_insert_with(|| Arc::new(Vec::with_capacity(1)));

@@ -194,6 +194,7 @@ proptest! {
     #![proptest_config(cases(300))]
 
     #[test]
+    #[ignore = "slow: `cargo ci all` runs it"]
     fn the_index_answers_as_a_list_of_all_changes_does(steps in steps()) {
         let last = Revision { main: 1, sub: 0 };
         let (index, naive) = (Index::default(), Naive::default());

@@ -30,7 +30,9 @@ impl Ends {
             self.by_time.remove(&(before.at, id));
         }
         self.by_time.insert((end.at, id));
-        debug_assert_eq!(self.by_id.len(), self.by_time.len(), "ends by id and by time");
+        if cfg!(any(debug_assertions, madsim)) {
+            assert_eq!(self.by_id.len(), self.by_time.len(), "ends by id and by time");
+        }
     }
 
     pub(super) fn remove(&mut self, id: i64) {

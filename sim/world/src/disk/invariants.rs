@@ -24,7 +24,7 @@ const SCANNED_A_STEP: u64 = 512;
 impl Volume {
     /// Ends a step: what is cheap is looked at, and from time to time everything.
     pub(super) fn end_step(&mut self) {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             self.steps += 1;
             if self.steps.is_multiple_of(SCAN_EVERY)
                 && self.steps * SCANNED_A_STEP >= self.bytes_held()

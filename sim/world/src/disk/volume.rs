@@ -5,7 +5,6 @@ use std::io::{Error, Result};
 use std::ops::Range;
 use std::task::Waker;
 
-
 use super::contents::FileContents;
 use super::fault::{DiskEffect, Injected};
 use super::file::FileClass;

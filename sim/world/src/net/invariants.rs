@@ -21,7 +21,7 @@ const SCAN_EVERY: u64 = 1024;
 impl Network {
     /// Ends a step. From time to time the whole network is looked at.
     pub(super) fn end_step(&mut self) {
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             self.steps += 1;
             if self.steps.is_multiple_of(SCAN_EVERY) {
                 self.check_invariants();
@@ -31,7 +31,7 @@ impl Network {
 
     /// Looks at one end only, in a time that does not depend on how much it holds.
     pub(super) fn check_end(&self, id: EndId) {
-        if cfg!(debug_assertions)
+        if cfg!(any(debug_assertions, madsim))
             && let Some(connection) = self.connections.get(id.connection)
         {
             connection.ends[usize::from(id.side)].check(self.config.window, id);

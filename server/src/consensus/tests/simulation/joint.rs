@@ -130,6 +130,7 @@ fn play((setup, events): Story) -> BTreeSet<Met> {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn several_voters_change_at_once_whatever_happens() {
     let config = Config { failure_persistence: None, ..Config::default() };
     let (cases, runs) = (config.cases, RefCell::new(BTreeMap::<Met, u32>::new()));

@@ -84,7 +84,7 @@ impl Segments {
     ) -> Result<T, StoreError> {
         let mut state = self.state();
         let value = change(&mut state)?;
-        if cfg!(debug_assertions) {
+        if cfg!(any(debug_assertions, madsim)) {
             state.check_invariants();
         }
         self.size.store(state.size(), Ordering::Relaxed);
