@@ -258,6 +258,7 @@ pub(crate) fn leases(seed: u64) -> &'static str {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn recordings_with_leases() {
     // Found by many of them.
     let found = [1462, 2364, 5764, 7250, 8108, 11_538, 11_968, 13_478, 14_172, 15_809, 16_314];

@@ -26,7 +26,8 @@ pub(super) fn save(file: &str, flags: &Flags) -> Result<String, String> {
     if fs::symlink_metadata(directory.join(wal::DIR)).is_err() {
         return Err(told(&"holds no member of this server"));
     }
-    check_user(&directory).map_err(|why| told(&why))?;
+    let user = rustix::process::geteuid().as_raw();
+    check_user(&directory, user).map_err(|why| told(&why))?;
     let config = flags.config().map_err(|error| error.to_string())?;
     let platform = real::platform(&directory).map_err(|error| error.to_string())?;
     let runtime = runtime()?;
@@ -54,12 +55,9 @@ pub(super) fn save(file: &str, flags: &Flags) -> Result<String, String> {
 
 /// Log and state are opened as at a start, which writes to them. Files that another user makes would be lost to the
 /// member.
-fn check_user(directory: &Path) -> Result<(), String> {
-    let owner = |path: &Path| fs::metadata(path).ok().map(|found| found.uid());
-    // Where the system has no such folder, nobody knows.
-    let own = owner(Path::new("/proc/self"));
-    match owner(&directory.join(STATE_FILE)) {
-        Some(owner) if own.is_some_and(|own| own != owner) => {
+fn check_user(directory: &Path, user: u32) -> Result<(), String> {
+    match fs::metadata(directory.join(STATE_FILE)).map(|found| found.uid()) {
+        Ok(owner) if owner != user => {
             Err(format!("belongs to user {owner}: run this command as that user"))
         }
         _ => Ok(()),
@@ -91,13 +89,10 @@ mod tests {
         fs::create_dir_all(&folder).unwrap();
         let state = folder.join(STATE_FILE);
         fs::write(&state, "").unwrap();
-        assert_eq!(check_user(&folder), Ok(()));
-        if std::os::unix::fs::chown(&state, Some(12_345), None).is_ok() {
-            let refused = check_user(&folder).unwrap_err();
-            assert!(refused.starts_with("belongs to user 12345"), "{refused}");
-        } else {
-            eprintln!("only root gives files away: nothing was tested");
-        }
+        let owner = fs::metadata(&state).unwrap().uid();
+        assert_eq!(check_user(&folder, owner), Ok(()));
+        let refused = check_user(&folder, owner + 1).unwrap_err();
+        assert!(refused.starts_with(&format!("belongs to user {owner}:")), "{refused}");
         fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -71,7 +71,8 @@ async fn put_and_stop(dir: &Path, config: Config, count: usize) {
     member.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_log_was_lost_refuses_to_start() {
     let dir = folder("log-lost");
     let mut config = config(free_addr(), free_addr());
@@ -89,7 +90,8 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
 }
 
 /// Either backend gives its file a length first, and its magic number last.
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_half_made_state_is_damage_only_under_the_name_of_the_state() {
     let mut config = config(free_addr(), free_addr());
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -115,7 +117,8 @@ async fn a_half_made_state_is_damage_only_under_the_name_of_the_state() {
 }
 
 /// A start reads no value, so it must not pass for a check of the state.
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_alone_with_a_rotten_value_ends_for_good() {
     let mut dir = folder("rotten-value");
     let mut config = config(free_addr(), free_addr());
@@ -143,7 +146,8 @@ async fn a_member_alone_with_a_rotten_value_ends_for_good() {
     assert!(is_lost, "{ends:?}");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_port_is_taken_leaves_no_identity_behind() {
     let dir = folder("port-taken");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -210,7 +214,7 @@ fn a_founder_that_waits_for_the_others_has_started_for_systemd() {
 }
 
 /// A log driver may hang: the lines are lost then, and nothing else is.
-#[test]
+#[test(slow)]
 fn a_member_goes_on_when_nobody_reads_its_words() {
     let dir = folder("unread");
     let (client, peer) = (free_addr(), free_addr());

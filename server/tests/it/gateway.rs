@@ -131,12 +131,14 @@ fn crowd(to: SocketAddr) {
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn json_is_answered_as_etcd_answers_it() {
     serve("gateway", |_| (), questions).await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn the_urls_of_a_new_member_are_sorted() {
     let add = |to| {
         // The member serves once it has answered a write.
@@ -150,7 +152,8 @@ async fn the_urls_of_a_new_member_are_sorted() {
     serve("sorted", |_| (), add).await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn requests_of_json_are_bounded() {
     serve("crowd", |config| config.limits.client_streams = 2, crowd).await;
 }

@@ -87,7 +87,8 @@ fn put(value_bytes: usize) -> pb::PutRequest {
     pb::PutRequest { key: "kz".into(), value: vec![b'z'; value_bytes].into(), ..Default::default() }
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn every_writer_of_answers_is_compressed() {
     serve("gzip", async |channel| {
         let mut answers = Answers::to(&channel, "KV/Put", &put(100_000)).await;
@@ -122,7 +123,8 @@ async fn every_writer_of_answers_is_compressed() {
     .await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn who_sends_no_gzip_sees_nothing_of_it() {
     serve("gzip-unused", async |channel| {
         for encoding in [None, Some("identity")] {
@@ -136,7 +138,8 @@ async fn who_sends_no_gzip_sees_nothing_of_it() {
     .await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn what_is_too_large_or_no_gzip_is_refused() {
     serve("gzip-refused", async |channel| {
         let refusal = async |sent: Vec<u8>| {

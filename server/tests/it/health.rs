@@ -8,7 +8,8 @@ use tonic::Code;
 
 use super::ranges::serve;
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn health_answers_for_the_whole_and_for_each_service() {
     serve("health-by-name", async |channel| {
         let mut client = HealthClient::new(channel);

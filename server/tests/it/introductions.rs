@@ -53,12 +53,14 @@ fn standing(takes_introductions: bool) -> StandingResponse {
     StandingResponse { crc, takes_introductions, ..StandingResponse::default() }
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn an_earlier_program_is_not_waited_for() {
     introduce("earlier", Some(standing(false))).await.unwrap();
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn nobody_else_is_taken_for_an_earlier_program() {
     for (name, standing) in [("other-server", None), ("damaged-path", Some(standing(true)))] {
         let refused = introduce(name, standing).await.expect_err(name);

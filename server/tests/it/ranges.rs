@@ -78,7 +78,8 @@ async fn serve_within(name: &str, limit: fn(&mut Limits), ask: impl AsyncFnOnce(
     member.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_long_answer_is_the_whole_answer() {
     serve("long-answer", async |channel| {
         let mut client = KvClient::new(channel);
@@ -135,7 +136,8 @@ async fn take_a_part(answer: &mut Response<Body>) {
     }
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn answers_wait_until_clients_have_taken_others() {
     serve("room", async |channel| {
         let mut client = KvClient::new(channel.clone());
@@ -161,7 +163,8 @@ fn txn(range: pb::RangeRequest, times: usize) -> pb::TxnRequest {
     pb::TxnRequest { success: vec![op; times], ..Default::default() }
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 #[expect(clippy::disallowed_methods, reason = "a real member, on real time")]
 async fn the_answer_to_a_transaction_takes_room() {
     serve("txn-room", async |channel| {
@@ -177,7 +180,8 @@ async fn the_answer_to_a_transaction_takes_room() {
     .await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn reads_beyond_their_bytes_are_refused_until_others_are_answered() {
     let limit = |limits: &mut Limits| limits.reads_bytes = 4000;
     serve_within("reads-bytes", limit, async |channel| {

@@ -52,7 +52,8 @@ fn protos(answer: &MessageResponse) -> DescriptorPool {
     DescriptorPool::from_file_descriptor_set(FileDescriptorSet { file }).unwrap()
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_client_without_protos_lists_describes_and_calls() {
     serve("reflection", async |channel| {
         let listed = ask(&channel, vec![MessageRequest::ListServices(String::new())]).await;
@@ -76,7 +77,8 @@ async fn a_client_without_protos_lists_describes_and_calls() {
     .await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn an_unknown_name_is_answered_and_the_stream_goes_on() {
     serve("reflection-unknown", async |channel| {
         let file = |name: &str| MessageRequest::FileByFilename(name.to_owned());
@@ -95,7 +97,8 @@ async fn an_unknown_name_is_answered_and_the_stream_goes_on() {
     .await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn the_earlier_version_is_answered_too() {
     use v1alpha::server_reflection_client::ServerReflectionClient;
     use v1alpha::server_reflection_request::MessageRequest;

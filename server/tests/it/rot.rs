@@ -47,7 +47,8 @@ async fn is_mended(member: &Member) -> bool {
     false
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_range_that_meets_a_rotten_record_waits_for_the_repair() {
     let mut declared = declare("rot-read");
     for (_, config) in &mut declared {
@@ -73,7 +74,8 @@ async fn a_range_that_meets_a_rotten_record_waits_for_the_repair() {
     assert!(is_mended(&members[0]).await);
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn two_members_with_the_same_rotten_record_fetch_it_and_stay_up() {
     let mut declared = declare("rot-mended");
     for (_, config) in &mut declared {

@@ -1,4 +1,4 @@
-//! The table of RPCs in the README is that of the code: the protos say which there are, and a member which of them it
+//! The table of RPCs in the COMPATIBILITY.md is that of the code: the protos say which there are, and a member which of them it
 //! answers. `UPDATE_EXPECT=1 cargo test -p mettle-server --test it rpcs` writes the table anew.
 
 use std::fmt::Write as _;
@@ -50,24 +50,25 @@ async fn table(to: SocketAddr) -> String {
     table
 }
 
-fn readme_has_the_table(to: SocketAddr) {
+fn page_has_the_table(to: SocketAddr) {
     let table = tokio::runtime::Handle::current().block_on(table(to));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md");
-    let readme = std::fs::read_to_string(&path).unwrap();
-    if readme.contains(&format!("\n\n{table}\n")) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("COMPATIBILITY.md");
+    let page = std::fs::read_to_string(&path).unwrap();
+    if page.contains(&format!("\n\n{table}\n")) {
         return;
     }
     let is_updated = std::env::var_os("UPDATE_EXPECT").is_some();
     assert!(
         is_updated,
-        "README.md: the table is not the code's; UPDATE_EXPECT=1 writes it:\n{table}"
+        "COMPATIBILITY.md: the table is not the code's; UPDATE_EXPECT=1 writes it:\n{table}"
     );
-    let (before, rest) = readme.split_once(HEAD).expect("the head of the table");
+    let (before, rest) = page.split_once(HEAD).expect("the head of the table");
     let (_, after) = rest.split_once("\n\n").expect("the end of the table");
     std::fs::write(&path, format!("{before}{table}\n{after}")).unwrap();
 }
 
-#[tokio::test]
-async fn the_readme_lists_every_rpc() {
-    serve("rpcs", |_| (), readme_has_the_table).await;
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn the_page_lists_every_rpc() {
+    serve("rpcs", |_| (), page_has_the_table).await;
 }

@@ -105,7 +105,8 @@ pub(crate) fn config(n: usize, peers: &[SocketAddr], client: SocketAddr) -> Conf
         .unwrap()
 }
 
-#[tokio::test]
+#[test(slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn a_gateway_that_denies_everything_ends_nobody() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("strangers");
     let _ = std::fs::remove_dir_all(&dir);

@@ -205,7 +205,8 @@ impl Served {
     }
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_reads_hang_is_not_alive() {
     let served = serve("reads-hang").await;
     served.mode.store(READS_HANG, Ordering::Relaxed);
@@ -224,21 +225,24 @@ async fn a_member_whose_reads_hang_is_not_alive() {
     panic!("/livez does not read");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_panic_in_the_applier_ends_the_member() {
     let served = serve("applier-panics").await;
     served.mode.store(STORE_PANICS, Ordering::Relaxed);
     assert_eq!(served.lost_task().await, "applier");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_panic_in_the_log_writer_ends_the_member() {
     let served = serve("writer-panics").await;
     served.mode.store(SYNC_PANICS, Ordering::Relaxed);
     assert_eq!(served.lost_task().await, "log writer");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_panic_in_the_pump_ends_the_member() {
     let served = serve("pump-panics").await;
     served.mode.store(READ_PANICS, Ordering::Relaxed);
@@ -256,7 +260,8 @@ async fn a_panic_in_the_pump_ends_the_member() {
     assert!(is_lost, "{ended:?}");
 }
 
-#[tokio::test]
+#[test(slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_disk_hangs_stops_all_the_same() {
     let served = serve("disk-hangs").await;
     served.mode.store(STORE_HANGS, Ordering::Relaxed);
@@ -266,7 +271,8 @@ async fn a_member_whose_disk_hangs_stops_all_the_same() {
     assert!(matches!(ended, Err(Fatal::NotStopped(_))), "{ended:?}");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_stops_in_every_phase_of_its_start() {
     for syncs in 0..6 {
         let served = start(&format!("start-hangs-{syncs}"), SYNCS_HANG + syncs);
@@ -286,7 +292,8 @@ async fn a_member_stops_in_every_phase_of_its_start() {
     }
 }
 
-#[tokio::test]
+#[test(slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_stops_while_it_leaves_word_of_damage() {
     let dir = empty_dir("word-hangs");
     // Only a member that has begun takes such a state for damage.

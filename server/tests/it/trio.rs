@@ -120,7 +120,8 @@ async fn leader(members: &[Member], before: Option<usize>) -> usize {
     panic!("nobody leads but {before:?}");
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_leader_hands_over_before_its_state_is_written_anew() {
     let mut declared = declare("trio-defragments");
     for (_, config) in &mut declared {
@@ -135,7 +136,8 @@ async fn a_leader_hands_over_before_its_state_is_written_anew() {
     members[second].put().await.unwrap();
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
     let members = start(declare("trio-shrinks"));
     let member = &members[leader(&members, None).await];
@@ -165,7 +167,8 @@ async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
     assert!(after.db_size < before.db_size / 2, "{} of {}", after.db_size, before.db_size);
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_leader_whose_state_hangs_hands_over() {
     let members = start(declare("trio-hangs"));
     let first = leader(&members, None).await;
@@ -177,7 +180,8 @@ async fn a_leader_whose_state_hangs_hands_over() {
 }
 
 /// The members that stay have another leader meanwhile, who has never heard where the one stands that is away.
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_that_was_away_comes_back_by_the_log() {
     let mut declared = declare("trio-away");
     let (dir, config) = declared.pop().unwrap();

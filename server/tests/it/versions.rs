@@ -94,17 +94,20 @@ async fn goes_on_with(name: &str) {
     member.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_goes_on_with_an_earlier_state_in_redb() {
     goes_on_with("65f18c7-redb").await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_goes_on_with_an_earlier_state_in_segments() {
     goes_on_with("a363a93-segments").await;
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_state_in_a_journal_is_refused_by_name_and_left_as_it_is() {
     let dir = unpacked("65f18c7-journal");
     let before = state(&dir);

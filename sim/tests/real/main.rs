@@ -1,12 +1,19 @@
 //! `cargo sim real` on three processes of `mettled` or etcd, and what is left when it is interrupted: nothing.
+// The simulated build has no real processes, and only lints this target.
+#![cfg_attr(madsim, no_main)]
 #![cfg(not(madsim))]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 #![allow(clippy::disallowed_methods, reason = "real processes take real time")]
+
+#[macro_use]
+extern crate mettle_testing;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use mettle_checker::service::{LATENCY, THROUGHPUT};
+use serde_json::{Value, json};
 
 /// How long members may take to start, and to be gone.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -17,6 +24,10 @@ const SHORT: &str = "sim/tests/real/short.toml";
 /// How often each fault of that scenario fires, and how often it is skipped.
 const FAULTS: [(&str, u64, u64); 4] =
     [("kill", 1, 0), ("partition", 1, 0), ("pause", 1, 0), ("clock_step", 0, 1)];
+
+fn main() -> std::process::ExitCode {
+    mettle_testing::main()
+}
 
 /// The command on a scenario and a server. All that it writes goes to a folder of this name.
 fn real(name: &str, scenario: &str, server: &Path) -> (Command, PathBuf) {
@@ -49,7 +60,8 @@ fn three_processes_pass_a_scenario() {
     let Output { status, stdout, stderr } = command.output().unwrap();
     let said = String::from_utf8_lossy(&stderr);
     let verdict: Value = serde_json::from_slice(&stdout).unwrap();
-    assert!(status.success() || was_slow(&verdict), "{status}\n{said}");
+    let findings = &read(&folder.join("report/verdict.json"))["findings"];
+    assert!(status.success() || was_slow(findings), "{status}\n{said}");
     assert_eq!(faults(&verdict), FAULTS);
     assert!(said.contains("clock_step ×1: the clock is the machine's own"), "{said}");
     assert!(folder.join("report/index.html").is_file());
@@ -58,7 +70,7 @@ fn three_processes_pass_a_scenario() {
     assert_eq!(left.len(), kept, "the data is kept of a run that did not pass: {left:?}");
 }
 
-#[test]
+#[test(slow)]
 fn members_and_runs_can_be_chosen() {
     let (mut command, folder) = real("chosen", "smoke/basic-1", &mettled());
     let Output { stdout, stderr, .. } =
@@ -68,22 +80,18 @@ fn members_and_runs_can_be_chosen() {
     for (seed, line) in (1_u64..).zip(lines.lines()) {
         let verdict: Value = serde_json::from_str(line).unwrap();
         assert_eq!(verdict["seed"], seed);
-        assert!(verdict["verdict"] == "pass" || was_slow(&verdict), "{said}");
-        let plan = read(&folder.join(format!("report/smoke-basic-1-{seed}/plan.json")));
+        let report = folder.join(format!("report/smoke-basic-1-{seed}"));
+        let findings = &read(&report.join("verdict.json"))["findings"];
+        assert!(verdict["verdict"] == "pass" || was_slow(findings), "{said}");
+        let plan = read(&report.join("plan.json"));
         assert_eq!(plan["members"], 3);
     }
 }
 
 /// The verdict need not be a pass: etcd 3.4 is known to break `watch.bookmarkable`.
-#[test]
+#[test(needs(ETCD))]
 fn a_real_etcd_is_struck_and_stays_linearizable() {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut programs = std::env::split_paths(&path).map(|folder| folder.join("etcd"));
-    let Some(etcd) = programs.find(|program| program.is_file()) else {
-        eprintln!("no etcd is on the PATH, so none was run");
-        return;
-    };
-    let (mut command, folder) = real("etcd", SHORT, &etcd);
+    let (mut command, folder) = real("etcd", SHORT, Path::new("etcd"));
     let Output { status, stderr, .. } = command.output().unwrap();
     let said = String::from_utf8_lossy(&stderr);
     assert!(matches!(status.code(), Some(0..=3)), "the harness failed: {status}\n{said}");
@@ -107,9 +115,19 @@ fn nothing_is_left_of_a_run_that_is_interrupted() {
     });
 }
 
-/// A machine that runs tests may be busy, and then a real server is slow.
-fn was_slow(verdict: &Value) -> bool {
-    verdict["checker"].as_str().is_some_and(|checker| checker.starts_with("service."))
+/// Whether the only findings are slow responses, which a busy test machine causes by itself.
+fn was_slow(findings: &Value) -> bool {
+    let is_slow = |found: &Value| found["checker"] == LATENCY || found["checker"] == THROUGHPUT;
+    findings.as_array().is_some_and(|all| !all.is_empty() && all.iter().all(is_slow))
+}
+
+#[test]
+fn only_slow_responses_are_excused() {
+    let of = |checkers: &[&str]| checkers.iter().map(|it| json!({ "checker": it })).collect();
+    assert!(was_slow(&of(&[LATENCY, THROUGHPUT])));
+    for checkers in [&[][..], &["service.answered"], &[LATENCY, "service.stale"]] {
+        assert!(!was_slow(&of(checkers)), "{checkers:?}");
+    }
 }
 
 /// Each fault of a run: its name, how often it fired, and how often it was skipped.

@@ -13,6 +13,8 @@ use mettle_checker::history::{
 };
 use mettle_checker::{Options, Verdict, check};
 
+use crate::corpus::{CORPUS, recorded};
+
 fn path(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("formats");
     std::fs::create_dir_all(&folder).expect("a folder for files");
@@ -271,14 +273,9 @@ fn etcd_report_carries_leases_until_one_can_have_expired() {
     assert!(error.contains("record 1 (") && error.contains("may have expired"), "{error}");
 }
 
-#[test]
+#[test(needs(CORPUS))]
 fn recorded_etcd_reports_survive_a_round_trip() {
-    let shared =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/histories/etcd-robustness");
-    let Ok(reports) = std::fs::read_dir(&shared) else {
-        eprintln!("skipped: {} is not there", shared.display());
-        return;
-    };
+    let reports = std::fs::read_dir(recorded("etcd-robustness")).expect("the corpus has reports");
     for report in reports {
         let history = key_space(&report.expect("an entry").path());
         let expected = check(&history, &Options::default());

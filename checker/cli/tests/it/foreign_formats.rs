@@ -9,6 +9,8 @@ use mettle_check::judge;
 use mettle_checker::history::Limits;
 use mettle_checker::{Options, Report, Verdict};
 
+use crate::corpus::{CORPUS, recorded};
+
 fn folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("others").join(name);
     fs::create_dir_all(&folder).expect("a folder for files");
@@ -307,17 +309,6 @@ fn garbage_is_refused() {
     }
 }
 
-#[expect(clippy::print_stderr, reason = "says what was not tested")]
-/// Beside the project's folder: recorded by others, with the verdicts that others reached.
-fn recorded(name: &str) -> Option<PathBuf> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/histories").join(name);
-    if !path.exists() {
-        eprintln!("skipped: {} is not there", path.display());
-        return None;
-    }
-    Some(path)
-}
-
 fn files(folder: &Path) -> Vec<PathBuf> {
     let listing = fs::read_dir(folder).expect("a folder");
     let mut files: Vec<_> = listing.map(|entry| entry.expect("an entry").path()).collect();
@@ -325,9 +316,9 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-#[test]
+#[test(needs(CORPUS))]
 fn recorded_by_porcupine() {
-    let Some(folder) = recorded("porcupine-kv") else { return };
+    let folder = recorded("porcupine-kv");
     for path in files(&folder) {
         let name = path.display().to_string();
         let expected = match () {
@@ -339,9 +330,9 @@ fn recorded_by_porcupine() {
     }
 }
 
-#[test]
+#[test(needs(CORPUS))]
 fn recorded_by_jepsen() {
-    let Some(folder) = recorded("porcupine-jepsen-etcd") else { return };
+    let folder = recorded("porcupine-jepsen-etcd");
     let expected = fs::read_to_string(folder.join("EXPECTED.tsv")).expect("verdicts");
     for line in expected.lines().skip(1) {
         let mut words = line.split('\t');
@@ -351,9 +342,9 @@ fn recorded_by_jepsen() {
     }
 }
 
-#[test]
+#[test(needs(CORPUS))]
 fn recorded_by_knossos() {
-    let Some(folder) = recorded("knossos/cas-register") else { return };
+    let folder = recorded("knossos/cas-register");
     for (kind, expected) in [("good", "legal"), ("bad", "broken")] {
         for path in files(&folder.join(kind)) {
             assert_eq!(judged(&path).verdict.name(), expected, "{}", path.display());
@@ -361,9 +352,9 @@ fn recorded_by_knossos() {
     }
 }
 
-#[test]
+#[test(needs(CORPUS))]
 fn recorded_by_etcd() {
-    let Some(folder) = recorded("etcd-robustness") else { return };
+    let folder = recorded("etcd-robustness");
     for path in files(&folder) {
         if !path.is_dir() {
             continue;

@@ -1,7 +1,13 @@
 //! `mettle-check` as its users meet it: what it reads, says and writes.
 
+#![allow(clippy::wildcard_imports, reason = "clippy allows them in tests, but knows only libtest")]
+
+#[macro_use]
+extern crate mettle_testing;
+
 mod bad_input;
 mod command;
+mod corpus;
 mod export_round_trip;
 mod follow_command;
 mod foreign_formats;
@@ -14,3 +20,7 @@ mod sabotage;
 mod string_histories;
 #[path = "../../../tests/it/world/mod.rs"]
 mod world;
+
+fn main() -> std::process::ExitCode {
+    mettle_testing::main()
+}

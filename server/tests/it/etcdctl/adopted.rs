@@ -3,13 +3,10 @@
 use std::path::Path;
 
 use super::backup::keys;
-use super::cluster::{Cluster, Program, etcd_missing};
+use super::cluster::{Cluster, Program};
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn a_member_goes_on_where_a_single_etcd_has_ended() {
-    if etcd_missing() {
-        return;
-    }
     let mut cluster = Cluster::start_some(Program::Etcd, 1, 0);
     // Nothing of this is in the state when the process is killed.
     cluster.start_member_with(0, &["--backend-batch-interval=1h"]);
@@ -54,21 +51,15 @@ fn saved() -> (Cluster, String) {
     (etcd, file)
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn members_begin_where_etcdctl_has_restored_a_snapshot() {
-    if etcd_missing() {
-        return;
-    }
     let (etcd, file) = saved();
     let restored = Cluster::restored_by(Program::Etcd, Program::Mettled, 3, &file, &[]);
     assert_eq!(keys(&restored, &[]), keys(&etcd, &[]));
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn clients_notice_that_a_backup_was_older_than_what_they_saw() {
-    if etcd_missing() {
-        return;
-    }
     let (_etcd, file) = saved();
     let flags = ["--bump-revision=1000", "--mark-compacted"];
     let restored = Cluster::restored_by(Program::Mettled, Program::Mettled, 1, &file, &flags);

@@ -1,6 +1,6 @@
 //! A snapshot that etcdctl saved begins a new cluster, of this server or of etcd, whichever it was taken from.
 
-use super::cluster::{Cluster, Program, etcd_missing, etcdctl_missing, mettled, wait_until};
+use super::cluster::{Cluster, Program, mettled, wait_until};
 
 /// All keys with their revisions, but without the answer's header.
 pub(super) fn keys(cluster: &Cluster, more: &[&str]) -> String {
@@ -64,25 +64,18 @@ fn goes_over(from: Program, to: Program, size: usize, save: fn(&mut Cluster, &st
     assert!(put.contains("\"revision\":25"), "{put}");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_snapshot_begins_a_new_cluster() {
-    if !etcdctl_missing() {
-        goes_over(Program::Mettled, Program::Mettled, 3, saved_running);
-    }
+    goes_over(Program::Mettled, Program::Mettled, 3, saved_running);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_that_does_not_run_is_saved() {
-    if !etcdctl_missing() {
-        goes_over(Program::Mettled, Program::Mettled, 1, saved_stopped);
-    }
+    goes_over(Program::Mettled, Program::Mettled, 1, saved_stopped);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn what_was_restored_may_start_as_existing() {
-    if etcdctl_missing() {
-        return;
-    }
     let before = Cluster::start(Program::Mettled, 1);
     assert_eq!(before.etcdctl(&["put", "k", "saved"], ""), "OK\n");
     let file = before.path("backup.db");
@@ -100,16 +93,12 @@ fn what_was_restored_may_start_as_existing() {
     assert_eq!(wait_until(|| after.etcdctl(&get, "") == "saved\n"), Ok(()));
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn what_this_server_holds_goes_over_to_etcd() {
-    if !etcd_missing() {
-        goes_over(Program::Mettled, Program::Etcd, 1, saved_running);
-    }
+    goes_over(Program::Mettled, Program::Etcd, 1, saved_running);
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn what_etcd_holds_goes_over_to_this_server() {
-    if !etcd_missing() {
-        goes_over(Program::Etcd, Program::Mettled, 3, saved_running);
-    }
+    goes_over(Program::Etcd, Program::Mettled, 3, saved_running);
 }

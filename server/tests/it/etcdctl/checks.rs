@@ -1,7 +1,7 @@
 //! Checks for corruption. An operator has restored one member from another snapshot than the rest. Every checksum of that
 //! member is right, and no client writes: only a check can find the difference.
 
-use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 
 /// Members whose key `k` has these values at revision 2.
 fn restored(values: &[&str], flags: &[&str]) -> Cluster {
@@ -25,11 +25,8 @@ fn has(cluster: &Cluster, n: usize, value: &str) -> Result<(), ()> {
     wait_until(|| cluster.etcdctl(&get, "").trim_end() == value)
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_member_that_differs_is_mended_at_its_start_or_in_time() {
-    if etcdctl_missing() {
-        return;
-    }
     for flag in ["--experimental-initial-corrupt-check", "--experimental-corrupt-check-time=1s"] {
         let cluster = restored(&["right", "right", "wrong"], &[flag]);
         assert_eq!(has(&cluster, 2, "right"), Ok(()), "{flag}: {}", cluster.log(2));
@@ -37,11 +34,8 @@ fn a_member_that_differs_is_mended_at_its_start_or_in_time() {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_that_differs_is_mended_after_a_compaction() {
-    if etcdctl_missing() {
-        return;
-    }
     let flags = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"];
     let cluster = restored(&["right", "right", "wrong"], &flags);
     has(&cluster, 2, "wrong").expect("nothing is compared yet");
@@ -49,11 +43,8 @@ fn a_member_that_differs_is_mended_after_a_compaction() {
     assert_eq!(has(&cluster, 2, "right"), Ok(()), "{}", cluster.log(2));
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn the_alarm_is_raised_when_no_quorum_agrees() {
-    if etcdctl_missing() {
-        return;
-    }
     let cluster = restored(&["one", "other"], &["--initial-corrupt-check"]);
     let is_raised = || cluster.etcdctl(&["alarm", "list"], "").contains("alarm:CORRUPT");
     assert_eq!(wait_until(is_raised), Ok(()), "{}", cluster.log(0));

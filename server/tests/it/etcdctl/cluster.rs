@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use mettle_server::platform::{Clock, Net};
 use mettle_server::transport::{Channel, Settings};
+use mettle_testing::Need;
+pub(crate) use mettle_testing::needs::on_path;
 
 use crate::ports::free_addrs;
 
@@ -34,47 +36,20 @@ impl Program {
     fn path(self) -> PathBuf {
         match self {
             Program::Mettled => env!("CARGO_BIN_EXE_mettled").into(),
-            Program::Earlier => std::env::var_os(EARLIER).expect("asked before").into(),
-            Program::Etcd => on_path("etcd").expect("asked before"),
+            Program::Earlier => {
+                std::env::var_os(EARLIER).expect("the test declares this need").into()
+            }
+            Program::Etcd => on_path("etcd").expect("the test declares this need"),
         }
     }
 }
 
-/// Where a program lies, if it is installed.
-pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
-}
-
-/// Whether etcdctl is there; says so when it is not, since the test then passes without a look.
-#[expect(clippy::print_stderr, reason = "for who runs the tests")]
-pub(crate) fn etcdctl_missing() -> bool {
-    let missing = on_path("etcdctl").is_none();
-    if missing {
-        eprintln!("etcdctl is not installed: nothing was tested");
-    }
-    missing
-}
-
-/// Whether etcd or etcdctl is not there; says so, too.
-#[expect(clippy::print_stderr, reason = "for who runs the tests")]
-pub(crate) fn etcd_missing() -> bool {
-    let missing = on_path("etcd").is_none();
-    if missing {
-        eprintln!("etcd is not installed: nothing was compared with it");
-    }
-    missing || etcdctl_missing()
-}
-
-/// Whether no earlier `mettled` is named; says so, too.
-#[expect(clippy::print_stderr, reason = "for who runs the tests")]
-pub(crate) fn earlier_missing() -> bool {
-    let missing = std::env::var_os(EARLIER).is_none();
-    if missing {
-        eprintln!("{EARLIER} names no earlier mettled: no cluster of two programs was tested");
-    }
-    missing
-}
+/// A `mettled` of an earlier commit.
+pub(crate) const EARLIER_BUILD: Need = Need {
+    what: "the path of an earlier mettled in METTLE_EARLIER",
+    is_met: || std::env::var_os(EARLIER).is_some(),
+    is_installed_by_ci: false,
+};
 
 /// Runs a command of `mettled` that ends by itself; answers what it said.
 pub(crate) fn mettled(words: &[&str]) -> String {
@@ -140,7 +115,7 @@ impl Cluster {
     pub(crate) fn restore_member(&self, n: usize, tool: Program, file: &str, flags: &[&str]) {
         let program = match tool {
             Program::Mettled | Program::Earlier => self.program.path(),
-            Program::Etcd => on_path("etcdctl").expect("asked before"),
+            Program::Etcd => on_path("etcdctl").expect("the test declares this need"),
         };
         let mut restore = Command::new(program);
         restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore", file]);
@@ -370,7 +345,7 @@ impl Cluster {
     }
 
     fn etcdctl_command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3");
         if !words.iter().any(|word| word.starts_with("endpoints=")) {
             command.arg(format!("--endpoints={}", self.members[0].client));

@@ -7,7 +7,7 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::platform::{Platform, real};
 
-use super::cluster::{Cluster, Program, etcd_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 
 /// What the queries of etcd's `contrib/mixin` name, but for `grpc_server_handling_seconds`, which etcd itself tells
 /// only with `--metrics=extensive`; and below the blank line what dashboards and alerts of others name.
@@ -58,11 +58,9 @@ const COUNTED: [(&str, u64); 7] = [
     ("etcd_mvcc_txn_total", 1),
 ];
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn a_dashboard_finds_what_it_asks_for() {
-    if etcd_missing() {
-        return;
-    }
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("dashboard-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
@@ -104,11 +102,9 @@ fn value(cluster: &Cluster, member: usize, name: &str) -> u64 {
     found.next().expect(name).unwrap()
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL), slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn counters_grow_as_etcds_do() {
-    if etcd_missing() {
-        return;
-    }
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("counters-{}", std::process::id()));
     let Platform { clock, .. } = real::platform(&dir).unwrap();

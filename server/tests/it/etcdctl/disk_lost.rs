@@ -1,7 +1,7 @@
 //! A member that lost its disk, or a part of it, never comes back as though it remembered, and gets back what
 //! it lost from the others.
 
-use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 use super::members::join;
 
 fn get(cluster: &Cluster, n: usize) -> String {
@@ -51,11 +51,8 @@ fn keeps_the_acknowledged_write(cluster: &mut Cluster, replace: impl FnOnce(&Clu
     assert_mended(cluster, 1, "log", "peer");
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_restored_member_that_is_wiped_or_restored_again_is_taken_in_anew() {
-    if etcdctl_missing() {
-        return;
-    }
     let before = Cluster::start(Program::Mettled, 1);
     let file = before.path("backup.db");
     before.etcdctl(&["snapshot", "save", &file], "");
@@ -66,11 +63,8 @@ fn a_restored_member_that_is_wiped_or_restored_again_is_taken_in_anew() {
     });
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_wiped_member_is_taken_in_anew_and_the_acknowledged_write_stays() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     keeps_the_acknowledged_write(&mut cluster, |_| ());
     let unharmed = "mettle_damage_found_total{what=\"log\",by=\"peer\"} 0";
@@ -86,11 +80,8 @@ fn a_wiped_member_is_taken_in_anew_and_the_acknowledged_write_stays() {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_member_gets_back_a_log_or_a_state_that_is_damaged() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     for (n, file) in ["state.redb", "wal/0000000000000001.wal"].into_iter().enumerate() {
         for key in 0..20 {
@@ -105,11 +96,8 @@ fn a_member_gets_back_a_log_or_a_state_that_is_damaged() {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_founder_gets_back_its_log_and_its_state_from_members_that_came_later() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 1);
     for _ in 0..2 {
         join(&mut cluster, &[]);
@@ -125,11 +113,8 @@ fn a_founder_gets_back_its_log_and_its_state_from_members_that_came_later() {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_that_comes_late_joins_the_cluster_it_was_declared_in() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start_some(Program::Mettled, 3, 2);
     assert_eq!(cluster.etcdctl(&["put", "k", "early"], ""), "OK\n");
     cluster.start_member(2);
@@ -137,11 +122,8 @@ fn a_member_that_comes_late_joins_the_cluster_it_was_declared_in() {
     assert_eq!(get(&cluster, 2), "early\n");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_log_on_a_disk_of_its_own_stays_there() {
-    if etcdctl_missing() {
-        return;
-    }
     let folder = crate::boot::folder("log-elsewhere");
     let (own, other) = (folder.join("own"), folder.join("other"));
     let [own_flag, other_flag] = [&own, &other].map(|dir| format!("--wal-dir={}", dir.display()));

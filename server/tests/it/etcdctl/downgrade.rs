@@ -2,7 +2,7 @@
 //!
 //! The calls go through the gateway, since etcdctl has `downgrade` only from 3.6 on.
 
-use super::cluster::{Cluster, Program, etcdctl_missing, get, wait_until};
+use super::cluster::{Cluster, Program, get, wait_until};
 use crate::gateway::ask;
 
 pub(super) fn downgrade(cluster: &Cluster, n: usize, action: &str) -> String {
@@ -34,11 +34,8 @@ pub(super) fn write_until_recycled(cluster: &Cluster) {
     assert!(is_recycled, "no segment is recycled after 200 MiB");
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_downgrade_leaves_no_recycled_segment_and_outlives_a_kill() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 1);
     assert_eq!(cluster.etcdctl(&["put", "k", "v"], ""), "OK\n");
     write_until_recycled(&cluster);

@@ -11,7 +11,7 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 
 use super::backup::saved_killed;
-use super::cluster::{Cluster, Program, etcd_missing};
+use super::cluster::{Cluster, Program};
 
 const KEYS: usize = 100_000;
 /// Every so many-th key is written again, and every other one of these is deleted instead.
@@ -120,11 +120,9 @@ async fn content(cluster: &Cluster, platform: &Platform) -> Content {
     Content { revision, now, past, leases }
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL), slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn a_large_store_goes_over_and_back() {
-    if etcd_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("large-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
     let etcd = Cluster::start(Program::Etcd, 1);

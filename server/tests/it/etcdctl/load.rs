@@ -12,7 +12,7 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 use tonic::Request;
 
-use super::cluster::{Cluster, Program, etcdctl_missing};
+use super::cluster::{Cluster, Program};
 
 const WRITERS: usize = 4;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -75,11 +75,9 @@ async fn all_keys(cluster: &Cluster, n: usize, platform: &Platform) -> BTreeMap<
     found.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value))).collect()
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn no_acknowledged_write_is_lost_when_members_are_killed() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("load-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
     let mut cluster = Cluster::start(Program::Mettled, 3);

@@ -1,12 +1,9 @@
 //! What an operator reads in the log: who the member is, who leads, and each time that a peer goes and comes back.
 
-use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn the_log_names_members_and_tells_of_each_outage() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     let members = cluster.etcdctl(&["member", "list"], "");
     let id_of = |name: &str| {

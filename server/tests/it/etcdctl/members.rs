@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::cluster::{Cluster, Program, etcd_missing, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 
 /// Runs `etcdctl member`, again while the members have not been connected for long enough.
 fn change(cluster: &Cluster, words: &[&str]) -> String {
@@ -47,11 +47,8 @@ fn id(cluster: &Cluster, asked: usize, name: &str) -> String {
     members.iter().find(|member| member[2] == name).map(|member| member[0].clone()).unwrap()
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_cluster_grows_from_one_to_three_and_its_leader_goes() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 1);
     assert_eq!(cluster.etcdctl(&["put", "k", "early"], ""), "OK\n");
     join(&mut cluster, &[]);
@@ -97,16 +94,10 @@ fn a_cluster_grows_from_one_to_three_and_its_leader_goes() {
 }
 
 /// An operator may ask at once, and be refused: members that have just met may be about to leave again.
-#[test]
+#[test(needs(ETCD, ETCDCTL), slow)]
 #[expect(clippy::disallowed_methods, reason = "real processes take real time")]
 fn members_change_once_they_have_been_connected_for_five_seconds() {
-    if etcdctl_missing() {
-        return;
-    }
     for program in [Program::Mettled, Program::Etcd] {
-        if program == Program::Etcd && etcd_missing() {
-            return;
-        }
         let before = Instant::now();
         let mut cluster = Cluster::start(program, 3);
         let (_, url) = cluster.declare_another();
@@ -118,15 +109,9 @@ fn members_change_once_they_have_been_connected_for_five_seconds() {
 }
 
 /// The third member never starts, so a fourth voter leaves no quorum. The flag of the member that is asked counts.
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn without_the_strict_check_a_change_goes_through_that_costs_the_quorum() {
-    if etcdctl_missing() {
-        return;
-    }
     for program in [Program::Mettled, Program::Etcd] {
-        if program == Program::Etcd && etcd_missing() {
-            return;
-        }
         let mut cluster = Cluster::start_some(program, 3, 0);
         cluster.start_member(0);
         cluster.start_member_with(1, &["--strict-reconfig-check=false"]);
@@ -147,11 +132,8 @@ fn without_the_strict_check_a_change_goes_through_that_costs_the_quorum() {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn what_the_flags_say_of_the_cluster_counts_at_the_first_start_only() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     assert_eq!(cluster.etcdctl(&["put", "k", "early"], ""), "OK\n");
     (0..3).for_each(|n| cluster.kill(n));
@@ -162,11 +144,8 @@ fn what_the_flags_say_of_the_cluster_counts_at_the_first_start_only() {
 }
 
 /// Many manifests say `existing` of every member but the first.
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn a_founder_that_comes_back_as_existing_is_a_founder() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     for n in [1, 2] {
         assert_eq!(cluster.etcdctl(&["put", "k", "early"], ""), "OK\n");
@@ -185,11 +164,8 @@ fn a_founder_that_comes_back_as_existing_is_a_founder() {
     assert_eq!(serves, Ok(()), "two founders of three are a quorum");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_learner_that_has_caught_up_votes_by_itself_where_that_is_wanted() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 1);
     cluster.kill(0);
     cluster.start_member_with(0, &["--promote-learners"]);
@@ -201,11 +177,8 @@ fn a_learner_that_has_caught_up_votes_by_itself_where_that_is_wanted() {
     assert_eq!(list(&cluster, 0).len(), 2);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_whose_cluster_is_lost_goes_on_alone() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     for key in ["a", "b", "c"] {
         assert_eq!(cluster.etcdctl(&["put", key, "early"], ""), "OK\n");
@@ -235,11 +208,8 @@ fn a_member_whose_cluster_is_lost_goes_on_alone() {
     assert_eq!(cluster.etcdctl(&[&endpoint, "get", "d", "--print-value-only"], ""), "later\n");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn changes_that_do_not_fit_are_refused_in_etcds_words() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     let (_, url) = cluster.declare_another();
     let urls = format!("peer-urls={url}");

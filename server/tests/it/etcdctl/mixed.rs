@@ -2,7 +2,7 @@
 //!
 //! `METTLE_EARLIER` names the earlier program. `../versions/README.md` says which ones were tried.
 
-use super::cluster::{Cluster, Program, earlier_missing, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, EARLIER_BUILD, Program, wait_until};
 use super::downgrade::{downgrade, wait_for_version, write_until_recycled};
 
 /// Members compare their states every hundred heartbeats.
@@ -58,11 +58,8 @@ fn all_agree(cluster: &Cluster, keys: usize) {
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
 }
 
-#[test]
+#[test(needs(ETCDCTL, EARLIER_BUILD))]
 fn a_cluster_is_upgraded_one_member_at_a_time() {
-    if etcdctl_missing() || earlier_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Earlier, 3);
     for n in 0..3 {
         restart(&mut cluster, n, Program::Earlier, false);
@@ -87,11 +84,8 @@ fn a_cluster_is_upgraded_one_member_at_a_time() {
 }
 
 /// Needs a program from before recycled segments.
-#[test]
+#[test(needs(ETCDCTL, EARLIER_BUILD))]
 fn a_cluster_is_downgraded_and_comes_back() {
-    if etcdctl_missing() || earlier_missing() {
-        return;
-    }
     let mut cluster = Cluster::start(Program::Mettled, 3);
     write_until_recycled(&cluster);
     cluster.stop(0);

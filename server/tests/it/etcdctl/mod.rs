@@ -36,7 +36,7 @@ mod tls_origins;
 mod tls_setups;
 
 pub(crate) use cluster::wait_until;
-use cluster::{Cluster, Program, etcd_missing, etcdctl_missing};
+use cluster::{Cluster, Program};
 use script::Etcdctl;
 
 const SCRIPTS: [&str; 2] = [
@@ -44,19 +44,13 @@ const SCRIPTS: [&str; 2] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/etcdctl/upkeep.script"),
 ];
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn one_member_answers_etcdctl_as_etcd_does() {
-    if etcdctl_missing() {
-        return;
-    }
     run_scripts(Program::Mettled);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn three_members_answer_etcdctl_as_etcd_does() {
-    if etcdctl_missing() {
-        return;
-    }
     let cluster = Cluster::start(Program::Mettled, 3);
     goldenscript::run(&mut Etcdctl::new(&cluster), SCRIPTS[0]).unwrap();
     every_member_shows_the_cluster(&cluster);
@@ -64,11 +58,8 @@ fn three_members_answer_etcdctl_as_etcd_does() {
     leadership_is_handed_over(&cluster);
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn etcd_itself_prints_what_the_script_says() {
-    if etcd_missing() {
-        return;
-    }
     run_scripts(Program::Etcd);
 }
 

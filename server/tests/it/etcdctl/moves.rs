@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use tokio::net::TcpSocket;
 
-use super::cluster::{etcdctl_missing, on_path, wait_until};
+use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify};
 
 /// A busy machine gets so many times the usual patience.
@@ -83,7 +83,7 @@ impl Trio {
 
     /// Runs etcdctl against a member until it succeeds and prints what is `wanted`. Answers what it printed.
     fn ask(&self, n: usize, words: &[&str], wanted: &str) -> String {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
         etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(words);
         let mut said = String::new();
@@ -151,11 +151,8 @@ impl Trio {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut trio = Trio::start("one-moves");
     trio.announce(&[0]);
     trio.all_take_part("told");
@@ -165,11 +162,8 @@ fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
 }
 
 /// No quorum listens where the cluster lists it.
-#[test]
+#[test(needs(ETCDCTL))]
 fn two_of_three_members_are_told_to_move_and_the_cluster_serves() {
-    if etcdctl_missing() {
-        return;
-    }
     let trio = Trio::start("two-move");
     trio.announce(&[0, 1]);
     trio.all_take_part("told");

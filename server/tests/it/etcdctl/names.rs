@@ -9,7 +9,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use super::cluster::{etcdctl_missing, on_path, wait_until};
+use mettle_testing::Need;
+
+use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify_for};
 use crate::boot::folder;
 use crate::ports::free_addrs;
@@ -17,6 +19,13 @@ use crate::ports::free_addrs;
 /// Lays the files of the working directory over those of the machine, and becomes the program in its arguments.
 const MOUNT: &str =
     r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
+
+/// Containers often forbid the namespace.
+const MOUNT_NAMESPACE: Need = Need {
+    what: "permission to create a mount namespace with its own /etc/hosts",
+    is_met: || Named::new().is_possible(),
+    is_installed_by_ci: false,
+};
 
 /// Three members, of which the last one moves.
 struct Named {
@@ -82,7 +91,7 @@ impl Named {
 
     /// A write through this member succeeds: the member has reached a quorum, and has heard from it.
     fn takes_part(&self, n: usize) {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
         etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(["put", "k", "v"]);
         let is_written = wait_until(|| etcdctl.output().unwrap().status.success());
@@ -97,13 +106,9 @@ impl Named {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL, MOUNT_NAMESPACE))]
 fn a_name_is_waited_for_and_followed_to_another_address() {
     let named = Named::new();
-    if etcdctl_missing() || !named.is_possible() {
-        eprintln!("no etcdctl, or no mount namespace with hosts of its own: nothing was tested");
-        return;
-    }
     let addresses = ["127.0.0.1", "127.0.0.1", "127.0.0.2"];
     let mut members = Members((0..3).map(|n| named.start(n, addresses[n])).collect());
     for n in 0..2 {

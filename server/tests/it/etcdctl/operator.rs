@@ -9,7 +9,7 @@ use mettle_api::etcdserverpb::watch_client::WatchClient;
 use mettle_server::platform::{real, timeout};
 use tokio_stream::StreamExt as _;
 
-use super::cluster::{Cluster, Program, etcdctl_missing, get, wait_until};
+use super::cluster::{Cluster, Program, get, wait_until};
 use crate::boot::folder;
 use crate::ports::free_addr;
 
@@ -21,11 +21,8 @@ fn alone(flags: &[&str]) -> Cluster {
     cluster
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_without_a_quorum_lives_and_is_not_ready() {
-    if etcdctl_missing() {
-        return;
-    }
     let (mut cluster, probes) = (Cluster::start_some(Program::Mettled, 2, 0), free_addr());
     cluster.start_member_with(0, &[&format!("--listen-metrics-urls=http://{probes}")]);
     cluster.start_member(1);
@@ -56,35 +53,26 @@ fn a_founder_that_waits_for_its_peers_lives_and_is_not_ready() {
 }
 
 /// The election timeout is longer than the test waits.
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_member_alone_leads_at_once() {
-    if etcdctl_missing() {
-        return;
-    }
     let cluster = alone(&["--election-timeout=50000"]);
     assert_eq!(cluster.etcdctl(&["put", "k", "v"], ""), "OK\n");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn nobody_else_may_read_the_data() {
     fn look_at(path: &Path) -> usize {
         let mode = path.metadata().unwrap().permissions().mode() & 0o777;
         assert_eq!(mode, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
         path.read_dir().map_or(1, |inside| inside.map(|name| look_at(&name.unwrap().path())).sum())
     }
-    if etcdctl_missing() {
-        return;
-    }
     let dir = folder("modes");
     alone(&[&format!("--data-dir={}", dir.display())]).stop(0);
     assert!(look_at(&dir) >= 3, "a log, a state and a lock at least");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn old_revisions_are_compacted_without_a_request() {
-    if etcdctl_missing() {
-        return;
-    }
     let cluster = alone(&["--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]);
     for value in ["1", "2", "3"] {
         assert_eq!(cluster.etcdctl(&["put", "k", value], ""), "OK\n");
@@ -94,11 +82,9 @@ fn old_revisions_are_compacted_without_a_request() {
     assert_eq!(cluster.etcdctl(&["get", "k"], ""), "k\n3\n");
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn a_quiet_watcher_is_told_of_progress_as_the_flag_says() {
-    if etcdctl_missing() {
-        return;
-    }
     let cluster = alone(&["--experimental-watch-progress-notify-interval=200ms"]);
     assert_eq!(cluster.etcdctl(&["put", "other", "v"], ""), "OK\n");
     let platform = real::platform(&folder("progress")).unwrap();

@@ -11,7 +11,7 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 use tonic::{Request, Status};
 
-use super::cluster::{Cluster, Program, etcdctl_missing};
+use super::cluster::{Cluster, Program};
 
 const CLIENTS: usize = 64;
 /// Longer than a member lets a request wait.
@@ -87,11 +87,9 @@ fn platform(name: &str) -> Platform {
     real::platform(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)).unwrap()
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn sixty_four_clients_lose_no_request() {
-    if etcdctl_missing() {
-        return;
-    }
     let platform = platform("pressure");
     let cluster = Cluster::start(Program::Mettled, 3);
     let load = Load::start(&cluster, &platform);
@@ -103,11 +101,9 @@ async fn sixty_four_clients_lose_no_request() {
     assert!(acknowledged > CLIENTS, "{acknowledged} puts");
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL), slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn a_killed_leader_under_load_costs_one_election() {
-    if etcdctl_missing() {
-        return;
-    }
     let platform = platform("pressure-kill");
     let mut cluster = Cluster::start(Program::Mettled, 3);
     let load = Load::start(&cluster, &platform);

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use super::cluster::{Cluster, Program, etcdctl_missing, get};
+use super::cluster::{Cluster, Program, get};
 use crate::ports::free_addr;
 
 /// The whole answer to a POST of HTTP/1.1, with its head.
@@ -19,11 +19,8 @@ fn post(addr: SocketAddr, path: &str, kind: &str, body: &str) -> String {
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn each_address_serves_its_own_protocol() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
     let (grpc, http) = (cluster.client_addr(0), free_addr());
     cluster.start_member_with(0, &[&format!("--listen-client-http-urls=http://{http}")]);

@@ -1,13 +1,10 @@
 //! The smallest quota that anybody is known to set.
 
-use super::cluster::{Cluster, Program, etcdctl_missing, wait_until};
+use super::cluster::{Cluster, Program, wait_until};
 
 /// etcd's end-to-end test of alarms gives a member 13 pages.
-#[test]
+#[test(needs(ETCDCTL))]
 fn an_empty_state_fits_into_a_quota_of_53248_bytes() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
     cluster.start_member_with(0, &["--quota-backend-bytes=53248"]);
     cluster.wait_until_serving();

@@ -15,7 +15,7 @@ use mettle_server::transport::Channel;
 use tokio_stream::StreamExt as _;
 use tonic::{Code, Request};
 
-use super::cluster::{Cluster, Program, etcdctl_missing};
+use super::cluster::{Cluster, Program};
 
 const MIB: usize = 1 << 20;
 
@@ -27,11 +27,9 @@ fn start(name: &str) -> (Cluster, Channel, PathBuf) {
     (cluster, channel, dir)
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn requests_are_bounded_and_answers_are_not() {
-    if etcdctl_missing() {
-        return;
-    }
     let (cluster, channel, dir) = start("sizes");
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     let put = |key: String, bytes: usize| pb::PutRequest {
@@ -54,11 +52,9 @@ async fn requests_are_bounded_and_answers_are_not() {
     let _ = std::fs::remove_dir_all(dir);
 }
 
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn a_member_is_healthy_and_says_what_it_cannot_do() {
-    if etcdctl_missing() {
-        return;
-    }
     let (cluster, channel, dir) = start("services");
     let mut health = HealthClient::new(channel.clone());
     let whole = HealthCheckRequest::default();
@@ -77,11 +73,9 @@ async fn a_member_is_healthy_and_says_what_it_cannot_do() {
 }
 
 /// clientv3 renews leases on such a stream, and turns to another member when it ends.
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn who_renews_leases_and_asks_for_a_leader_is_told_when_there_is_none() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("leader-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
     let mut cluster = Cluster::start(Program::Mettled, 3);
@@ -103,11 +97,9 @@ async fn who_renews_leases_and_asks_for_a_leader_is_told_when_there_is_none() {
 }
 
 /// Some keys, five large values among them, so that several pieces come.
-#[tokio::test]
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn a_range_in_pieces_is_the_same_range() {
-    if etcdctl_missing() {
-        return;
-    }
     let (cluster, channel, dir) = start("pieces");
     let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     for n in 0..100 {

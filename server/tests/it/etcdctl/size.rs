@@ -16,7 +16,7 @@ use mettle_server::transport::Channel;
 use prost::Message as _;
 use tonic::Status;
 
-use super::cluster::{Cluster, Program, etcd_missing, etcdctl_missing};
+use super::cluster::{Cluster, Program};
 
 /// The default of `--max-request-bytes`.
 const LIMIT: usize = 1_572_864;
@@ -129,11 +129,9 @@ async fn of<T>(program: Program, calls: impl AsyncFnOnce(Channel, Arc<dyn Clock>
     answer
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn what_is_too_large_is_refused_as_etcd_does() {
-    if etcdctl_missing() {
-        return;
-    }
     let all = async |channel: Channel, clock: Arc<dyn Clock>| answers(&channel, &*clock).await;
     let ours = of(Program::Mettled, all).await;
     let said = |name: &str| &ours.iter().find(|(call, _)| call == name).unwrap().1;
@@ -143,20 +141,15 @@ async fn what_is_too_large_is_refused_as_etcd_does() {
         said("put of 2097153"),
         "ResourceExhausted: grpc: received message larger than max (2097153 vs. 2097152)"
     );
-    if etcd_missing() {
-        return;
-    }
     let theirs = of(Program::Etcd, all).await;
     for (ours, theirs) in ours.iter().zip(&theirs) {
         assert_eq!(ours, theirs);
     }
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn the_largest_put_is_the_same_to_the_byte() {
-    if etcd_missing() {
-        return;
-    }
     let of_one = async |channel: Channel, _| slack(&channel).await;
     assert_eq!(of(Program::Mettled, of_one).await, of(Program::Etcd, of_one).await);
 }

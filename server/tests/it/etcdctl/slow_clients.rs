@@ -76,7 +76,8 @@ async fn half_a_put(mut channel: Channel) -> Status {
     Status::from_header_map(answer.headers()).unwrap()
 }
 
-#[tokio::test]
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn slow_clients_are_dropped_and_idle_ones_are_not() {
     let (cluster, secure) = impatient();
     let plain = cluster.client_addr(0);
@@ -131,7 +132,8 @@ async fn slow_clients_are_dropped_and_idle_ones_are_not() {
 }
 
 /// The lessor's queue has 4,096 places. Streams that nobody read once took them all, and kept them.
-#[tokio::test]
+#[test(slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn streams_whose_answers_nobody_reads_hold_up_no_renewal() {
     let cluster = Cluster::start(Program::Mettled, 1);
     let platform = real::platform(Path::new(&cluster.path("client"))).unwrap();

@@ -3,15 +3,12 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::cluster::{etcdctl_missing, on_path, wait_until};
+use super::cluster::{on_path, wait_until};
 use super::tls::Members;
 use crate::ports::free_addrs;
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("sockets-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
@@ -37,7 +34,8 @@ fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {
         for scheme in ["http", "https"] {
             let endpoint = format!("--endpoints={scheme}://{addr}");
             let said = |words: &[&str]| {
-                let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+                let mut etcdctl =
+                    Command::new(on_path("etcdctl").expect("the test declares this need"));
                 let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").arg(&endpoint);
                 let tls = ["--insecure-transport=false", "--insecure-skip-tls-verify"];
                 let etcdctl = etcdctl.args(tls.iter().filter(|_| scheme == "https"));

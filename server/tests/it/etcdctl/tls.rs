@@ -8,7 +8,7 @@ use rcgen::{
     KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-use super::cluster::{etcdctl_missing, on_path, wait_until};
+use super::cluster::{on_path, wait_until};
 use crate::ports::free_addrs;
 
 /// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by the authority.
@@ -48,11 +48,8 @@ impl Drop for Members {
     }
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn clients_and_peers_are_encrypted_and_verified() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("tls-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let (ours, other) = (authority(&dir, "ca"), authority(&dir, "other-ca"));
@@ -84,7 +81,7 @@ fn clients_and_peers_are_encrypted_and_verified() {
     };
     let mut members = Members((0..3).map(|n| start(n, 3, "new")).collect());
     let ask = |who: &str, endpoint: String, words: &[&str]| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         let (certificate, key) = (file(&format!("{who}.pem")), file(&format!("{who}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
         let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").args(args);
@@ -129,11 +126,8 @@ fn revoke(dir: &Path, name: Option<&str>, authority: &Issuer<'_, KeyPair>) {
     std::fs::write(dir.join("crl.pem"), list.pem().unwrap()).unwrap();
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("guests-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let ca = authority(&dir, "ca");
@@ -162,7 +156,7 @@ fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
         .unwrap();
     let _member = Members(vec![member]);
     let put = |who: &str| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         let (certificate, key) = (file(&format!("{who}.pem")), file(&format!("{who}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
         let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").args(args);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::cluster::{Cluster, Program, etcd_missing, etcdctl_missing, on_path, wait_until};
+use super::cluster::{Cluster, Program, on_path, wait_until};
 use super::tls::{authority, certify, certify_for};
 use crate::ports::free_addr;
 
@@ -29,7 +29,8 @@ fn start(program: Program, more: &[&str]) -> (Cluster, String) {
 
 /// Whether the address for peers gives any answer of HTTP to this certificate.
 fn is_answered(cluster: &Cluster, url: &str, who: &str) -> bool {
-    let mut curl = std::process::Command::new(on_path("curl").expect("asked before"));
+    let mut curl =
+        std::process::Command::new(on_path("curl").expect("the test declares this need"));
     // The certificates here have the subject of their authority, so OpenSSL would not believe the member.
     curl.env_clear().args(["--http1.1", "--max-time", "60", "--insecure"]);
     curl.args(["--cert", &cluster.path(&format!("{who}.pem"))]);
@@ -37,20 +38,9 @@ fn is_answered(cluster: &Cluster, url: &str, who: &str) -> bool {
     curl.arg(format!("{url}/version")).output().unwrap().status.success()
 }
 
-/// The programs that can be asked here.
-#[expect(clippy::print_stderr, reason = "for who runs the tests")]
-fn programs() -> Vec<Program> {
-    if on_path("curl").is_none() {
-        eprintln!("curl is not installed: nothing was tested");
-        return Vec::new();
-    }
-    let all = [(Program::Mettled, etcdctl_missing()), (Program::Etcd, etcd_missing())];
-    all.into_iter().filter(|(_, is_missing)| !is_missing).map(|(program, _)| program).collect()
-}
-
-#[test]
+#[test(needs(CURL, ETCD, ETCDCTL))]
 fn a_peer_with_the_certificate_of_another_address_is_refused() {
-    for program in programs() {
+    for program in [Program::Mettled, Program::Etcd] {
         let (cluster, url) = start(program, &[]);
         for (who, passes) in [("here", true), ("named", true), ("elsewhere", false)] {
             assert_eq!(is_answered(&cluster, &url, who), passes, "{program:?}: {who}");
@@ -64,9 +54,9 @@ fn a_peer_with_the_certificate_of_another_address_is_refused() {
     }
 }
 
-#[test]
+#[test(needs(CURL, ETCD, ETCDCTL))]
 fn a_flag_lets_a_peer_in_from_any_address() {
-    for program in programs() {
+    for program in [Program::Mettled, Program::Etcd] {
         let (cluster, url) = start(program, &["--experimental-peer-skip-client-san-verification"]);
         assert!(is_answered(&cluster, &url, "elsewhere"), "{program:?}");
     }

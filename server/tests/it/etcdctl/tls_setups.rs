@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::cluster::{etcdctl_missing, on_path, wait_until};
+use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify};
 use crate::boot::folder;
 use crate::ports::free_addrs;
@@ -31,7 +31,7 @@ fn member(dir: &Path, name: &str, client: SocketAddr, peer: &str) -> Command {
 fn is_answered(addr: SocketAddr, trust: &str, words: &[&str], expected: &str) {
     let mut last = None;
     let answered = wait_until(|| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints=https://{addr}"));
         etcdctl.args([trust, "--insecure-transport=false", "--dial-timeout=5s"]).args(words);
         last.insert(etcdctl.output().unwrap()).stdout == expected.as_bytes()
@@ -51,12 +51,9 @@ fn refuses_plaintext(addr: SocketAddr) {
     assert!(!answer.starts_with(b"HTTP/"), "{addr}: {}", String::from_utf8_lossy(&answer));
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn three_members_make_up_their_certificates() {
     const ANYBODY: &str = "--insecure-skip-tls-verify";
-    if etcdctl_missing() {
-        return;
-    }
     let dir = folder(&format!("auto-tls-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let addrs = free_addrs(6);
@@ -82,11 +79,8 @@ fn three_members_make_up_their_certificates() {
     let _ = std::fs::remove_dir_all(dir);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn the_environment_names_the_certificate_for_clients() {
-    if etcdctl_missing() {
-        return;
-    }
     let dir = folder(&format!("environment-tls-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     certify(&dir, "member", &authority(&dir, "ca"));

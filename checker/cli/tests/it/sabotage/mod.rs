@@ -20,7 +20,7 @@ fn rows() -> impl Iterator<Item = (&'static Row, u64)> {
 }
 
 /// Every row is caught by its checker, and every checker has a history that no other objects to.
-#[test]
+#[test(slow)]
 fn every_checker_is_needed() {
     let mut alone: BTreeMap<&str, usize> = BTreeMap::new();
     let mut wrong = Vec::new();

@@ -94,7 +94,7 @@ impl Founder {
     /// What etcdctl prints, as soon as the member answers.
     #[track_caller]
     fn etcdctl(&self, words: &[&str]) -> String {
-        let mut command = Command::new(on_path("etcdctl").expect("asked before"));
+        let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints={}", self.client));
         command.arg("--command-timeout=2s").args(words);
         let mut printed = Vec::new();

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, RCODE, ResourceRecord};
 
-use super::super::cluster::etcdctl_missing;
 use super::Founder;
 use crate::ports::free_addr;
 
@@ -66,12 +65,9 @@ fn flags(records: &Records, more: &[&str]) -> Vec<String> {
     all.map(str::to_owned).collect()
 }
 
-#[test]
+#[test(needs(ETCDCTL), slow)]
 fn members_find_each_other_in_dns_and_start_again_without_it() {
     const NAME: &str = "_etcd-server-blue._tcp.example.test";
-    if etcdctl_missing() {
-        return;
-    }
     let [mut first, mut second, mut third] = ["a", "b", "c"].map(Founder::new);
     let records = Records::new(Mutex::new(vec![
         (NAME, first.peer.port()),
@@ -110,11 +106,8 @@ fn members_find_each_other_in_dns_and_start_again_without_it() {
     Founder::started("d", &flags).fails(&format!("{NAME} has no SRV record"));
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn the_records_for_tls_name_encrypted_peers() {
-    if etcdctl_missing() {
-        return;
-    }
     let [mut first, mut second] = ["a", "b"].map(Founder::new);
     let record = |founder: &Founder| ("_etcd-server-ssl._tcp.example.test", founder.peer.port());
     let also_plain = ("_etcd-server._tcp.example.test", second.peer.port());

@@ -4,25 +4,32 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
-use super::super::cluster::{etcd_missing, on_path};
+use mettle_testing::Need;
+
+use super::super::cluster::on_path;
 use super::{Founder, WAITS};
 
 const FOLDER: &str = "/v2/keys/discovery/t";
 
-/// An etcd that serves v2, if such an etcd is installed.
-#[expect(clippy::print_stderr, reason = "for who runs the tests")]
-fn service() -> Option<Founder> {
-    let etcd = (!etcd_missing()).then(|| on_path("etcd"))??;
-    let help = Command::new(&etcd).arg("--help").output().unwrap();
-    if !String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("--enable-v2") {
-        eprintln!("this etcd has no v2 API: nothing was tested");
-        return None;
-    }
+/// etcd 3.6 removed the v2 API.
+const ETCD_V2: Need = Need {
+    what: "an etcd with --enable-v2",
+    is_met: || {
+        Command::new("etcd").arg("--help").output().is_ok_and(|help| {
+            String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("--enable-v2")
+        })
+    },
+    is_installed_by_ci: false,
+};
+
+/// An etcd that serves v2.
+fn service() -> Founder {
+    let etcd = on_path("etcd").expect("the test declares this need");
     let mut service = Founder::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
     service.start_as(&etcd, &[alone, "--enable-v2".to_owned()]);
     service.etcdctl(&["get", "k"]);
-    Some(service)
+    service
 }
 
 fn set_size(service: &Founder, size: usize) {
@@ -37,9 +44,9 @@ fn flags(service: &Founder, path: &str) -> [String; 1] {
     [format!("--discovery=http://{}{path}", service.client)]
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL, ETCD_V2))]
 fn founders_meet_at_an_etcd_and_start_again_without_it() {
-    let Some(service) = service() else { return };
+    let service = service();
     Founder::started("a", &flags(&service, "/t")).fails("no answer of etcd's v2 API");
     let flags = flags(&service, FOLDER);
     Founder::started("a", &flags).fails("/_config/size is not found");
@@ -61,9 +68,9 @@ fn founders_meet_at_an_etcd_and_start_again_without_it() {
 }
 
 /// They cannot be one cluster, but each reads the other's entry.
-#[test]
+#[test(needs(ETCD, ETCDCTL, ETCD_V2))]
 fn an_etcd_derives_the_same_ids() {
-    let Some(service) = service() else { return };
+    let service = service();
     set_size(&service, 2);
     let flags = flags(&service, FOLDER);
     let (ours, mut theirs) = (Founder::started("a", &flags), Founder::new("b"));

@@ -2,7 +2,7 @@
 
 use sha1::{Digest as _, Sha1};
 
-use super::super::cluster::{etcd_missing, etcdctl_missing, mettled, on_path};
+use super::super::cluster::{mettled, on_path};
 use super::super::tls::{authority, certify};
 use super::{Founder, WAITS};
 use crate::ports::free_addr;
@@ -14,11 +14,8 @@ fn flags(endpoints: &str, more: &[&str]) -> Vec<String> {
     own.into_iter().chain(more.iter().map(|flag| (*flag).to_owned())).collect()
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn founders_meet_at_a_service_and_start_again_without_it() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut service = Founder::started("service", &[]);
     service.etcdctl(&["put", SIZE, "2"]);
     // Nobody listens at the first endpoint.
@@ -51,11 +48,8 @@ fn founders_meet_at_a_service_and_start_again_without_it() {
     assert_eq!(second.lists(&[&first, &second]), members);
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_founder_waits_for_the_service_and_not_for_its_size() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut service = Founder::new("service");
     let endpoint = service.client.to_string();
     // A `mettled` asks for no login.
@@ -71,11 +65,8 @@ fn a_founder_waits_for_the_service_and_not_for_its_size() {
     founder.fails("a service knows the founders only");
 }
 
-#[test]
+#[test(needs(ETCDCTL))]
 fn a_service_is_verified_and_is_shown_a_certificate() {
-    if etcdctl_missing() {
-        return;
-    }
     let mut service = Founder::new("service");
     certify(&service.dir, "both", &authority(&service.dir, "ca"));
     authority(&service.dir, "other");
@@ -98,11 +89,8 @@ fn a_service_is_verified_and_is_shown_a_certificate() {
     started("d", "--discovery-insecure-skip-tls-verify").says(WAITS);
 }
 
-#[test]
+#[test(needs(ETCD, ETCDCTL))]
 fn a_founder_logs_in_at_an_etcd() {
-    if etcd_missing() {
-        return;
-    }
     let mut service = Founder::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
     service.start_as(&on_path("etcd").unwrap(), &[alone, "--bcrypt-cost=4".to_owned()]);
@@ -122,11 +110,8 @@ fn a_founder_logs_in_at_an_etcd() {
 }
 
 /// Each member would go on as a cluster of one.
-#[test]
+#[test(needs(ETCDCTL))]
 fn data_from_outside_need_the_founders_by_name() {
-    if etcdctl_missing() {
-        return;
-    }
     let (source, mut founder) = (Founder::started("source", &[]), Founder::new("a"));
     let file = source.dir.join("backup.db").display().to_string();
     let dir = format!("--data-dir={}", founder.dir.join("data").display());

@@ -14,7 +14,7 @@ use mettle_server::platform::{Platform, real};
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
-use super::cluster::{Cluster, Program, etcd_missing};
+use super::cluster::{Cluster, Program};
 use answers::{Answer, ask};
 use calls::{Call, call};
 use others::{Other, knows_downgrade};
@@ -25,7 +25,7 @@ const CALLS: usize = 10_000;
 const SEED: &str = "METTLE_SEED";
 
 /// The command that runs the test of random requests.
-const AGAIN: &str = "cargo test -p mettle-server --test it random_requests_are_answered";
+const AGAIN: &str = "cargo test -p mettle-server --test it random_requests -- --ignored";
 
 /// What the requests are drawn from; without a number, the fixed seed of proptest. A test that fails tells it.
 struct Seed(Option<u64>);
@@ -56,11 +56,9 @@ impl Drop for Seed {
     }
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL), slow)]
+#[tokio::main(flavor = "current_thread")]
 async fn random_requests_are_answered_as_etcd_does() {
-    if etcd_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("side-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
     let clusters = [Program::Mettled, Program::Etcd].map(|program| Cluster::start(program, 1));

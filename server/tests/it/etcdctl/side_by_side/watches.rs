@@ -12,7 +12,7 @@ use mettle_server::transport::Channel;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use super::super::cluster::{Cluster, Program, etcd_missing};
+use super::super::cluster::{Cluster, Program};
 use super::answers::{Answer, anonymous, ask};
 use super::calls::Call;
 
@@ -106,11 +106,9 @@ async fn watch_answers(
     all
 }
 
-#[tokio::test]
+#[test(needs(ETCD, ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
 async fn watch_requests_are_answered_as_etcd_does() {
-    if etcd_missing() {
-        return;
-    }
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("watch-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
     let create = |key: &'static str, range_end: &'static str, start_revision, watch_id| {
