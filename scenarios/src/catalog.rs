@@ -1,11 +1,16 @@
 //! Finds scenario files: one by path or name, or all below a folder, in a fixed order.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::error::{LoadError, nearest};
+use crate::scenario::{Scenario, load_judged, parse_judged};
 
 /// Folder of the shipped scenarios, from the workspace root.
 pub const FOLDER: &str = "scenarios";
+
+/// A directory's former name, which stays valid, and its name.
+const RENAMED: (&str, &str) = ("planted/by-hand", "planted/reference");
 
 /// All scenario files below a folder, sorted by path.
 pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
@@ -37,42 +42,93 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// The files a person means: a file, a folder, or the name of one, such as `faults/standard` and `faults`.
+/// The files that a word means, among those below `root`. See [`Catalog::find`].
 pub fn find(root: &Path, word: &str) -> Result<Vec<PathBuf>, LoadError> {
-    let path = Path::new(word);
-    if path.is_file() {
-        return Ok(vec![path.to_owned()]);
-    }
-    if path.is_dir() {
-        let files = below(path)?;
-        if files.is_empty() {
-            let reason = "no scenario in this folder".to_owned();
-            return Err(LoadError::Unreadable { file: word.to_owned(), reason });
-        }
-        return Ok(files);
-    }
-    let named = Path::new(FOLDER).join(format!("{word}.toml"));
-    if root.join(&named).is_file() {
-        return Ok(vec![named]);
-    }
-    let shipped = below(&root.join(FOLDER)).unwrap_or_default();
-    let shipped = shipped.iter().filter_map(|path| path.strip_prefix(root).ok());
-    let shipped: Vec<&Path> = shipped.collect();
-    let inside = inside(word, &shipped);
-    if !inside.is_empty() {
-        return Ok(inside);
-    }
-    let reason = match meant(word, &shipped) {
-        Some(near) => format!("no such file; did you mean {near}?"),
-        None => "no such file".to_owned(),
-    };
-    Err(LoadError::Unreadable { file: word.to_owned(), reason })
+    Catalog { root, built_in: &[] }.find(word)
 }
 
-/// The scenarios of a folder that is named as `faults` is.
-fn inside(word: &str, shipped: &[&Path]) -> Vec<PathBuf> {
-    let folder = Path::new(FOLDER).join(word);
-    shipped.iter().filter(|path| path.starts_with(&folder)).map(Into::into).collect()
+/// The scenarios and plans that a command can name: files on disk, and those built into the program.
+///
+/// A file on disk hides a built-in file with the same path.
+#[derive(Clone, Copy, Debug)]
+pub struct Catalog<'a> {
+    /// The directory that holds [`FOLDER`], if there is one.
+    pub root: &'a Path,
+    /// Path and text of each built-in file. Paths begin with [`FOLDER`].
+    pub built_in: &'a [(&'a str, &'a str)],
+}
+
+impl<'a> Catalog<'a> {
+    /// Every scenario below [`FOLDER`] or built in, sorted, relative to the root.
+    pub fn all(self) -> Result<Vec<PathBuf>, LoadError> {
+        let folder = self.root.join(FOLDER);
+        let on_disk = if folder.is_dir() { below(&folder)? } else { Vec::new() };
+        let on_disk = on_disk.iter().filter_map(|path| path.strip_prefix(self.root).ok());
+        let built_in = self.built_in.iter().map(|(path, _)| Path::new(path));
+        let built_in = built_in.filter(|path| path.extension().is_some_and(|it| it == "toml"));
+        let all: BTreeSet<&Path> = on_disk.chain(built_in).collect();
+        Ok(all.into_iter().map(Path::to_owned).collect())
+    }
+
+    /// The files that a word means: a path, or a name such as `faults/standard` or `faults`.
+    pub fn find(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
+        let unreadable = |reason| Err(LoadError::Unreadable { file: word.to_owned(), reason });
+        let path = Path::new(word);
+        if path.is_file() {
+            return Ok(vec![path.to_owned()]);
+        }
+        if path.is_dir() {
+            let files = below(path)?;
+            if files.is_empty() {
+                return unreadable("no scenario in this folder".to_owned());
+            }
+            return Ok(files);
+        }
+        let all = self.all().unwrap_or_default();
+        let all: Vec<&Path> = all.iter().map(PathBuf::as_path).collect();
+        let names = [word.to_owned(), word.replace(RENAMED.0, RENAMED.1)];
+        if let Some(found) = names.iter().map(|name| named(name, &all)).find(|it| !it.is_empty()) {
+            return Ok(found);
+        }
+        unreadable(match meant(word, &all) {
+            Some(near) => format!("no such file; did you mean {near}?"),
+            None => "no such file".to_owned(),
+        })
+    }
+
+    /// Reads a scenario that [`Catalog::find`] returned. See [`load_judged`].
+    pub fn load(
+        self,
+        path: &Path,
+        probes: &[&str],
+        guarantees: &[&str],
+    ) -> Result<Scenario, LoadError> {
+        match self.built_in(path) {
+            Some(text) => parse_judged(path, text, probes, guarantees),
+            None => load_judged(path, probes, guarantees),
+        }
+    }
+
+    /// The text of a file, on disk or built in.
+    pub fn read(self, path: &Path) -> std::io::Result<String> {
+        self.built_in(path).map_or_else(|| std::fs::read_to_string(path), |it| Ok(it.to_owned()))
+    }
+
+    fn built_in(self, path: &Path) -> Option<&'a str> {
+        let (_, text) = self.built_in.iter().find(|(known, _)| Path::new(known) == path)?;
+        (!path.exists()).then_some(text)
+    }
+}
+
+/// The scenario with this name, or else those of the directory with this name.
+fn named(name: &str, all: &[&Path]) -> Vec<PathBuf> {
+    let name = Path::new(name);
+    let path = Path::new(FOLDER).join(name.strip_prefix(FOLDER).unwrap_or(name));
+    let file = path.with_added_extension("toml");
+    if all.contains(&file.as_path()) {
+        return vec![file];
+    }
+    all.iter().filter(|known| known.starts_with(&path)).map(Into::into).collect()
 }
 
 /// The scenario whose path, name or last word is nearest to what was written.
@@ -93,11 +149,9 @@ fn meant(word: &str, shipped: &[&Path]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
+    use crate::load;
     use crate::planted::Bug;
-    use crate::{Scenario, load};
 
     /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
     const PROBES: [&str; 13] = [
@@ -167,9 +221,29 @@ mod tests {
             let error = find(root, word).unwrap_err().to_string();
             assert!(error.contains("did you mean scenarios/faults/standard.toml?"), "{error}");
         }
-        let shipped = below(&root.join(FOLDER)).unwrap();
-        let shipped = shipped.iter().map(|path| path.strip_prefix(root).unwrap());
-        let smoke = inside("smoke", &shipped.collect::<Vec<_>>());
+        let smoke = find(root, "scenarios/smoke").unwrap();
         assert!(smoke.len() > 3 && smoke.iter().all(|path| path.starts_with("scenarios/smoke")));
+    }
+
+    #[test]
+    fn built_in_files_are_found_without_a_directory() {
+        let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
+        let (one, two) = ("scenarios/x/one.toml", "scenarios/planted/reference/two.toml");
+        let built_in = [(one, text), (two, text), ("scenarios/x/plan.json", "{}")];
+        let catalog = Catalog { root: Path::new("/no/such/directory"), built_in: &built_in };
+        assert_eq!(catalog.all().unwrap(), [two, one].map(PathBuf::from));
+        for word in ["x/one", "x", "x/", "scenarios/x", one] {
+            assert_eq!(catalog.find(word).unwrap(), [Path::new(one)], "{word}");
+        }
+        assert_eq!(catalog.find("planted/by-hand/two").unwrap(), [Path::new(two)]);
+        assert!(catalog.find("x/onw").unwrap_err().to_string().contains(one));
+        assert_eq!(catalog.load(Path::new(one), &[], &[]).unwrap().name, "x/one");
+        assert_eq!(catalog.read(Path::new("scenarios/x/plan.json")).unwrap(), "{}");
+    }
+
+    #[test]
+    fn a_file_on_disk_hides_a_built_in_one() {
+        let catalog = Catalog { root: Path::new("."), built_in: &[("Cargo.toml", "built in")] };
+        assert!(catalog.read(Path::new("Cargo.toml")).unwrap().starts_with("[package]"));
     }
 }

@@ -11,7 +11,8 @@ const MANY: usize = 50;
 pub enum LoadError {
     /// The file could not be read.
     #[error(
-        "cannot read {file}: {reason}\n  remedy: `cargo sim list` shows the scenarios there are"
+        "cannot read {file}: {reason}\n  remedy: `{} list` shows the scenarios there are",
+        crate::invocation::command()
     )]
     Unreadable {
         /// Path as given.

@@ -5,6 +5,7 @@
 
 pub mod catalog;
 pub mod fault;
+pub mod invocation;
 pub mod number;
 pub mod plan;
 pub mod planted;

@@ -3,9 +3,13 @@
 //! All times are nanoseconds of simulated time from the start of the run; chances are in 1000.
 //! There are no floating point numbers, so that text and value are equal both ways.
 //!
-//! A kept plan outlives new settings: a key that it lacks has the least of its usual range, at which
-//! runs are what they were before the key was there. A key that nobody knows is refused.
+//! There are two versions of the text. Version 1, which reports hold, is complete: a setting that it lacks has the value
+//! that makes the run what it was before the setting existed. Version 2 is for saved plans: it holds only what differs
+//! from the defaults. Both reject unknown keys.
 
+mod saved;
+
+pub use saved::{SAVED_BYTES_MAX, SAVED_VERSION};
 use serde::{Deserialize, Serialize};
 
 use crate::LoadError;
@@ -17,7 +21,7 @@ use crate::settings::{
 };
 use crate::tape::Tape;
 
-/// Version of the format; a plan of another version is refused.
+/// The version of a complete plan.
 pub const VERSION: u32 = 1;
 
 /// Everything a run is made of.
@@ -112,8 +116,8 @@ impl Plan {
         text
     }
 
-    /// Reads what [`Plan::print`] wrote, for a server that has these probes; `file` is what errors
-    /// call it.
+    /// Reads what [`Plan::print`] or [`Plan::print_saved`] wrote, for a server that has these probes; `file` is what
+    /// errors call it.
     pub fn parse(file: &str, text: &str, probes: &[&str]) -> Result<Plan, LoadError> {
         let refuse = |line, column, reason: String, remedy: &str| LoadError::Plan {
             file: file.to_owned(),
@@ -130,11 +134,19 @@ impl Plan {
         };
         // First: a plan of another version may hold anything else.
         let Version { version } = serde_json::from_str(text).map_err(malformed)?;
-        if version != VERSION {
-            let reason = format!("a plan of version {version}; this is {VERSION}");
-            return Err(refuse(1, 1, reason, "run it with the simulator that wrote it"));
-        }
-        let plan: Plan = serde_json::from_str(text).map_err(malformed)?;
+        let plan: Plan = match version {
+            VERSION => serde_json::from_str(text).map_err(malformed)?,
+            SAVED_VERSION => saved::parse(text).map_err(|error| {
+                let (line, column) = saved::position(text, &error);
+                refuse(line, column, error.to_string(), "correct the plan, or save it again")
+            })?,
+            _ => {
+                let reason = format!(
+                    "a plan of version {version}; this build reads {VERSION} and {SAVED_VERSION}"
+                );
+                return Err(refuse(1, 1, reason, "run it with the simulator that wrote it"));
+            }
+        };
         plan.check().map_err(|(reason, remedy)| refuse(1, 1, reason, remedy))?;
         plan.check_probes(file, text, probes)?;
         Ok(plan)

@@ -1,10 +1,15 @@
 //! The bugs planted in the server: their names, and in whom one is awake.
 
 use std::fmt;
+use std::num::NonZeroU64;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::catalog::FOLDER;
 
 /// A planted bug, awake in one member or in all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -16,29 +21,42 @@ pub struct Plant {
     pub member: Option<u32>,
 }
 
-/// A row of `PLANTED.md`.
-#[derive(Debug)]
+/// A `[[bug]]` of `planted.toml`, which describes the keys.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Row {
-    name: &'static str,
-    wrong: &'static str,
-    scenario: &'static str,
-    checkers: &'static [&'static str],
-    seeds: u64,
+    name: String,
+    wrong: String,
+    #[serde(default)]
+    scenario: String,
+    test: Option<String>,
+    checkers: Vec<String>,
+    seeds: NonZeroU64,
+    search: Option<String>,
+    regression: Option<String>,
+    #[serde(default)]
+    redb: bool,
 }
 
-/// The table; the build script takes it from `PLANTED.md`.
-const ROWS: &[Row] = &include!(concat!(env!("OUT_DIR"), "/bugs.rs"));
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Table {
+    bug: Vec<Row>,
+}
+
+static ROWS: LazyLock<Vec<Row>> =
+    LazyLock::new(|| match toml::from_str::<Table>(include_str!("planted.toml")) {
+        Ok(table) => table.bug,
+        Err(error) => panic!("scenarios/src/planted.toml: {error}"),
+    });
 
 /// The names of all bugs, in the order of the table.
-const NAMES: &[&str] = &{
-    let mut names = [""; ROWS.len()];
-    let mut place = 0;
-    while place < names.len() {
-        names[place] = ROWS[place].name;
-        place += 1;
-    }
-    names
-};
+static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Bug::all().map(Bug::name).collect());
+
+/// The checkers of each bug, in the order of the table.
+static CHECKERS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
+    ROWS.iter().map(|row| row.checkers.iter().map(String::as_str).collect()).collect()
+});
 
 /// A bug planted in the server: one that a shipped scenario or plan catches.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,17 +70,17 @@ impl Bug {
 
     /// Its name, as in `planted!("R2")`.
     pub fn name(self) -> &'static str {
-        ROWS[self.0].name
+        &ROWS[self.0].name
     }
 
     /// What is done wrong.
     pub fn wrong(self) -> &'static str {
-        ROWS[self.0].wrong
+        &ROWS[self.0].wrong
     }
 
     /// The scenario that catches it.
     pub fn scenario(self) -> &'static str {
-        ROWS[self.0].scenario
+        &ROWS[self.0].scenario
     }
 
     /// Whether that scenario is there for this bug alone.
@@ -70,20 +88,49 @@ impl Bug {
         self.scenario().starts_with("planted/")
     }
 
-    /// Whether the bug is the undone fix of a plan in `regressions/`. That plan stands for its scenario, and is
-    /// its kept plan.
+    /// The unit test that covers it, if it has no scenario and no saved plan.
+    pub fn test(self) -> Option<&'static str> {
+        ROWS[self.0].test.as_deref()
+    }
+
+    /// Whether the bug is the undone fix of a regression. The regression's plan or test stands for its scenario.
     pub fn is_regression(self) -> bool {
-        self.scenario().starts_with("regressions/")
+        self.scenario().starts_with("regressions/") || self.test().is_some()
     }
 
     /// The checkers that may be the first to catch it.
     pub fn checkers(self) -> &'static [&'static str] {
-        ROWS[self.0].checkers
+        &CHECKERS[self.0]
     }
 
     /// It is caught within so many seeds, from 1.
     pub fn seeds(self) -> u64 {
-        ROWS[self.0].seeds
+        ROWS[self.0].seeds.get()
+    }
+
+    /// The scenario in which to search for a new saved plan.
+    pub fn search_scenario(self) -> &'static str {
+        let default = if self.is_regression() { "swarm/everything" } else { self.scenario() };
+        ROWS[self.0].search.as_deref().unwrap_or(default)
+    }
+
+    /// Whether the bug exists only with the redb backend.
+    pub fn needs_redb(self) -> bool {
+        ROWS[self.0].redb
+    }
+
+    /// The saved plans that must catch it, relative to the repository root. The first is its own.
+    pub fn saved_plans(self) -> Vec<PathBuf> {
+        if self.test().is_some() {
+            return Vec::new();
+        }
+        let own = if self.is_regression() {
+            self.scenario().to_owned()
+        } else {
+            format!("planted/plans/{self}")
+        };
+        let names = std::iter::once(&own).chain(&ROWS[self.0].regression);
+        names.map(|name| Path::new(FOLDER).join(format!("{name}.json"))).collect()
     }
 }
 
@@ -96,7 +143,7 @@ impl Serialize for Bug {
 impl<'de> Deserialize<'de> for Bug {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Bug, D::Error> {
         let word = String::deserialize(deserializer)?;
-        word.parse().map_err(|UnknownBug(word)| D::Error::unknown_variant(&word, NAMES))
+        word.parse().map_err(|UnknownBug(word)| D::Error::unknown_variant(&word, &NAMES))
     }
 }
 

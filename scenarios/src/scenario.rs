@@ -81,6 +81,17 @@ pub fn load_judged(
     read_file(path, probes, Some(guarantees))
 }
 
+/// As [`load_judged`], for a file whose text is already in memory.
+pub(crate) fn parse_judged(
+    path: &Path,
+    text: &str,
+    probes: &[&str],
+    guarantees: &[&str],
+) -> Result<Scenario, LoadError> {
+    let file = path.display().to_string();
+    read(Source { file: &file, text, probes }, &name_of(path), Some(guarantees))
+}
+
 fn read_file(
     path: &Path,
     probes: &[&str],

@@ -35,6 +35,18 @@ impl Tape {
         }
     }
 
+    /// As [`Tape::print`], without the empty lists.
+    pub(crate) fn print_saved(&self) -> String {
+        let Tape { steps, watches, skipped } = self;
+        let lists = [
+            (!steps.is_empty()).then(|| list("steps", steps)),
+            (!watches.is_empty()).then(|| list("watches", watches)),
+            (!skipped.is_empty()).then(|| list("skipped", skipped)),
+        ];
+        let lists: Vec<String> = lists.into_iter().flatten().collect();
+        if lists.is_empty() { "{}".to_owned() } else { format!("{{\n{}\n  }}", lists.join(",\n")) }
+    }
+
     /// JSON with a line for each element, as it stands in a plan.
     pub(crate) fn print(&self) -> String {
         let Tape { steps, watches, skipped } = self;

@@ -35,7 +35,7 @@ for = "3s..8s"
 
 /// The text of a new scenario whose folder lies `depth` folders below that of all scenarios.
 pub fn template(depth: usize) -> String {
-    TEMPLATE.replace(SCHEMA, &("../".repeat(depth) + "schema.json"))
+    crate::invocation::adapt(TEMPLATE).replace(SCHEMA, &("../".repeat(depth) + "schema.json"))
 }
 
 #[cfg(test)]

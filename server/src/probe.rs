@@ -201,15 +201,10 @@ pub const fn contains(text: &str, part: &str) -> bool {
     false
 }
 
-/// Stands in the bytes of every build with planted bugs; `cargo ci tidy` looks for it in `mettled`.
+/// Stands in the bytes of every build with planted bugs; a test checks that `mettled` lacks it.
 #[cfg(planted)]
 #[used]
 static PLANTED_MARK: &str = "mettle: planted bugs are compiled in";
-
-/// The table of planted bugs.
-#[cfg(any(planted, test))]
-pub const PLANTED: &str =
-    include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/PLANTED.md"));
 
 /// Reports that a rare path was reached: `probe!("wal torn tail cut")`.
 #[macro_export]
@@ -223,16 +218,12 @@ macro_rules! probe {
 
 /// Whether a planted bug is awake: `if planted!("R2") { … }`. Constant `false` in a plain build.
 ///
-/// The bug has a row in `scenarios/PLANTED.md`, which says who catches it. With several names, any of them counts.
+/// The bug has an entry in `scenarios/src/planted.toml`; `cargo ci tidy` checks that. With several names, any of them counts.
 #[macro_export]
 macro_rules! planted {
     ($($bug:literal),+) => {{
         #[cfg(planted)]
         {
-            $(const _: () = assert!(
-                $crate::probe::contains($crate::probe::PLANTED, concat!("\n| ", $bug, " |")),
-                "the bug must have a row in scenarios/PLANTED.md"
-            );)+
             $($crate::probe::planted($bug))||+
         }
         #[cfg(not(planted))]

@@ -45,7 +45,7 @@ pub struct LimitSettings<T: Value = u64> {
     pub wal_batch_bytes: T::Number,
     /// Bytes of the log that are gathered before they are written.
     pub wal_buffer_bytes: T::Number,
-    /// Old segments of the log that are kept, so that new ones are written over them. A kept plan without this key has none.
+    /// Old segments of the log that are kept, so that new ones are written over them. A plan of version 1 without this key has none.
     pub wal_spare_segments: T::Number,
     /// 1: every sync of the log is read back from the medium; 0: only those with a new term or vote.
     pub wal_read_back: T::Number,
@@ -160,6 +160,11 @@ impl LimitSettings<Draw> {
 }
 
 impl LimitSettings {
+    /// The limits of a scenario that sets none.
+    pub(crate) fn shipped() -> LimitSettings {
+        LimitSettings::<Draw>::default().draw(&mut Least)
+    }
+
     /// The limits of a member in one of its lives, counted from 1.
     #[must_use]
     pub fn in_life(&self, life: u64) -> LimitSettings {
@@ -176,10 +181,9 @@ impl Default for LimitSettings<Draw> {
 }
 
 impl Default for LimitSettings {
-    /// What a kept plan means where it is silent. Before these keys were there, members kept no spare segments, and waited
+    /// What a plan of version 1 means where it is silent. Before these keys were there, members kept no spare segments, and waited
     /// for clients for ever.
     fn default() -> LimitSettings {
-        let usual = LimitSettings::<Draw>::default().draw(&mut Least);
-        LimitSettings { wal_spare_segments: 0, slow_client_s: 0, ..usual }
+        LimitSettings { wal_spare_segments: 0, slow_client_s: 0, ..LimitSettings::shipped() }
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::value::Least;
 use super::{Keyed, Latency, Random, Value};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
@@ -56,5 +57,11 @@ impl NetworkSettings<Draw> {
             segment_bytes: self.segment_bytes.draw_count("segment_bytes", keyed),
             tail_lost_permille: self.tail_lost_permille.draw_count("tail_lost_permille", keyed),
         }
+    }
+}
+
+impl Default for NetworkSettings {
+    fn default() -> NetworkSettings {
+        Keys::usual(NetworkSettings::read).draw(&mut Least, &mut Least)
     }
 }

@@ -4,8 +4,10 @@ mod hostile;
 mod impossible;
 mod in_vain;
 mod keys;
+mod pages;
 mod plans;
 mod refusals;
+mod saved;
 mod taped;
 
 use crate::fault::{
@@ -126,7 +128,7 @@ fn plants_are_written_as_they_are_read() {
 
 #[test]
 fn the_stories_of_the_readme_load() {
-    let page = include_str!("../../README.md");
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
     let stories = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let read = stories.map(|story| parse("README.md", "readme", story, &PROBES).unwrap());
     assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);

@@ -179,6 +179,7 @@ proptest! {
         let probes: Vec<&str> =
             plan.faults.iter().flat_map(PlannedFault::probes).map(|(probe, ..)| probe).collect();
         prop_assert_eq!(&Plan::parse("p", &plan.print(), &probes).unwrap(), &plan);
+        prop_assert_eq!(&Plan::parse("p", &plan.print_saved(), &probes).unwrap(), &plan);
         // Whatever the name, and wherever it stands: refused, and not by a panic.
         prop_assert_eq!(Plan::parse("p", &plan.print(), &[]).is_err(), !probes.is_empty());
     }
@@ -198,7 +199,7 @@ fn plans_that_cannot_be_run_are_refused() {
     let good = KEPT;
     let says = |text: &str| Plan::parse("plan.json", text, &[]).unwrap_err().to_string();
     expect![[r#"
-        plan.json:1:1: a plan of version 9; this is 1
+        plan.json:1:1: a plan of version 9; this build reads 1 and 2
           remedy: run it with the simulator that wrote it
         plan.json:1:1: m4 is named, and the cluster has 3 members
           remedy: name a member that is there
@@ -240,7 +241,7 @@ fn a_plan_with_an_unknown_probe_is_refused_with_the_allowed_words() {
 }
 
 /// Draws the middle of each range.
-struct Middle;
+pub(super) struct Middle;
 
 impl Random for Middle {
     fn between(&mut self, low: u64, high: u64) -> u64 {

@@ -160,7 +160,8 @@ mod tests {
     /// Write the section anew with `UPDATE_EXPECT=1`.
     #[test]
     fn the_page_lists_every_flag_that_is_not_acted_on() {
-        let page = include_str!("../../COMPATIBILITY.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/COMPATIBILITY.md");
+        let page = std::fs::read_to_string(page).unwrap();
         let (head, rest) = page.split_once("## Flags").unwrap();
         let others = &rest[rest.find("\n## ").unwrap()..];
         let page = [head, &section::flags(), others].concat();

@@ -23,14 +23,6 @@ fn every_name_is_of_a_probe_that_exists() {
     for name in NAMES {
         assert!(texts.contains(&format!("probe!(\"{name}\")")), "nobody reaches {name}");
     }
-    let rows = PLANTED.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" |"));
-    let bugs: Vec<&str> = rows.map(|(bug, _)| bug).filter(|bug| *bug != "bug").collect();
-    assert!(bugs.len() > 50, "{bugs:?}");
-    let sites = texts.split("planted!(").skip(1).filter_map(|rest| rest.split(')').next());
-    let planted: Vec<&str> = sites.flat_map(|names| names.split(", ")).collect();
-    for bug in bugs {
-        assert!(planted.contains(&&format!("\"{bug}\"")[..]), "nobody plants {bug}");
-    }
     assert!(contains("abc", "bc") && contains("abc", "") && !contains("abc", "ca"));
     assert!(NAMES.is_sorted() && is_known("log cut") && !is_known("log cutt"));
 }

@@ -1,0 +1,96 @@
+//! Plan version 2: only what differs from the defaults, so that a saved plan follows the product.
+//!
+//! The text is a JSON merge patch (RFC 7386) over the default settings of the build that reads it.
+
+use serde_json::{Map, Value, json};
+
+use super::{Plan, VERSION};
+use crate::settings::{
+    ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
+};
+
+/// The version of a saved plan.
+pub const SAVED_VERSION: u32 = 2;
+
+/// The size limit of a saved plan in the repository.
+pub const SAVED_BYTES_MAX: usize = 50_000;
+
+/// The keys that come first in the text. The others follow in alphabetical order.
+const FIRST: [&str; 6] = ["version", "scenario", "title", "seed", "members", "duration_ns"];
+
+/// What a scenario gets when it sets nothing. A setting whose default is a range has the low end.
+fn defaults() -> Value {
+    json!({
+        "plants": [],
+        "faults": [],
+        "cluster": ClusterSettings::<u64>::default(),
+        "limits": LimitSettings::shipped(),
+        "network": NetworkSettings::<u64>::default(),
+        "disk": DiskSettings::<u64>::default(),
+        "traffic": Traffic::<u64>::default(),
+        "service": ServiceSettings::default(),
+        "floor": Floor::default(),
+    })
+}
+
+impl Plan {
+    /// The plan as version 2, with a line for each section, fault and operation.
+    pub fn print_saved(&self) -> String {
+        let whole = json!(Plan { version: SAVED_VERSION, tape: None, ..self.clone() });
+        let Value::Object(patch) = diff(&defaults(), &whole) else { unreachable!("a struct") };
+        let mut entries: Vec<(&String, &Value)> = patch.iter().collect();
+        entries.sort_by_key(|(key, _)| {
+            (FIRST.iter().position(|first| first == key).unwrap_or(FIRST.len()), *key)
+        });
+        let line = |(key, value): (&String, &Value)| match value {
+            Value::Array(faults) if key == "faults" => {
+                let faults: Vec<String> = faults.iter().map(|it| format!("    {it}")).collect();
+                format!("  \"faults\": [\n{}\n  ]", faults.join(",\n"))
+            }
+            _ => format!("  \"{key}\": {value}"),
+        };
+        let tape = self.tape.iter().map(|tape| format!("  \"tape\": {}", tape.print_saved()));
+        let lines: Vec<String> = entries.into_iter().map(line).chain(tape).collect();
+        format!("{{\n{}\n}}\n", lines.join(",\n"))
+    }
+}
+
+/// Reads a plan of version 2. The result is complete, so it has version 1.
+pub(super) fn parse(text: &str) -> Result<Plan, serde_json::Error> {
+    let mut whole = defaults();
+    merge(&mut whole, serde_json::from_str(text)?);
+    Ok(Plan { version: VERSION, ..serde_json::from_value(whole)? })
+}
+
+/// Line and column of the key or word that an error of [`parse`] quotes; else the start of the text.
+pub(super) fn position(text: &str, error: &serde_json::Error) -> (usize, usize) {
+    let quoted = error.to_string().split('`').nth(1).map(|word| format!("\"{word}\""));
+    let found = |(line, text): (usize, &str)| Some((line, text.find(quoted.as_ref()?)? + 1));
+    (1..).zip(text.lines()).find_map(found).unwrap_or((1, 1))
+}
+
+/// The merge patch that turns `from` into `to`.
+fn diff(from: &Value, to: &Value) -> Value {
+    let (Value::Object(from), Value::Object(to)) = (from, to) else { return to.clone() };
+    let removed = from.keys().filter(|key| !to.contains_key(*key));
+    let mut patch: Map<String, Value> = removed.map(|key| (key.clone(), Value::Null)).collect();
+    for (key, value) in to.iter().filter(|(key, value)| from.get(*key) != Some(value)) {
+        patch.insert(key.clone(), diff(from.get(key).unwrap_or(&Value::Null), value));
+    }
+    Value::Object(patch)
+}
+
+fn merge(target: &mut Value, patch: Value) {
+    match (target, patch) {
+        (Value::Object(target), Value::Object(patch)) => {
+            for (key, value) in patch {
+                if value.is_null() {
+                    target.remove(&key);
+                } else {
+                    merge(target.entry(key).or_insert(Value::Null), value);
+                }
+            }
+        }
+        (target, patch) => *target = patch,
+    }
+}

@@ -1,0 +1,87 @@
+//! Plan version 2, and the rules for the plans in the repository.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::Plan;
+use crate::plan::{SAVED_BYTES_MAX, VERSION};
+use crate::planted::Bug;
+use crate::settings::LimitSettings;
+
+/// A plan of version 1 as release 4ad87ed3 shipped it. Never regenerate it.
+const VERSION_1: &str = include_str!("plan-1-4ad87ed3.json");
+
+const MINIMAL: &str = r#"{
+  "version": 2,
+  "scenario": "x/y",
+  "title": "t",
+  "seed": 1,
+  "members": 3,
+  "duration_ns": 5,
+  "converge_ns": 6,
+  "limits": {"turn_events":2}
+}
+"#;
+
+#[test]
+fn version_1_keeps_its_meaning() {
+    let LimitSettings { redb, wal_spare_segments, slow_client_s, .. } =
+        Plan::parse("p", VERSION_1, &[]).unwrap().limits;
+    assert_eq!((redb, wal_spare_segments, slow_client_s), (1, 0, 0));
+}
+
+#[test]
+fn version_2_has_the_defaults_where_it_is_silent() {
+    let plan = Plan::parse("p", MINIMAL, &[]).unwrap();
+    let scenario = crate::parse("s", "s", "title = 't'\nwhy = 'w'\n[cluster]\n", &[]).unwrap();
+    let defaults = scenario.limits.draw(&mut super::plans::Middle);
+    assert_eq!(plan.limits, LimitSettings { turn_events: 2, ..defaults });
+    assert_eq!((plan.version, plan.limits.redb, plan.limits.wal_spare_segments), (VERSION, 0, 8));
+    assert_eq!(plan.print_saved(), MINIMAL);
+}
+
+#[test]
+fn saving_a_plan_of_version_1_does_not_change_it() {
+    let plan = Plan::parse("p", VERSION_1, &[]).unwrap();
+    assert_eq!(Plan::parse("p", &plan.print_saved(), &[]).unwrap(), plan);
+}
+
+#[test]
+fn an_unknown_key_is_rejected_with_its_line() {
+    let error = Plan::parse("p", &MINIMAL.replace("turn_events", "turn_event"), &[]).unwrap_err();
+    assert!(error.to_string().starts_with("p:9:14: unknown field `turn_event`"), "{error}");
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+#[test]
+fn saved_plans_are_small_and_follow_the_defaults() {
+    let remedy = "remedy: cargo sim planted --kept --renew";
+    for bug in Bug::all() {
+        for path in bug.saved_plans() {
+            let (name, text) = (path.display(), std::fs::read_to_string(root().join(&path)));
+            let text = text.unwrap_or_else(|error| panic!("{name}: {error}\n{remedy} {bug}"));
+            // The probes are the server's; the simulator's tests check them.
+            let strings: Vec<&str> =
+                text.split('"').map(|it| it.trim_start_matches("probe:")).collect();
+            let plan = Plan::parse(&name.to_string(), &text, &strings).unwrap();
+            assert!(text.len() <= SAVED_BYTES_MAX, "{name} is too large\n{remedy} {bug}");
+            assert!(plan.print_saved() == text, "{name} is not in saved form\n{remedy} {bug}");
+            assert_eq!(plan.limits.redb == 1, bug.needs_redb(), "{name} has the wrong backend");
+        }
+    }
+}
+
+#[test]
+fn every_saved_plan_belongs_to_a_planted_bug() {
+    let known: BTreeSet<PathBuf> = Bug::all().flat_map(Bug::saved_plans).collect();
+    for directory in ["scenarios/regressions", "scenarios/planted/plans"] {
+        for entry in std::fs::read_dir(root().join(directory)).unwrap() {
+            let path = Path::new(directory).join(entry.unwrap().file_name());
+            let is_plan = path.extension().is_some_and(|it| it == "json");
+            assert!(!is_plan || known.contains(&path), "planted.toml lacks {}", path.display());
+        }
+    }
+}
