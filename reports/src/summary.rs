@@ -80,8 +80,9 @@ impl RunSummary {
 impl Verdict {
     /// The command that shows the same run again, for a shipped scenario.
     pub fn repro(&self) -> String {
+        let sim = mettle_scenarios::invocation::command();
         let mut command =
-            format!("cargo sim run scenarios/{}.toml --seed {}", self.scenario, self.seed);
+            format!("{sim} run scenarios/{}.toml --seed {}", self.scenario, self.seed);
         for plant in &self.plants {
             command.push_str(" --plant ");
             command.push_str(plant);

@@ -56,9 +56,19 @@ pub(crate) struct PlanArgs {
     /// Wake a planted bug in the plan
     #[arg(long, value_name = "BUG[@MEMBER]")]
     pub(crate) plant: Vec<Plant>,
-    /// The whole plan as JSON, which can be edited, and run with `cargo sim run FILE.json`
+    /// The whole plan as JSON, which can be edited, and run with `run FILE.json`
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// `save`
+#[derive(Args, Debug)]
+pub(crate) struct SaveArgs {
+    /// A report directory, or a plan (.json)
+    #[arg(value_name = "REPORT_DIR_OR_PLAN")]
+    pub(crate) plan: PathBuf,
+    /// The file to write, such as scenarios/regressions/lost-write.json
+    pub(crate) file: PathBuf,
 }
 
 /// `list`
@@ -243,10 +253,10 @@ pub(crate) struct PlantedArgs {
     /// Write what was measured to scenarios/planted/TRACK_RECORD.md, and keep the smallest runs beside it
     #[arg(long, requires = "starts", conflicts_with = "scenario")]
     pub(crate) record: bool,
-    /// Run the plans in scenarios/planted/plans instead: each must fail with its bug, and pass without
+    /// Run the saved plans instead: each must fail with its bug, and pass without
     #[arg(long, conflicts_with_all = ["starts", "without_clean"])]
     pub(crate) kept: bool,
-    /// Where a kept plan misses its bug, hunt the bug again and keep the smallest run
+    /// Rewrite each saved plan that is stale: with another seed, or else from a new search
     #[arg(long, requires = "kept")]
     pub(crate) renew: bool,
 }
@@ -257,7 +267,7 @@ pub(crate) struct HuntArgs {
     /// Bugs; all when absent
     #[arg(value_name = "BUG")]
     pub(crate) bugs: Vec<Bug>,
-    /// Give up on a bug after so many seeds [default: as scenarios/PLANTED.md says]
+    /// Give up on a bug after so many seeds [default: the limit in the table of planted bugs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub(crate) max_seeds: Option<u64>,
     /// Look in this scenario instead of the one that is there for the bug

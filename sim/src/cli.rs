@@ -8,11 +8,12 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use mettle_scenarios::invocation;
 
 use crate::args::{
     FaultsArgs, HuntArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs,
-    ReplayArgs, RunArgs, SameArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    ReplayArgs, RunArgs, SameArgs, SaveArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
 use crate::console::Console;
 use crate::custom::Custom;
@@ -29,8 +30,7 @@ Exit codes: 0 pass, 1 a guarantee is broken, 2 no convergence, 3 unknown, 4 usag
 
 /// Runs whole clusters in a simulated world and judges what their clients saw.
 #[derive(Debug, Parser)]
-#[command(name = "cargo sim", bin_name = "cargo sim", version, max_term_width = 100)]
-#[command(after_help = AFTER_HELP)]
+#[command(version, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -54,6 +54,8 @@ enum Command {
     Shrink(ShrinkArgs),
     /// Say since when the failure of a report was certain, and which faults decided it
     Why(WhyArgs),
+    /// Save the plan of a report for a repository, with only what differs from the defaults
+    Save(SaveArgs),
     /// Wake each planted bug and see it caught; the clean server must pass the same seeds
     Planted(PlantedArgs),
     /// Ask which fault alone still catches a planted bug, of those in the run that caught it
@@ -75,12 +77,28 @@ enum Command {
 
 /// The program.
 pub fn main() -> ExitCode {
+    invocation::set(typed());
     ExitCode::from(start(std::env::args_os()))
+}
+
+/// The command with which the user started this program.
+fn typed() -> String {
+    let own = std::env::args_os().next().unwrap_or_else(|| "mettle-sim".into());
+    let own = Path::new(&own);
+    // Cargo names the package in the environment of what it runs.
+    if std::env::var_os("CARGO_PKG_NAME").is_none_or(|name| name != env!("CARGO_PKG_NAME")) {
+        return command::quoted(own);
+    }
+    let is_lto = own.parent().is_some_and(|profile| profile.ends_with("sim-lto"));
+    if is_lto { "cargo sim-lto" } else { invocation::CARGO_SIM }.to_owned()
 }
 
 /// Reads the words; whatever is not a command is an exit code and something to print.
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Error)> {
-    Cli::try_parse_from(words).map_err(|error| {
+    let name = invocation::command();
+    let cli = Cli::command().bin_name(name).after_help(invocation::adapt(AFTER_HELP));
+    let matches = cli.try_get_matches_from(words);
+    matches.and_then(|matches| Cli::from_arg_matches(&matches)).map_err(|error| {
         let code = if error.use_stderr() { EXIT_HARNESS } else { 0 };
         (code, error)
     })
@@ -98,8 +116,18 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     let surroundings = match &cli.command {
         // The plain build runs real processes, and nothing else.
         Command::Child(args) => simulated(cfg!(madsim) != args.is_real()),
-        Command::Real(_) => at_root(Path::new(".")),
-        _ => simulated(cfg!(madsim)).and_then(|()| at_root(Path::new("."))),
+        Command::Planted(args) if args.renew || args.record => {
+            simulated(cfg!(madsim)).and_then(|()| at_root(Path::new(".")))
+        }
+        // These simulate nothing.
+        Command::Real(_)
+        | Command::Save(_)
+        | Command::List(_)
+        | Command::New(_)
+        | Command::Plan(_)
+        | Command::Faults(_)
+        | Command::Schema => Ok(()),
+        _ => simulated(cfg!(madsim)),
     };
     let end = surroundings.and_then(|()| match cli.command {
         Command::Run(args) => command::run(&args),
@@ -110,6 +138,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         Command::Replay(args) => command::replay(&args),
         Command::Shrink(args) => command::shrink(&args),
         Command::Why(args) => command::why(&args),
+        Command::Save(args) => command::save(&args, Console::new(false)),
         Command::Planted(args) => command::planted(&args),
         Command::Ablate(args) => command::ablate(&args),
         Command::List(args) => command::list(&args, Console::new(false)),
@@ -134,7 +163,7 @@ fn simulated(on: bool) -> Result<(), HarnessError> {
     if on { Ok(()) } else { Err(HarnessError::NotSimulated) }
 }
 
-/// Refuses any folder but the workspace root, to which all paths are relative.
+/// Rejects any directory but the root of the repository.
 fn at_root(folder: &Path) -> Result<(), HarnessError> {
     let is_root = |folder: &Path| {
         let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap_or_default();
@@ -188,7 +217,7 @@ mod tests {
             assert_eq!(code(words), Some(EXIT_HARNESS), "{words:?}");
         }
         assert_eq!(code(&["--help"]), Some(0));
-        // However the program is called, this is what is typed.
+        // Only `main` records another command.
         for (words, usage) in [
             (&["/x/mettle-sim", "--help"][..], "Usage: cargo sim <COMMAND>"),
             (&["/x/mettle-sim", "replay", "--help"], "Usage: cargo sim replay [OPTIONS]"),
@@ -201,11 +230,15 @@ mod tests {
 
     #[test]
     fn every_command_of_the_guides_can_be_typed() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let guides = [
-            include_str!("../../README.md"),
-            include_str!("../../scenarios/README.md"),
-            include_str!("../../ci/nightly/README.md"),
-        ];
+            "README.md",
+            "docs/simulator.md",
+            "docs/testing.md",
+            "scenarios/README.md",
+            "ci/nightly/README.md",
+        ]
+        .map(|guide| std::fs::read_to_string(root.join(guide)).unwrap());
         let lines = guides.iter().flat_map(|guide| guide.lines());
         let commands: Vec<&str> =
             lines.filter_map(|line| line.strip_prefix("$ cargo sim ")).collect();
@@ -220,7 +253,7 @@ mod tests {
     #[test]
     fn an_unsimulated_build_and_a_foreign_folder_are_refused_with_a_remedy() {
         assert!(simulated(false).unwrap_err().to_string().contains("unset RUSTFLAGS"));
-        assert!(at_root(Path::new("/")).unwrap_err().to_string().contains("workspace root"));
+        assert!(at_root(Path::new("/")).unwrap_err().to_string().contains("is not its root"));
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         at_root(root).unwrap();
         let below = at_root(&root.join("checker/src")).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! `mettle-sim`, run as `cargo sim …`.
+//! `mettle-sim`; `cargo sim` in a checkout.
 
 use std::process::ExitCode;
 

@@ -9,6 +9,8 @@ use std::io;
 use std::path::PathBuf;
 
 use mettle_scenarios::fault::FAMILIES;
+use mettle_scenarios::invocation::{self, command as sim};
+use mettle_scenarios::plan::SAVED_BYTES_MAX;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{LoadError, nearest};
 
@@ -24,12 +26,26 @@ pub const EXIT_HARNESS: u8 = 4;
 pub enum HarnessError {
     /// Time, network and disk of this build are the real ones.
     #[error(
-        "sim=off: this build has no cfg(madsim), so nothing would be simulated\n  \
-         reason: an environment RUSTFLAGS (or CARGO_ENCODED_RUSTFLAGS) wins over the flags of \
-         `cargo sim`, or it was built without them\n  \
-         remedy: unset RUSTFLAGS, then run `cargo sim …` at the workspace root"
+        "sim=off: this build has no cfg(madsim), so nothing would be simulated\n  {}",
+        cfg_remedy()
     )]
     NotSimulated,
+    /// A plan enables a planted bug, and this build has none.
+    #[error("this build has no cfg(planted), so it has no planted bugs\n  {}", cfg_remedy())]
+    NotPlanted,
+    /// A program that `real` needs is not installed.
+    #[error(
+        "{program} is neither beside this program nor on PATH\n  \
+         remedy: cargo install --locked --git REPOSITORY {package}{or}"
+    )]
+    NotInstalled { program: &'static str, package: &'static str, or: &'static str },
+    /// A plan is too large to be saved.
+    #[error(
+        "the plan has {bytes} bytes, and a saved plan may have {SAVED_BYTES_MAX}\n  \
+         remedy: shrink it with `{} shrink`, or cover the bug with a scenario or a unit test",
+        sim()
+    )]
+    PlanTooLarge { bytes: usize },
     /// A test of a build that is not simulated has a simulation.
     #[error(
         "this test was built without cfg(madsim), so nothing would be simulated\n  \
@@ -75,9 +91,9 @@ pub enum HarnessError {
         .path.display()
     )]
     DataFolder { path: PathBuf, cause: io::Error },
-    /// All paths are relative to the workspace root.
+    /// A command that rewrites files of the repository was started elsewhere.
     #[error(
-        "this folder is not the workspace root: no Cargo.toml with [workspace], or no scenarios/\n  \
+        "this command rewrites files of the repository, and this directory is not its root\n  \
          remedy: run it again after `cd {}`",
         .root.as_deref().unwrap_or("the root of the Mettle repository".as_ref()).display()
     )]
@@ -100,15 +116,13 @@ pub enum HarnessError {
     PlanForScenario { word: String, run: String },
     /// A planted bug is to be hunted that has nothing but a kept plan.
     #[error(
-        "{bug} has a kept plan and no scenario\n  \
-         remedy: try the plan with `cargo sim planted --kept {bug}`, or say where to hunt with `--scenario`"
-    )]
+        "{bug} has a saved plan or a unit test, and no scenario\n  \
+         remedy: try the plan with `{sim} planted --kept {bug}`, or say where to hunt with `--scenario`", sim = sim())]
     BugWithoutScenario { bug: mettle_scenarios::planted::Bug },
     /// A folder was named where one scenario is needed.
     #[error(
         "{word} is a folder of {scenarios} scenarios\n  \
-         remedy: name one of them, or use `cargo sim sweep`"
-    )]
+         remedy: name one of them, or use `{sim} sweep`", sim = sim())]
     FolderForScenario { word: String, scenarios: usize },
     /// A plant names a member that the cluster does not have.
     #[error(
@@ -164,16 +178,14 @@ pub enum HarnessError {
     #[error(
         "not the same run: {what} was {was}, is {is}\n  reason: another build of simulator or \
          server wrote the report, or a run is not determined by its plan\n  \
-         remedy: replay with the build that wrote it; `cargo sim same` tells the second case"
-    )]
+         remedy: replay with the build that wrote it; `{sim} same` tells the second case", sim = sim())]
     OtherRun { what: &'static str, was: String, is: String },
     /// The plan of a report is not the one that its verdict was recorded with.
     #[error(
         "plan.json is not the plan that verdict.json was recorded with: plan hash was {was}, is {is}\n  \
          reason: the file was edited or copied here, or another build of the simulator wrote it\n  \
          remedy: take a report folder as it was written; to try a change, edit the scenario and \
-         `cargo sim run` it"
-    )]
+         `{sim} run` it", sim = sim())]
     OtherPlan { was: String, is: String },
     /// The plan's tape holds something that no client can do.
     #[error(
@@ -214,9 +226,8 @@ pub enum HarnessError {
     /// A line of the file of a sweep is none.
     #[error(
         "{}:{line}: not a line of a sweep: {cause}\n  remedy: name a file that \
-         `cargo sim sweep --keep` wrote",
-        .path.display()
-    )]
+         `{sim} sweep --keep` wrote",
+        .path.display(), sim = sim())]
     KeptUnreadable { path: PathBuf, line: usize, cause: serde_json::Error },
     /// A file is there already, and belongs to another sweep.
     #[error(
@@ -230,10 +241,9 @@ pub enum HarnessError {
     MeasuredUnwritten { path: PathBuf, cause: io::Error },
     /// The file of what was measured is none.
     #[error(
-        "{}: not what `cargo sim planted --starts` wrote: {cause}\n  \
+        "{}: not what `{sim} planted --starts` wrote: {cause}\n  \
          remedy: remove the file, and measure again",
-        .path.display()
-    )]
+        .path.display(), sim = sim())]
     MeasuredUnreadable { path: PathBuf, cause: serde_json::Error },
     /// Two files do not belong together.
     #[error("{} is no share of the sweep of {}: {why}", .path.display(), .first.display())]
@@ -311,6 +321,19 @@ impl HarnessError {
     #[must_use]
     pub fn of_run(self, repro: &str) -> HarnessError {
         HarnessError::Run { cause: Box::new(self), repro: repro.to_owned() }
+    }
+}
+
+/// How to get a build with the simulator's cfgs.
+fn cfg_remedy() -> &'static str {
+    if invocation::is_cargo() {
+        "reason: it was not built by `cargo sim`, or RUSTFLAGS (or CARGO_ENCODED_RUSTFLAGS) in the \
+         environment replaced that alias's flags\n  \
+         remedy: unset RUSTFLAGS, then run `cargo sim …`"
+    } else {
+        "remedy: install it again with the flags, or use `cargo sim` in a checkout\n    \
+         RUSTFLAGS=\"--cfg madsim --cfg planted -C debug-assertions\" \
+         cargo install --force --locked --git REPOSITORY mettle-sim"
     }
 }
 

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod consequences;
 pub mod converge;
 pub mod custom;
+pub mod digest;
 pub mod effects;
 pub mod error;
 pub mod fault;

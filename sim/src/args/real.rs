@@ -11,7 +11,7 @@ use super::seed;
 pub(crate) struct RealArgs {
     /// A scenario file, its name such as faults/kill-leader, or the plan.json of a report
     pub(crate) scenario: String,
-    /// The server: a mettled or an etcd [default: mettled, built from this source]
+    /// The server: a mettled or an etcd [default: the installed mettled; under Cargo, built from this source]
     #[arg(long, value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,
     /// How many members [default: as the scenario says]

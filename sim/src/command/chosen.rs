@@ -3,28 +3,35 @@
 use std::path::{Path, PathBuf};
 
 use mettle_checker::CHECKERS;
-use mettle_scenarios::{Plan, Scenario, catalog};
+use mettle_scenarios::{LoadError, Plan, Scenario};
 use mettle_server::probe::NAMES;
 
 use super::repro;
+use super::shipped::catalog;
 use crate::error::HarnessError;
+
+/// Reads a scenario of the [`catalog`].
+pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
+    catalog().load(path, NAMES, &CHECKERS)
+}
 
 /// The one scenario that a word names.
 pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessError> {
     no_plan(word)?;
-    let mut files = catalog::find(Path::new("."), word)?;
+    let mut files = catalog().find(word)?;
     if files.len() != 1 || Path::new(word).is_dir() {
         let word = word.to_owned();
         return Err(HarnessError::FolderForScenario { word, scenarios: files.len() });
     }
     let path = files.remove(0);
-    let scenario = mettle_scenarios::load_judged(&path, NAMES, &CHECKERS)?;
+    let scenario = load(&path)?;
     Ok((path, scenario))
 }
 
 /// The plan that a file of JSON holds.
 pub(super) fn kept_plan(file: &str) -> Result<Plan, HarnessError> {
-    let text = std::fs::read_to_string(file)
+    let text = catalog()
+        .read(Path::new(file))
         .map_err(|cause| HarnessError::PlanUnreadable { file: file.to_owned(), cause })?;
     Ok(Plan::parse(file, &text, NAMES)?)
 }
@@ -34,15 +41,13 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
     let mut files: Vec<PathBuf> = Vec::new();
     for word in words {
         no_plan(word)?;
-        for file in catalog::find(Path::new("."), word)? {
+        for file in catalog().find(word)? {
             if !files.contains(&file) {
                 files.push(file);
             }
         }
     }
-    let load =
-        |file: PathBuf| Ok((file.clone(), mettle_scenarios::load_judged(&file, NAMES, &CHECKERS)?));
-    files.into_iter().map(load).collect()
+    files.into_iter().map(|file| Ok((file.clone(), load(&file)?))).collect()
 }
 
 /// Refuses a plan where a scenario is needed, which has no seed of its own.

@@ -5,6 +5,7 @@ use std::io::IsTerminal as _;
 
 use mettle_checker::words::folded;
 use mettle_scenarios::fault::{FAMILIES, Kind, page};
+use mettle_scenarios::invocation::adapt;
 
 use crate::args::FaultsArgs;
 use crate::console::{self, Console};
@@ -23,7 +24,7 @@ pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessE
             None => return Err(HarnessError::unknown_fault(word)),
         },
         None if std::io::stdout().is_terminal() => all(width),
-        None => page(),
+        None => adapt(&page()),
     };
     console.say(page.trim_end());
     Ok(0)
@@ -41,7 +42,9 @@ fn all(width: usize) -> String {
             row(&mut text, kind.word, kind.about, width);
         }
     }
-    text + "\nOne of them with its keys: cargo sim faults NAME. The whole table: scenarios/FAULTS.md"
+    text + &adapt(
+        "\nOne of them with its keys: cargo sim faults NAME. The whole table: cargo sim faults | less",
+    )
 }
 
 /// The fault as a scenario writes it, with every key at its usual value.

@@ -1,12 +1,14 @@
 //! Looks for the first seed in which a planted bug is caught, and whether the clean server passes.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::planted::{Bug, Plant};
 use mettle_scenarios::{Plan, Scenario};
 
 use super::chosen::one_scenario;
+use super::shrink::STEPS;
 use crate::args::HuntArgs;
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
@@ -93,6 +95,52 @@ pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> Hun
         },
     );
     hunt
+}
+
+/// A plan whose seed catches a bug.
+pub(super) struct Reseeded {
+    /// The plan, with the bug disabled.
+    pub(super) plan: Plan,
+    pub(super) checker: String,
+    /// The verdict of the same run without the bug.
+    pub(super) clean: Verdict,
+}
+
+/// The first seed, at these offsets from the plan's own, with which a plan catches a bug.
+pub(super) fn reseeded(
+    bug: Bug,
+    plan: &Plan,
+    offsets: Range<u64>,
+    jobs: usize,
+) -> Result<Option<Reseeded>, HarnessError> {
+    let seeded = |offset| Plan { seed: plan.seed.wrapping_add(offset), ..plan.clone() };
+    first_catch(bug, offsets, seeded, jobs)
+}
+
+/// The first of the plans, by number, that catches a bug.
+pub(super) fn first_catch(
+    bug: Bug,
+    numbers: Range<u64>,
+    plan_of: impl Fn(u64) -> Plan + Sync,
+    jobs: usize,
+) -> Result<Option<Reseeded>, HarnessError> {
+    let checker_of = |number| {
+        let plan = Plan { plants: vec![Plant { bug, member: None }], ..plan_of(number) };
+        match parent::run(&RunJob { steps: Some(STEPS), ..RunJob::new(plan) }).verdict {
+            // A member that panics while it unwinds aborts the whole run.
+            Err(HarnessError::Unanswered { has_aborted: true, .. }) => Ok(Some("no_panic".into())),
+            verdict => verdict.map(|verdict| caught(verdict).map(|catch| catch.checker)),
+        }
+    };
+    let mut ends = BTreeMap::new();
+    parent::each(numbers.clone(), jobs, checker_of, |place, end| {
+        ends.extend(end.transpose().map(|end| (place as u64, end)));
+        ends.is_empty()
+    });
+    let Some((place, checker)) = ends.pop_first() else { return Ok(None) };
+    let (checker, plan) = (checker?, plan_of(numbers.start + place));
+    let clean = parent::run(&RunJob::new(plan.clone())).verdict?;
+    Ok(Some(Reseeded { plan, checker, clean }))
 }
 
 /// What the clean server came to, by scenario: bugs that share one share its runs.

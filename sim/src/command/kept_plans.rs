@@ -1,30 +1,27 @@
-//! `planted --kept`: the *kept plan* of each planted bug fails with its bug, and passes without.
+//! `planted --kept`: each saved plan fails with its planted bug, and passes without.
 //!
-//! A kept plan is a small run that once caught the bug. It holds its operations, so no change of traffic, planner or
-//! scenario touches it. A change of the server moves its timing, though. So a plan that misses its bug is tried with
-//! further seeds: the same story with other latencies. A plan has *rotted* when all of them miss; `--renew` then hunts
-//! the bug again, and keeps the smallest run.
+//! A change to the server shifts the timing of a run, so a plan that misses its bug is tried with further seeds. A plan
+//! is stale when all of them miss.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use mettle_reports::verdict::Status;
-use mettle_scenarios::Plan;
-use mettle_scenarios::planted::{Bug, Plant};
+use mettle_scenarios::planted::Bug;
+use mettle_scenarios::{Plan, invocation};
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
-use super::hunt::{Catch, caught, hunt, plan_with};
-use super::shrink::{self, read};
+use super::hunt::{Reseeded, reseeded};
+use super::renew::renew;
+use super::save;
+use super::shrink::read;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent;
 
-/// Where the plans are, from the workspace root: each under the name of its bug. Those of regressions lie elsewhere.
-const FOLDER: &str = "scenarios/planted/plans";
-
-/// With so many seeds a plan is tried, its own first.
+/// A plan is tried with this many seeds, its own first.
 const SEEDS: u64 = 64;
 
 /// How much a plan holds.
@@ -48,17 +45,24 @@ impl fmt::Display for Size {
     }
 }
 
-/// What the plan of one bug came to.
+/// The result for one plan.
 #[derive(Debug, Serialize)]
 struct Row {
     bug: Bug,
+    plan: PathBuf,
     size: Size,
     /// How many seeds were tried.
     seeds: u64,
-    /// Who caught the bug.
+    /// The checker that caught the bug.
     checker: Option<String>,
     /// What is wrong with the plan.
     complaint: Option<String>,
+    /// The plan with the seed that caught the bug.
+    #[serde(skip)]
+    caught: Option<Plan>,
+    /// The server fails the plan without the bug. That is a finding, so `--renew` must not replace the plan.
+    #[serde(skip)]
+    is_regressed: bool,
 }
 
 #[derive(Serialize)]
@@ -69,25 +73,33 @@ struct Object<'a> {
 /// Tries the plans of the chosen bugs.
 pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
-    let bugs = if args.hunt.bugs.is_empty() { Bug::all().collect() } else { args.hunt.chosen() };
+    let bugs: Vec<Bug> =
+        if args.hunt.bugs.is_empty() { Bug::all().collect() } else { args.hunt.chosen() };
+    let plans_of = |bug: Bug| bug.saved_plans().into_iter().map(move |path| (bug, path));
+    let plans: Vec<(Bug, PathBuf)> = bugs.iter().copied().flat_map(plans_of).collect();
+    for (bug, test) in bugs.iter().filter_map(|bug| Some((bug, bug.test()?))) {
+        console.say(&format!("{bug} has no saved plan: the unit test {test} covers it"));
+    }
     let bar = console::spinner("{spinner} {pos} plans tried");
     let mut rows = Vec::new();
     parent::each(
-        &bugs,
+        &plans,
         args.hunt.jobs(),
-        |bug| tried(*bug),
-        |_, row| {
+        |(bug, path)| tried(*bug, path),
+        |place, row| {
             bar.inc(1);
-            rows.push(row);
+            rows.push((place, row));
             true
         },
     );
     bar.finish_and_clear();
-    rows.sort_by_key(|row| row.bug);
-    for row in rows.iter_mut().filter(|row| args.renew && row.complaint.is_some()) {
-        console.say(&format!("renews the plan of {}", row.bug));
-        renew(args, row.bug)?;
-        *row = tried(row.bug);
+    rows.sort_by_key(|(place, row)| (row.bug, *place));
+    let mut rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
+    for row in rows.iter_mut().filter(|row| args.renew && !row.is_regressed) {
+        // One plan that cannot be renewed does not stop the others.
+        if let Err(error) = rewrite(args, row, console) {
+            row.complaint = Some(format!("{} was not renewed: {error}", row.plan.display()));
+        }
     }
     console.say(&summary(&rows));
     console.object(&Object { bugs: &rows })?;
@@ -95,72 +107,84 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     Ok(if failed { Status::Broken.exit_code() } else { 0 })
 }
 
-fn path(bug: Bug) -> PathBuf {
-    if bug.is_regression() {
-        return Path::new("scenarios").join(format!("{}.json", bug.scenario()));
-    }
-    Path::new(FOLDER).join(format!("{bug}.json"))
-}
-
-/// The kept plan of a bug.
+/// The saved plan of a bug.
 pub(super) fn kept(bug: Bug) -> Result<Plan, HarnessError> {
-    read(&path(bug), NAMES)
+    read(&bug.saved_plans().into_iter().next().unwrap_or_default(), NAMES)
 }
 
-/// Keeps the plan in a report folder as that of a bug. The bug sleeps in what is written.
+/// Saves the plan of a report as that of a bug. The old plan stays if the new one is too large or has the wrong backend.
 pub(super) fn keep(bug: Bug, report: &Path) -> Result<(), HarnessError> {
-    let plan = Plan { plants: Vec::new(), ..read(report, NAMES)? };
-    let path = path(bug);
-    std::fs::write(&path, plan.print())
-        .map_err(|cause| HarnessError::MeasuredUnwritten { path, cause })
-}
-
-/// Hunts a bug in its scenario, and keeps the smallest run. A bug that is not caught keeps what it has.
-fn renew(args: &PlantedArgs, bug: Bug) -> Result<(), HarnessError> {
-    let (scenario, jobs) = (args.hunt.scenario_of(bug)?, args.hunt.jobs());
-    let Some(catch) = hunt(bug, &scenario, args.hunt.seeds_of(bug), jobs).caught else {
-        console::warn(&format!("{bug} is not caught in {}", scenario.name));
+    let plan = read(report, NAMES)?;
+    let has_its_backend = plan.limits.redb == u64::from(bug.needs_redb());
+    let Some(path) = bug.saved_plans().into_iter().next().filter(|_| has_its_backend) else {
         return Ok(());
     };
-    let shrunk = shrink::of_plan(plan_with(bug, &scenario, catch.seed), &catch.checker, jobs)?;
-    keep(bug, Path::new(&shrunk.report))
+    match save::write(&plan, &path) {
+        Err(HarnessError::PlanTooLarge { .. }) => Ok(()),
+        written => written,
+    }
 }
 
-fn tried(bug: Bug) -> Row {
-    let mut row = Row { bug, size: Size::default(), seeds: 0, checker: None, complaint: None };
+/// Saves a plan with the seed that catches its bug, or replaces the plan.
+fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), HarnessError> {
+    match row.caught.as_ref().map(|plan| save::write(plan, &row.plan)) {
+        None | Some(Err(HarnessError::PlanTooLarge { .. })) => {}
+        Some(written) => return written,
+    }
+    console.say(&format!("renewing {}", row.plan.display()));
+    let old = read(&row.plan, NAMES).ok();
+    if let Some(plan) = renew(&args.hunt, row.bug, old)? {
+        save::write(&plan, &row.plan)?;
+        *row = tried(row.bug, &row.plan);
+    } else {
+        let (path, bug) = (row.plan.display(), row.bug);
+        row.complaint = Some(format!("{path} was not renewed: no new run caught {bug}"));
+    }
+    Ok(())
+}
+
+fn tried(bug: Bug, path: &Path) -> Row {
+    let mut row = Row::new(bug, path);
     row.complaint = complaint(&mut row).unwrap_or_else(|error| Some(error.to_string()));
     row
 }
 
-/// Runs the plan of a row with its bug and without; answers what is wrong with the plan.
+impl Row {
+    fn new(bug: Bug, plan: &Path) -> Row {
+        Row {
+            bug,
+            plan: plan.to_owned(),
+            size: Size::default(),
+            seeds: 0,
+            checker: None,
+            complaint: None,
+            caught: None,
+            is_regressed: false,
+        }
+    }
+}
+
+/// Runs the plan of a row with its bug and without. Returns what is wrong with the plan.
 fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
-    let path = path(row.bug);
-    if !path.exists() {
-        return Ok(Some(format!("there is no {}", path.display())));
+    let (saved, path) = (read(&row.plan, NAMES)?, row.plan.display());
+    row.size = Size::of(&saved);
+    if saved.limits.redb != u64::from(row.bug.needs_redb()) {
+        return Ok(Some(format!("{path} does not run on the backend that planted.toml names")));
     }
-    let kept = kept(row.bug)?;
-    row.size = Size::of(&kept);
-    for seed in (0..SEEDS).map(|further| kept.seed.wrapping_add(further)) {
-        row.seeds += 1;
-        let clean = Plan { seed, ..kept.clone() };
-        let planted = Plan { plants: vec![Plant { bug: row.bug, member: None }], ..clean.clone() };
-        let planted = RunJob { steps: Some(shrink::STEPS), ..RunJob::new(planted) };
-        let checker = match parent::run(&planted).verdict {
-            // A member that panics while it unwinds takes the process of the run with it.
-            Err(HarnessError::Unanswered { has_aborted: true, .. }) => "no_panic".to_owned(),
-            verdict => {
-                let Some(Catch { checker, .. }) = caught(verdict?) else { continue };
-                checker
-            }
-        };
-        row.checker = Some(checker);
-        let verdict = parent::run(&RunJob::new(clean)).verdict?;
-        return Ok((verdict.verdict != Status::Pass).then(|| {
-            let reason = verdict.reason.unwrap_or_default();
-            format!("the clean server does not pass {} with seed {seed}: {reason}", path.display())
-        }));
+    let Some(Reseeded { plan, checker, clean }) = reseeded(row.bug, &saved, 0..SEEDS, 1)? else {
+        row.seeds = SEEDS;
+        return Ok(Some(format!("{path} is stale: {SEEDS} seeds miss the bug")));
+    };
+    (row.seeds, row.checker) = (plan.seed.wrapping_sub(saved.seed) + 1, Some(checker));
+    if clean.verdict != Status::Pass {
+        row.is_regressed = clean.verdict != Status::Unknown;
+        let (seed, reason) = (plan.seed, clean.reason.unwrap_or_default());
+        return Ok(Some(format!(
+            "the clean server does not pass {path} with seed {seed}: {reason}"
+        )));
     }
-    Ok(Some(format!("{} has rotted: {SEEDS} seeds miss the bug", path.display())))
+    row.caught = Some(plan);
+    Ok(None)
 }
 
 /// A line for all plans, and one for each that is wrong.
@@ -175,9 +199,12 @@ fn summary(rows: &[Row]) -> String {
     )];
     let told = |row: &&Row| Some(format!("  {:<4} {}", row.bug.name(), row.complaint.as_ref()?));
     lines.extend(wrong.iter().filter_map(told));
-    if !wrong.is_empty() {
-        let names: Vec<&str> = wrong.iter().map(|row| row.bug.name()).collect();
-        lines.push(format!("  remedy: cargo sim planted --kept --renew {}", names.join(" ")));
+    let stale = wrong.iter().filter(|row| !row.is_regressed);
+    let mut names: Vec<&str> = stale.map(|row| row.bug.name()).collect();
+    names.dedup();
+    if !names.is_empty() {
+        let sim = invocation::command();
+        lines.push(format!("  remedy: {sim} planted --kept --renew {}", names.join(" ")));
     }
     lines.join("\n")
 }
@@ -189,17 +216,15 @@ mod tests {
     #[test]
     fn a_plan_that_is_wrong_is_named_with_its_remedy() {
         let row = |bug: &str, seeds, complaint: Option<&str>| Row {
-            bug: bug.parse().unwrap(),
-            size: Size::default(),
             seeds,
-            checker: None,
             complaint: complaint.map(str::to_owned),
+            ..Row::new(bug.parse().unwrap(), Path::new("plan.json"))
         };
-        let rows = [row("R1", 1, None), row("R2", 64, Some("it has rotted")), row("C1", 3, None)];
+        let rows = [row("R1", 1, None), row("R2", 64, Some("it is stale")), row("C1", 3, None)];
         assert_eq!(
             summary(&rows),
             "sim=on 2 of 3 kept plans fail with their bug and pass without; 1 needed another seed\n  \
-             R2   it has rotted\n  remedy: cargo sim planted --kept --renew R2"
+             R2   it is stale\n  remedy: cargo sim planted --kept --renew R2"
         );
     }
 }

@@ -1,14 +1,13 @@
 //! `list`: the scenarios there are.
 
 use std::io::{IsTerminal as _, stdout};
-use std::path::Path;
 
-use mettle_checker::CHECKERS;
 use mettle_checker::words::fitted;
-use mettle_scenarios::catalog;
 use mettle_scenarios::planted::Bug;
 use mettle_server::probe::NAMES;
 
+use super::chosen::load;
+use super::shipped::catalog;
 use crate::args::ListArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
@@ -19,14 +18,14 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
         console.say(&NAMES.join("\n"));
         return Ok(0);
     }
-    let files = catalog::below(Path::new(catalog::FOLDER))?;
+    let files = catalog().all()?;
     let mut wrong = Vec::new();
     let names = files.iter().map(|file| mettle_scenarios::name_of(file));
     let width = names.map(|name| name.len()).max().unwrap_or(0);
     // Whoever reads a file or a pipe gets whole lines.
     let columns = if stdout().is_terminal() { console::width() } else { usize::MAX };
     for file in &files {
-        match mettle_scenarios::load_judged(file, NAMES, &CHECKERS) {
+        match load(file) {
             Ok(scenario) => {
                 let bug = Bug::all()
                     .find(|bug| bug.has_own_scenario() && bug.scenario() == scenario.name);

@@ -12,7 +12,8 @@
 //! | `why` | since when a failure was certain, and which faults decided it |
 //! | `planted` | every planted bug is caught |
 //! | `track_record` | how many runs it takes until each is caught |
-//! | `kept_plans` | the small run that is kept of each still catches it |
+//! | `kept_plans`, `renew` | each bug's saved plan still catches it; replaces one that does not |
+//! | `save` | writes a saved plan |
 //! | `ablate` | which fault alone catches which planted bug |
 //! | `list` | the scenarios there are |
 //! | `new` | a scenario file to begin with |
@@ -31,12 +32,15 @@ mod new;
 mod plan;
 mod planted;
 mod real;
+mod renew;
 mod replay;
 mod report_folder;
 mod repro;
 mod run;
 mod same;
+mod save;
 mod schema;
+mod shipped;
 mod shown;
 mod shrink;
 mod sweep;
@@ -52,9 +56,10 @@ pub(crate) use plan::plan;
 pub(crate) use planted::planted;
 pub(crate) use real::real;
 pub(crate) use replay::replay;
-pub(crate) use repro::PLAN;
+pub(crate) use repro::{PLAN, quoted};
 pub(crate) use run::run;
 pub(crate) use same::same;
+pub(crate) use save::save;
 pub(crate) use schema::schema;
 pub(crate) use shrink::{Left, read, shrink, shrink_of_test};
 pub(crate) use sweep::{merge, sweep};

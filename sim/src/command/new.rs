@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use mettle_scenarios::{catalog, template};
+use mettle_scenarios::{catalog, invocation, schema, template};
 
 use crate::args::NewArgs;
 use crate::console::Console;
@@ -20,9 +20,16 @@ pub(crate) fn new(args: &NewArgs, console: Console) -> Result<u8, HarnessError> 
         .and_then(|()| std::fs::File::create_new(&path))
         .and_then(|mut file| file.write_all(template(depth).as_bytes()));
     written.map_err(|cause| HarnessError::NotBegun { path: path.clone(), cause })?;
+    // The template's first line points editors to this file.
+    let schema_path = Path::new(catalog::FOLDER).join("schema.json");
+    if !schema_path.exists() {
+        std::fs::write(&schema_path, schema())
+            .map_err(|cause| HarnessError::Path { path: schema_path, cause })?;
+    }
+    let sim = invocation::command();
     console.say(&format!(
-        "{}\n  run it       cargo sim run {name} --seed 1\n  its faults   cargo sim plan {name} --seed 1\n  \
-         more seeds   cargo sim sweep {name} --seeds 1..20\n  all faults   cargo sim faults",
+        "{}\n  run it       {sim} run {name} --seed 1\n  its faults   {sim} plan {name} --seed 1\n  \
+         more seeds   {sim} sweep {name} --seeds 1..20\n  all faults   {sim} faults",
         path.display()
     ));
     Ok(0)

@@ -123,7 +123,8 @@ fn row(
 /// What is not as the table of planted bugs says, when a bug was caught.
 fn complaint(bug: Bug, catch: &Catch) -> Option<String> {
     let Catch { seed, checker, reason } = catch;
-    let remedy = "remedy: find out what its own checker missed, or correct scenarios/PLANTED.md";
+    let remedy =
+        "remedy: find out what its own checker missed, or correct scenarios/src/planted.toml";
     if !bug.checkers().contains(&&checker[..]) {
         let named = bug.checkers().join(", ");
         return Some(format!(

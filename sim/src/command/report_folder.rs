@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::error::HarnessError;
 
-/// Where reports go, from the workspace root.
+/// Where reports go, below the current directory.
 const REPORTS: &str = "target/reports";
 
 /// Where a plan's report goes when nobody says.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
+use mettle_scenarios::invocation::command as sim;
 use mettle_scenarios::planted::Plant;
 
 /// Names a plan to a test, which then runs it instead of its seeds.
@@ -11,7 +12,7 @@ pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
 /// Of a scenario, its seed and its plants.
 pub(super) fn scenario(file: &Path, plan: &Plan) -> String {
-    planted(format!("cargo sim run {} --seed {}", quoted(file), plan.seed), &plan.plants)
+    planted(format!("{} run {} --seed {}", sim(), quoted(file), plan.seed), &plan.plants)
 }
 
 /// The same command with these bugs awake.
@@ -23,12 +24,12 @@ pub(super) fn planted(command: String, plants: &[Plant]) -> String {
 pub(super) fn real(file: &Path, server: Option<&Path>, plan: &Plan) -> String {
     let server = server.map_or_else(String::new, |server| format!(" --server {}", quoted(server)));
     let Plan { members, seed, .. } = plan;
-    format!("cargo sim real {}{server} --members {members} --seed {seed}", quoted(file))
+    format!("{} real {}{server} --members {members} --seed {seed}", sim(), quoted(file))
 }
 
 /// Of a plan that was kept.
 pub(super) fn kept(file: &Path) -> String {
-    format!("cargo sim run {}", quoted(file))
+    format!("{} run {}", sim(), quoted(file))
 }
 
 /// Of a plan that a test runs by itself.
@@ -38,17 +39,17 @@ pub(super) fn test(name: &str, file: &Path) -> String {
 
 /// Of a report folder.
 pub(super) fn replay(folder: &Path) -> String {
-    format!("cargo sim replay {}", quoted(folder))
+    format!("{} replay {}", sim(), quoted(folder))
 }
 
 /// Of a search for a smaller run than that of a report folder.
 pub(super) fn shrink(folder: &Path) -> String {
-    format!("cargo sim shrink {}", quoted(folder))
+    format!("{} shrink {}", sim(), quoted(folder))
 }
 
 /// Of the question why a report's run failed.
 pub(super) fn why(folder: &Path) -> String {
-    format!("cargo sim why {}", quoted(folder))
+    format!("{} why {}", sim(), quoted(folder))
 }
 
 /// The same command about what this checker found.
@@ -68,7 +69,7 @@ pub(super) fn only(again: &str) -> Commands {
 }
 
 /// A path as one word of a shell, and not as an option.
-fn quoted(path: &Path) -> String {
+pub(crate) fn quoted(path: &Path) -> String {
     let mut path = path.display().to_string();
     if path.starts_with('-') {
         path.insert_str(0, "./");

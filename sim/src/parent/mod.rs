@@ -9,8 +9,8 @@ mod pool;
 mod process;
 mod program;
 
-pub(crate) use mettle_harness::child::{Answer, Judged, Strike};
 pub(crate) use interrupt::Interrupt;
+pub(crate) use mettle_harness::child::{Answer, Judged, Strike};
 pub(crate) use pool::{cores, each};
 pub(crate) use process::{Cost, RunEnd, RunJob, Says, listed, run, run_judged};
-pub(crate) use program::{Program, words_of_a_test};
+pub(crate) use program::{Program, myself, words_of_a_test};

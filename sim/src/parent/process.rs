@@ -18,6 +18,9 @@ use crate::stream::Fork;
 /// How much of a failed child's standard error is shown.
 const STDERR_LINES: usize = 40;
 
+/// `ru_maxrss` counts bytes on macOS, and KiB elsewhere.
+const MAXRSS_PER_MB: f64 = if cfg!(target_os = "macos") { 1024.0 * 1024.0 } else { 1024.0 };
+
 /// One run to be made.
 #[derive(Clone, Debug)]
 pub(crate) struct RunJob {
@@ -273,7 +276,7 @@ fn reap(child: &Child) -> (Exit, Used) {
     let seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
     let used = Used {
         cpu_seconds: seconds(usage.ru_utime) + seconds(usage.ru_stime),
-        peak_mb: usage.ru_maxrss as f64 / 1024.0,
+        peak_mb: usage.ru_maxrss as f64 / MAXRSS_PER_MB,
     };
     let exit = if libc::WIFSIGNALED(status) {
         Exit::Signal(libc::WTERMSIG(status))

@@ -2,6 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -30,6 +31,8 @@ impl Program {
     /// Its start as a child with these words.
     pub(super) fn command(self, program: &Path, words: &[OsString]) -> Command {
         let mut command = Command::new(program);
+        // The child derives the commands that it prints from this name.
+        command.arg0(std::env::args_os().next().unwrap_or_else(|| program.into()));
         match self.test {
             None => command.args(words),
             Some(test) => command
@@ -47,7 +50,7 @@ pub(crate) fn words_of_a_test() -> Option<Vec<OsString>> {
 }
 
 /// This very program, also when another build has taken its place on the disk meanwhile.
-pub(super) fn myself() -> Result<PathBuf, HarnessError> {
+pub(crate) fn myself() -> Result<PathBuf, HarnessError> {
     let running = Path::new("/proc/self/exe");
     if running.exists() {
         return Ok(running.to_owned());

@@ -21,8 +21,8 @@ mod unit_tests;
 
 use std::process::{Command, ExitCode};
 
-use libtest_mimic::{Arguments, Failed, Trial};
 use mettle_sim::sabotage::{NAMES, VARIABLE};
+use mettle_testing::{Failed, Test};
 
 use simulated::{output, simulator, told};
 use story::{CUT, POWER, QUIET, Story};
@@ -32,20 +32,18 @@ fn main() -> ExitCode {
         // The build that is simulated has nothing to start from here.
         return ExitCode::SUCCESS;
     }
-    let arguments = Arguments::from_args();
     let clean = [QUIET, CUT, POWER].map(|story| {
-        Trial::test(format!("nothing is wrong with {}", story.file), move || passes(&story))
+        Test::new(format!("nothing is wrong with {}", story.file), move || passes(&story))
     });
-    let same = Trial::test("nothing leaks", || match difference(None, 0)? {
+    let same = Test::new("nothing leaks", || match difference(None, 0)? {
         None => Ok(()),
         Some(difference) => Err(Failed::from(difference)),
     });
     let sabotages = (1..).zip(NAMES).map(|(seed, name)| {
         let noticed = move || noticed_by(name).notices(name, seed);
-        Trial::test(format!("somebody notices: {name}"), noticed)
+        Test::new(format!("somebody notices: {name}"), noticed).slow()
     });
-    let trials = clean.into_iter().chain([same]).chain(sabotages).collect();
-    libtest_mimic::run(&arguments, trials).exit_code()
+    mettle_testing::run(clean.into_iter().chain([same]).chain(sabotages).collect())
 }
 
 /// Who has to notice a sabotage.

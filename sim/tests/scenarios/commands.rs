@@ -1,20 +1,24 @@
-//! Every command and every flag of `cargo sim` that README names, with tiny arguments.
+//! Every command and every flag of `cargo sim` that the manual names, with tiny arguments.
 //!
-//! `named` fails when README names a command or a flag that no line here has.
+//! `named` fails when the manual names a command or a flag that no line here has.
 
 use super::session::Sign::{Beside, File, Json, Out, That};
 use super::session::{Line, Session, value_at};
 
-/// Each session is a trial.
-pub(super) static SESSIONS: [Session; 8] = [
+/// Each session is a test.
+pub(super) static SESSIONS: [Session; 6] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
     Session { name: "same", lines: SAME },
     Session { name: "shares of a sweep", lines: SHARES },
     Session { name: "bounds of a sweep", lines: BOUNDS },
+    Session { name: "planted and ablate", lines: PLANTED },
+];
+
+/// Sessions that search for a smaller run, which is slow.
+pub(super) static SEARCHES: [Session; 2] = [
     Session { name: "a sweep that shrinks", lines: SWEEP_SHRINKS },
     Session { name: "after a failure", lines: AFTER_A_FAILURE },
-    Session { name: "planted and ablate", lines: PLANTED },
 ];
 
 const WITHOUT_A_RUN: &[Line] = &[
@@ -23,7 +27,10 @@ const WITHOUT_A_RUN: &[Line] = &[
     Line {
         words: "new faults/mine",
         code: 0,
-        signs: &[File("scenarios/faults/mine.toml", "kind = \"partition\"")],
+        signs: &[
+            File("scenarios/faults/mine.toml", "kind = \"partition\""),
+            File("scenarios/schema.json", "$schema"),
+        ],
     },
     Line {
         words: "plan faults/mine --seed 7",
@@ -60,6 +67,18 @@ const RUN_AND_REPLAY: &[Line] = &[
             File("passed/index.html", "basic-3"),
         ],
     },
+    Line {
+        words: "plan smoke/basic-1 --seed 1 --json",
+        code: 0,
+        signs: &[Json("/version", "1"), Json("/limits/redb", "0")],
+    },
+    Line {
+        words: "save scenarios/planted/plans/R2.json saved/r2.json",
+        code: 0,
+        signs: &[File("saved/r2.json", "\"version\": 2"), Out("cargo sim run saved/r2.json")],
+    },
+    Line { words: "run saved/r2.json --quiet", code: 0, signs: &[Out("PASS")] },
+    Line { words: "save passed large.json", code: 4, signs: &[Beside("may have 50000")] },
     Line {
         words: "replay passed",
         code: 0,

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 
 use super::simulated::{output, root, simulator, told};
 use super::workspace::Workspace;
@@ -10,7 +10,7 @@ use super::workspace::Workspace;
 /// Exit code of a broken guarantee.
 const BROKEN: i32 = 1;
 /// The heading of the example.
-const EXAMPLE: &str = "## A bug, caught, made small and explained";
+const EXAMPLE: &str = "## Example: find, shrink and explain a bug";
 
 /// A command of a guide, and the lines that the guide quotes of its answer.
 struct Typed<'r> {

@@ -1,7 +1,7 @@
-//! Every shipped scenario as a test of its own, and the simulated crates' own tests as one more.
+//! Tests that start the simulator: scenarios, saved plans, planted bugs and commands.
 //!
-//! The simulator is built on first need, into `target/sim`, so that listing tests builds nothing. Each seed
-//! runs in a process of its own. What is run and judged is the same program as `cargo sim`.
+//! The simulator is built on first use, so listing the tests builds nothing. The first word of a test's name is its
+//! group, by which `cargo ci all` selects the slow ones.
 
 #![allow(
     clippy::disallowed_methods,
@@ -12,6 +12,7 @@ mod commands;
 mod guide;
 mod kept;
 mod named;
+mod sample;
 mod session;
 mod shrunk;
 #[path = "../simulated/mod.rs"]
@@ -25,8 +26,8 @@ use mettle_server::probe::NAMES;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Trial};
 use mettle_scenarios::planted::Bug;
+use mettle_testing::Test;
 
 use simulated::root;
 
@@ -35,42 +36,71 @@ fn main() -> ExitCode {
         // The build that is simulated has nothing to start from here.
         return ExitCode::SUCCESS;
     }
-    let arguments = Arguments::from_args();
-    let mut trials: Vec<Trial> = shipped().into_iter().map(trial_of).collect();
+    let slow = [scenarios(), planted(), searches()].into_iter().flatten().map(Test::slow);
+    mettle_testing::run(sample::tests().into_iter().chain(fast()).chain(slow).collect())
+}
+
+/// What every `cargo test` runs beside the sample.
+fn fast() -> Vec<Test> {
+    let mut tests = vec![
+        Test::new("build::has planted bugs", simulator::has_planted_bugs),
+        Test::new("commands::all that the manual names is run", named::all_are_run),
+        Test::new("commands::the first scenario of its guide runs", guide::first_scenario),
+        Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
+        Test::new("commands::a fork leaves the past as it was", why::the_past_stays),
+        Test::new("tape::a step can be removed", || tape::a_step_less("smoke/basic-3", 1)),
+    ];
+    for session in &commands::SESSIONS {
+        tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
+    }
     for path in files("regressions", "json") {
-        trials.push(Trial::test(name_of(&path), move || kept::plan(&path)));
+        let name = format!("plan::{}", name_of(&path));
+        tests.push(Test::new(name, move || kept::passes(&path)));
     }
     for (scenario, seed) in [("smoke/basic-3", 1), ("traffic/drawn", 2), ("swarm/everything", 3)] {
-        let name = format!("{scenario} is told again by its tape");
-        trials.push(Trial::test(name, move || tape::retold(scenario, seed)));
+        let name = format!("tape::{scenario} replays from its tape");
+        tests.push(Test::new(name, move || tape::retold(scenario, seed)));
     }
-    trials.push(Trial::test("a step can be taken from a tape", || {
-        tape::a_step_less("smoke/basic-3", 1)
-    }));
-    // Those that share the swarm take too long for every day: `cargo sim planted` has them all.
-    trials.push(Trial::test("planted bugs are caught", || {
-        let own = Bug::all().filter(|bug| bug.has_own_scenario());
-        simulator::planted(&own.map(Bug::name).collect::<Vec<_>>())
-    }));
-    trials.push(Trial::test("the first failure of README can be looked at", guide::first_failure));
-    trials.push(Trial::test("the first scenario of its guide runs", guide::first_scenario));
-    for session in &commands::SESSIONS {
-        trials.push(Trial::test(format!("commands: {}", session.name), move || session.run()));
+    tests
+}
+
+/// Every shipped scenario with all its seeds.
+fn scenarios() -> Vec<Test> {
+    shipped().into_iter().map(test_of).collect()
+}
+
+/// Planted bugs are caught by their saved plans, their scenarios and their reference scenarios.
+fn planted() -> Vec<Test> {
+    let mut tests = vec![
+        Test::new("planted::saved plans catch their bugs", kept::of_planted_bugs),
+        // Bugs that share the swarm take hours: `cargo sim planted` searches for those too.
+        Test::new("planted::scenarios catch their bugs", || {
+            let own = Bug::all().filter(|bug| bug.has_own_scenario());
+            simulator::planted(&own.map(Bug::name).collect::<Vec<_>>())
+        }),
+    ];
+    for path in files("planted/reference", "toml") {
+        let name = format!("planted::{}", name_of(&path));
+        tests.push(Test::new(name, move || kept::reference(&path)));
     }
-    trials.push(Trial::test("commands: all that README names is run", named::all_are_run));
-    trials.push(Trial::test("what is left of a shrunk run is needed", shrunk::is_needed));
+    tests
+}
+
+/// The commands that search: `shrink`, `why` and `--renew`.
+fn searches() -> Vec<Test> {
+    let mut tests = vec![
+        Test::new("search::the example of README works", guide::first_failure),
+        Test::new("search::what is left of a shrunk run is needed", shrunk::is_needed),
+        Test::new("search::stale plans are renewed", kept::are_renewed),
+    ];
+    for session in &commands::SEARCHES {
+        tests.push(Test::new(format!("search::{}", session.name), move || session.run()));
+    }
     for (bug, checker) in why::KNOWN {
-        let name = format!("why names the instant of {bug}");
-        trials.push(Trial::test(name, move || why::names_the_instant(bug, checker)));
+        let name = format!("search::why names the instant of {bug}");
+        tests.push(Test::new(name, move || why::names_the_instant(bug, checker)));
     }
-    for path in files("planted/by-hand", "toml") {
-        trials.push(Trial::test(name_of(&path), move || kept::by_hand(&path)));
-    }
-    trials.push(Trial::test("kept plans of planted bugs catch them", kept::of_planted_bugs));
-    trials.push(Trial::test("a slow request is refused", simulator::refuses_a_slow_request));
-    trials.push(Trial::test("a fork leaves the past as it was", why::the_past_stays));
-    trials.push(Trial::test("own tests in the simulated world", simulator::own_tests));
-    libtest_mimic::run(&arguments, trials).exit_code()
+    tests
 }
 
 /// Scenario files that ship, sorted.
@@ -101,13 +131,13 @@ fn name_of(path: &Path) -> String {
 }
 
 /// A scenario's seeds with the clean server, the first of them twice: both must be the same run.
-fn trial_of(path: PathBuf) -> Trial {
-    let name = name_of(&path);
+fn test_of(path: PathBuf) -> Test {
+    let name = format!("scenario::{}", name_of(&path));
     let run = move || {
         let scenario = mettle_scenarios::load(&path, NAMES).map_err(|error| error.to_string())?;
         let mut seeds = scenario.seeds.iter();
         simulator::run_twice(&path, *seeds.next().ok_or("no seeds")?)?;
         seeds.try_for_each(|seed| simulator::run(&path, *seed))
     };
-    Trial::test(name, run)
+    Test::new(name, run)
 }

@@ -1,10 +1,10 @@
-//! The commands and flags of `cargo sim` that README names: a test has to run each of them.
+//! The commands and flags of `cargo sim` that the manual names: a test has to run each of them.
 
 use std::collections::BTreeSet;
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 
-use super::commands::SESSIONS;
+use super::commands::{SEARCHES, SESSIONS};
 use super::simulated::root;
 
 /// Command lines that are left to other tests.
@@ -15,27 +15,29 @@ const ELSEWHERE: [&str; 2] = [
     "planted --kept --renew --record",
 ];
 
-/// README names so many commands and flags at least. With fewer it was not read rightly.
+/// The manual names so many commands and flags at least. With fewer it was not read rightly.
 const LEAST: usize = 50;
 
-/// Fails with each command and flag that README names and no line of `commands` has.
+/// Fails with each command and flag that the manual names and no line of `commands` has.
 pub(super) fn all_are_run() -> Result<(), Failed> {
-    let readme = std::fs::read_to_string(root().join("README.md"))?;
-    let named: BTreeSet<String> = readme.lines().flat_map(named_in).collect();
+    let read = |page| std::fs::read_to_string(root().join(page));
+    let manual = read("README.md")? + &read("docs/simulator.md")?;
+    let named: BTreeSet<String> = manual.lines().flat_map(named_in).collect();
     if named.len() < LEAST {
-        return Err(format!("README seems to name only these: {named:?}").into());
+        return Err(format!("the manual seems to name only these: {named:?}").into());
     }
-    let lines = SESSIONS.iter().flat_map(|session| session.lines).map(|line| line.words);
+    let lines =
+        SESSIONS.iter().chain(&SEARCHES).flat_map(|session| session.lines).map(|line| line.words);
     let run: BTreeSet<String> = lines.chain(ELSEWHERE).flat_map(names).collect();
     let missing: Vec<&str> = named.difference(&run).map(String::as_str).collect();
     if missing.is_empty() {
         return Ok(());
     }
     let remedy = "remedy: add a line to sim/tests/scenarios/commands.rs";
-    Err(format!("README names what no test runs: {}\n  {remedy}", missing.join(", ")).into())
+    Err(format!("the manual names what no test runs: {}\n  {remedy}", missing.join(", ")).into())
 }
 
-/// What a line of README names. A flag belongs to the command that was named last in its line.
+/// What a line of the manual names. A flag belongs to the command that was named last in its line.
 fn named_in(line: &str) -> Vec<String> {
     let codes: Vec<&str> = match line.strip_prefix("$ ") {
         Some(typed) => vec![typed],

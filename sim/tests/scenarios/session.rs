@@ -1,6 +1,6 @@
 //! Command lines that are typed one after another, and what each of them has to answer.
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 use serde_json::Value;
 
 use super::workspace::{Said, Workspace};

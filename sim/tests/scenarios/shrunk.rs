@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use libtest_mimic::Failed;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
+use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::simulated::{output, root, simulator, succeeds, told};
+use super::simulated::{output, root, simulator, succeeds, target, told};
 
 /// An acknowledged write is lost when the power fails: that takes a write, a fault and a reader.
 const RUN: [&str; 6] = ["run", "planted/ack-before-durable", "--seed", "1", "--plant", "R2"];
@@ -17,7 +17,7 @@ const CHECKER: &str = "linearizability";
 
 /// Shrinks a run that fails, and takes away from the result whatever is left, one by one.
 pub(super) fn is_needed() -> Result<(), Failed> {
-    let folder = root().join("target/reports/shrunk-test");
+    let folder = target().join("reports/shrunk-test");
     let (failed, smallest, tried) =
         (folder.join("failed"), folder.join("smallest"), folder.join("tried"));
     breaks(Command::new(simulator()?).args(RUN).arg("--report-dir").arg(&failed))?;

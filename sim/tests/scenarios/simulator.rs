@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 
-use super::simulated::{cargo, output, root, simulator, succeeds, told};
+use super::simulated::{output, root, simulator, succeeds, told};
 
 /// Runs one seed of a scenario; a pass is the only verdict that is not a failure. A sweep of one
 /// seed, since that writes a report for a failure only.
@@ -36,7 +36,10 @@ pub(super) fn planted(bugs: &[&str]) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("planted").args(bugs))
 }
 
-/// The crates' own tests, compiled into the simulated world.
-pub(super) fn own_tests() -> Result<(), Failed> {
-    succeeds(cargo("test").args(["-p", "mettle-sim", "-p", "mettle-server", "--lib"]))
+/// The mark that `server/tests/it/planted.rs` must not find in `mettled` can be found here.
+pub(super) fn has_planted_bugs() -> Result<(), Failed> {
+    let binary = std::fs::read(simulator()?)?;
+    let has_mark =
+        String::from_utf8_lossy(&binary).contains("mettle: planted bugs are compiled in");
+    if has_mark { Ok(()) } else { Err("the simulator lacks PLANTED_MARK".into()) }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use libtest_mimic::Failed;
 use mettle_checker::history::{Limits, Request, read_file};
 use mettle_scenarios::Plan;
 use mettle_scenarios::tape::Step;
 use mettle_server::probe::NAMES;
+use mettle_testing::Failed;
 
-use super::simulated::{root, simulator, succeeds};
+use super::simulated::{root, simulator, succeeds, target};
 
 /// A run whose operations are drawn and the run of its report's plan have one event hash.
 pub(super) fn retold(scenario: &str, seed: u64) -> Result<(), Failed> {
@@ -65,7 +65,7 @@ const SLIGHTLY_NS: u64 = 100_000;
 /// Runs a scenario into a folder of its own.
 fn recorded(scenario: &str, seed: u64, purpose: &str) -> Result<PathBuf, Failed> {
     let name = format!("{}-{seed}", scenario.replace('/', "-"));
-    let folder = root().join("target/tapes").join(purpose).join(name);
+    let folder = target().join("tapes").join(purpose).join(name);
     let file = root().join("scenarios").join(scenario).with_extension("toml");
     let mut run = Command::new(simulator()?);
     run.arg("run").arg(file).args(["--seed", &seed.to_string(), "--report-dir"]).arg(&folder);

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::simulated::{output, root, simulator, told};
+use super::simulated::{output, root, simulator, target, told};
 
-/// Bugs whose story in `scenarios/planted/by-hand/` has one fault, and who finds the failure that this fault brings
+/// Bugs whose story in `scenarios/planted/reference/` has one fault, and who finds the failure that this fault brings
 /// about. Without the fault the run passes, and after it nothing is left to chance: its begin is the decisive instant.
 pub(super) const KNOWN: [(&str, &str); 11] = [
     ("R1", "linearizability"),
@@ -33,11 +33,11 @@ const NEAR_NS: u64 = 200_000_000;
 
 /// Asks about the story of a bug, with a decoy in it.
 pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> {
-    let folder = root().join("target/reports/why-test").join(bug);
+    let folder = target().join("reports/why-test").join(bug);
     std::fs::create_dir_all(&folder)?;
     let (story, report) = (folder.join("story.toml"), folder.join("report"));
-    let by_hand = root().join(format!("scenarios/planted/by-hand/{bug}.toml"));
-    std::fs::write(&story, std::fs::read_to_string(by_hand)? + DECOY)?;
+    let reference = root().join(format!("scenarios/planted/reference/{bug}.toml"));
+    std::fs::write(&story, std::fs::read_to_string(reference)? + DECOY)?;
     let mut run = Command::new(simulator()?);
     run.arg("run").arg(story).args(["--seed", "1", "--plant", bug, "--report-dir"]);
     breaks(run.arg(&report))?;
@@ -59,7 +59,7 @@ pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> 
 /// Runs a recorded plan with other futures: every event before the fork is as recorded, byte for byte.
 pub(super) fn the_past_stays() -> Result<(), Failed> {
     const FORK_NS: u64 = 2_500_000_000;
-    let folder = root().join("target/reports/fork-test");
+    let folder = target().join("reports/fork-test");
     let recorded = folder.join("recorded");
     let mut run = Command::new(simulator()?);
     run.args(["run", "smoke/kill-3", "--seed", "1", "--report-dir"]).arg(&recorded);

@@ -1,17 +1,11 @@
-//! A workspace for one trial: the simulator takes it for the root, and writes nowhere else.
-//!
-//! Commands such as `new`, `same` and `planted --starts` write below the working folder. So trials that run
-//! side by side need a working folder each.
+//! An empty working directory for one test, since commands write below the current directory.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 
-use super::simulated::{root, simulator, told};
-
-/// The scenarios that a workspace begins with. Each one is cheap.
-const SCENARIOS: [&str; 3] = ["smoke/basic-1", "smoke/basic-3", "planted/ack-before-durable"];
+use super::simulated::{simulator, target, told};
 
 /// A folder below `target/commands`. It stays when its trial fails.
 pub(super) struct Workspace(PathBuf);
@@ -27,15 +21,9 @@ pub(super) struct Said {
 impl Workspace {
     /// Makes the folder anew.
     pub(super) fn new(name: &str) -> Result<Workspace, Failed> {
-        let folder = root().join("target/commands").join(name.replace(' ', "-"));
+        let folder = target().join("commands").join(name.replace(' ', "-"));
         let _ = std::fs::remove_dir_all(&folder);
-        for scenario in SCENARIOS {
-            let file = format!("scenarios/{scenario}.toml");
-            let copy = folder.join(&file);
-            std::fs::create_dir_all(copy.parent().ok_or("a scenario lies in a folder")?)?;
-            std::fs::copy(root().join(file), copy)?;
-        }
-        std::fs::write(folder.join("Cargo.toml"), "[workspace]\n")?;
+        std::fs::create_dir_all(&folder)?;
         Ok(Workspace(folder))
     }
 
@@ -54,6 +42,13 @@ impl Workspace {
     /// The text of a file, if a command has written it.
     pub(super) fn read(&self, file: &str) -> Option<String> {
         std::fs::read_to_string(self.0.join(file)).ok()
+    }
+
+    /// Writes a file, and creates its directory.
+    pub(super) fn write(&self, file: &str, text: &str) -> Result<(), Failed> {
+        let path = self.0.join(file);
+        std::fs::create_dir_all(path.parent().ok_or("a file has a directory")?)?;
+        Ok(std::fs::write(path, text)?)
     }
 
     /// Removes the folder.

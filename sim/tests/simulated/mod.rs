@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
-use libtest_mimic::Failed;
+use mettle_testing::Failed;
 
 /// What makes a build simulated; the same words as the alias in `.cargo/config.toml`.
 const FLAGS: &str = "target.'cfg(all())'.rustflags=['--cfg','madsim','--cfg','planted']";
@@ -15,29 +15,33 @@ pub(crate) fn root() -> PathBuf {
     own.parent().expect("sim lies in the workspace").to_path_buf()
 }
 
-/// The simulator, built on first need.
+/// The target directory of the Cargo that built this test.
+pub(crate) fn target() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("tmp is in the target directory").into()
+}
+
+/// The simulator, built on first use. `METTLE_SIM_PROFILE=sim-lto` selects the build for sweeps.
 pub(crate) fn simulator() -> Result<PathBuf, Failed> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+    let profile = std::env::var("METTLE_SIM_PROFILE").unwrap_or_else(|_| "sim".to_owned());
     let built = BUILT.get_or_init(|| {
-        succeeds(cargo("build").args(["-p", "mettle-sim", "--bin", "mettle-sim"]))
-            .map_err(|failed| failed.message().unwrap_or("the build failed").to_string())?;
-        Ok(root().join("target/sim/sim/mettle-sim"))
+        built(&profile).map_err(|failed| failed.message().unwrap_or("the build failed").to_owned())
     });
     built.clone().map_err(Failed::from)
 }
 
-/// cargo for the simulated world, free of what the cargo that runs this test left in the
-/// environment: its RUSTFLAGS would win, its CARGO_* variables would rebuild everything.
-pub(crate) fn cargo(verb: &str) -> Command {
+/// Builds the simulator with a profile. Cargo's progress goes to the terminal, since a first build takes minutes.
+pub(crate) fn built(profile: &str) -> Result<PathBuf, Failed> {
+    let mut build = cargo("build", profile);
+    succeeds(build.args(["-p", "mettle-sim"]).stderr(Stdio::inherit()))?;
+    Ok(target().join(profile).join("mettle-sim"))
+}
+
+/// Cargo for the simulated build. It inherits the caller's settings, except flags that would replace the cfgs.
+pub(crate) fn cargo(verb: &str, profile: &str) -> Command {
     let mut command = Command::new("cargo");
-    command.args([verb, "--profile", "sim", "--config", FLAGS, "--target-dir"]);
-    command.arg(root().join("target/sim"));
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text == "RUSTFLAGS" || (text.starts_with("CARGO_") && text != "CARGO_HOME") {
-            command.env_remove(&name);
-        }
-    }
+    command.args([verb, "--profile", profile, "--config", FLAGS, "--target-dir"]).arg(target());
+    command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
     command
 }
 

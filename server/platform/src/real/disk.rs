@@ -280,7 +280,14 @@ impl File for RealFile {
         })
     }
 
+    #[cfg(target_os = "linux")]
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {
         self.on(|file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?))
+    }
+
+    /// Only Linux can drop a file from the page cache, so a read-back may see cached bytes here.
+    #[cfg(not(target_os = "linux"))]
+    fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {
+        self.on(|_| Ok(()))
     }
 }

@@ -74,6 +74,7 @@ impl StateFile for RealStateFile {
         preadv2(&self.file, into, offset, ReadWriteFlags::NOWAIT) == Ok(len)
     }
 
+    #[cfg(target_os = "linux")]
     fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
         use rustix::fs::{Advice, fadvise};
         // No length would mean the rest of the file.

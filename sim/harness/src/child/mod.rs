@@ -133,6 +133,9 @@ fn live(
     trace: Trace,
     watchdog: &Watchdog,
 ) -> Result<Answer, HarnessError> {
+    if cfg!(all(madsim, not(planted))) && !plan.plants.is_empty() {
+        return Err(HarnessError::NotPlanted);
+    }
     if let Some(tape) = &plan.tape {
         crate::traffic::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }

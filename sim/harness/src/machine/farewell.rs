@@ -11,6 +11,7 @@ use std::time::Duration;
 use signal_hook::consts::SIGTERM;
 
 use super::members::Cluster;
+use super::process::signal_when_parent_ends;
 
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -18,15 +19,11 @@ const LOOK: Duration = Duration::from_millis(50);
 const TERMINATED: i32 = 143;
 
 /// From now on SIGTERM, or the end of the parent, ends the members and this process.
-#[allow(unsafe_code, reason = "std has no way to ask the kernel for it")]
 #[allow(clippy::disallowed_methods, reason = "it has to act whatever the run does")]
 pub(super) fn prepare(cluster: Cluster, data: PathBuf) -> io::Result<()> {
     let asked = Arc::new(AtomicBool::new(false));
     signal_hook::flag::register(SIGTERM, asked.clone())?;
-    // SAFETY: no memory is touched.
-    if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
+    signal_when_parent_ends(SIGTERM)?;
     std::thread::spawn(move || {
         while !asked.load(Ordering::Relaxed) {
             std::thread::sleep(LOOK);

@@ -80,13 +80,26 @@ pub(super) fn die_with_parent(command: &mut Command) {
     // SAFETY: both calls are safe between fork and exec, and nothing is allocated.
     unsafe {
         command.pre_exec(move || {
-            if libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) != 0 {
-                return Err(io::Error::last_os_error());
-            }
+            signal_when_parent_ends(libc::SIGKILL)?;
             // It may have ended before the kernel was asked.
             if libc::getppid() as u32 == parent { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
         });
     }
+}
+
+/// Has the kernel send a signal to this process when its parent ends.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code, reason = "std has no way to ask the kernel for it")]
+pub(super) fn signal_when_parent_ends(signal: libc::c_int) -> io::Result<()> {
+    // SAFETY: no memory is touched.
+    let failed = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) } != 0;
+    if failed { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Members could outlive their run, and the proxy could not identify them without `/proc`.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn signal_when_parent_ends(_: libc::c_int) -> io::Result<()> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "runs of real processes need Linux"))
 }
 
 /// Sends a signal to a process of ours that was not waited for yet.

@@ -135,6 +135,7 @@ fn race() -> u64 {
 }
 
 /// The kernel's clock, asked without the library function that the runtime replaces.
+#[cfg(target_os = "linux")]
 #[allow(unsafe_code, reason = "every safe way to the clock is simulated")]
 fn real_clock_ns() -> u64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -143,6 +144,11 @@ fn real_clock_ns() -> u64 {
         unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_REALTIME, &raw mut time) };
     assert_eq!(failed, 0, "the kernel has a clock");
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
+}
+
+#[cfg(not(target_os = "linux"))]
+fn real_clock_ns() -> u64 {
+    panic!("the sabotage `leak: real clock` needs Linux")
 }
 
 /// Counts how often it was shown. Only a log that somebody reads shows it.

@@ -118,6 +118,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow: `cargo ci all` runs it"]
         fn values_are_within_their_lengths_and_told_apart(
             seed: u64, least in 0u64..3000, more in 0u64..3000, binary in 0u64..=1000,
         ) {

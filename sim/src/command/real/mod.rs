@@ -1,9 +1,8 @@
 //! `real`: a scenario on real processes of mettled or etcd, with the same clients, faults and judge.
 //!
-//! The simulated build cannot talk to a real socket. So the command builds this program a second time,
-//! plainly, and each run is a child process of that build.
+//! The simulated build cannot open a real socket, so each run is a child process of `mettle-real`.
 
-mod build;
+mod programs;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -24,13 +23,13 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::machine::can_do;
 use crate::parent::{self, Cost, RunEnd, RunJob};
 use crate::planner;
-use build::Programs;
+use programs::Programs;
 
 /// Runs a scenario on real processes, once or with several seeds.
 pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let (path, plans) = plans(args)?;
-    let programs = build::programs(args.server.as_deref(), console)?;
+    let programs = programs::programs(args.server.as_deref(), console)?;
     let first = plans.first().expect("there is a run at least");
     console.say(&format!(
         "sim=off {} on {} members of {}, seeds from {}",

@@ -1,7 +1,11 @@
-//! The programs of a run of real processes: a plain build of this one, and the server.
+//! The programs of a run of real processes: the server, and a harness that was built without `cfg(madsim)`.
+//!
+//! An installed simulator uses installed programs. Only under Cargo, in a checkout, are they built from the source.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use mettle_scenarios::invocation;
 
 use crate::console::Console;
 use crate::error::HarnessError;
@@ -9,53 +13,70 @@ use crate::error::HarnessError;
 /// What is started for a run.
 #[derive(Clone, Debug)]
 pub(super) struct Programs {
-    /// Runs the clients and the judge; this very program when absent.
+    /// Runs the clients and the checker; this program itself when absent.
     pub(super) runner: Option<PathBuf>,
     /// The server, absolute.
     pub(super) server: PathBuf,
 }
 
-/// Where plain builds go, from the workspace root.
-const FOLDER: &str = "target";
-
-/// Finds the programs; those of this source are built first.
-pub(super) fn programs(server: Option<&Path>, console: Console) -> Result<Programs, HarnessError> {
-    let built = Path::new(FOLDER).join("release");
-    let mut wanted = Vec::new();
-    if cfg!(madsim) {
-        wanted.extend(["-p", "mettle-sim", "--bin", "mettle-sim"]);
-    }
-    if server.is_none() {
-        wanted.extend(["-p", "mettle-server", "--bin", "mettled"]);
-    }
-    if !wanted.is_empty() {
-        build(&wanted, console)?;
-    }
-    let server = server.map_or_else(|| built.join("mettled"), Path::to_owned);
-    let wrong = |cause| HarnessError::NoServer { path: server.clone(), cause };
-    let server = server.canonicalize().map_err(wrong)?;
-    let runner = cfg!(madsim).then(|| built.join("mettle-sim"));
-    Ok(Programs { runner, server })
+/// A program of this project.
+struct Ours {
+    program: &'static str,
+    package: &'static str,
+    /// What a user can do instead of installing it.
+    or: &'static str,
 }
 
-/// Builds programs of this workspace for the real world.
-fn build(wanted: &[&str], console: Console) -> Result<(), HarnessError> {
+const RUNNER: Ours = Ours { program: "mettle-real", package: "mettle-real", or: "" };
+const SERVER: Ours =
+    Ours { program: "mettled", package: "mettle-server", or: ", or name a server with --server" };
+
+/// Finds the programs. `server` is what `--server` says.
+pub(super) fn programs(server: Option<&Path>, console: Console) -> Result<Programs, HarnessError> {
+    let named = server.map(named_server).transpose()?;
+    let find =
+        |ours: &Ours| if invocation::is_cargo() { built(ours, console) } else { installed(ours) };
+    let runner = cfg!(madsim).then(|| find(&RUNNER)).transpose()?;
+    Ok(Programs { runner, server: named.map_or_else(|| find(&SERVER), Ok)? })
+}
+
+/// A path, or a bare name on `PATH`.
+fn named_server(server: &Path) -> Result<PathBuf, HarnessError> {
+    let is_bare = server.components().count() == 1 && !server.exists();
+    let found = if is_bare { on_path(server) } else { None };
+    let path = found.as_deref().unwrap_or(server).canonicalize();
+    path.map_err(|cause| HarnessError::NoServer { path: server.to_owned(), cause })
+}
+
+fn on_path(name: &Path) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    let file = std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.is_file())?;
+    std::path::absolute(file).ok()
+}
+
+fn own_path() -> Result<PathBuf, HarnessError> {
+    std::env::current_exe().map_err(|cause| HarnessError::NoProgram { cause })
+}
+
+fn installed(&Ours { program, package, or }: &Ours) -> Result<PathBuf, HarnessError> {
+    let beside = Some(own_path()?.with_file_name(program)).filter(|path| path.is_file());
+    let found = beside.or_else(|| on_path(Path::new(program)));
+    found.ok_or(HarnessError::NotInstalled { program, package, or })
+}
+
+/// Builds a program in the target directory that holds this one, as `TARGET/PROFILE/mettle-sim`.
+fn built(&Ours { program, package, .. }: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
+    let own = own_path()?;
+    let target = own.ancestors().nth(2).unwrap_or(Path::new("target"));
+    // Both packages are selected each time, so that both builds have the same features and share their libraries.
+    let args = ["build", "--release", "-p", RUNNER.package, "-p", SERVER.package, "--bin", program];
     let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--release", "--quiet", "--target-dir", FOLDER]).args(wanted);
-    // What the cargo that runs this program left here would have everything built anew.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_") && text != "CARGO_HOME" {
-            cargo.env_remove(&name);
-        }
-    }
-    console.say("building for the real world");
-    let status = cargo.stdin(Stdio::null()).stdout(Stdio::null()).status();
-    let cause = match status {
-        Ok(status) if status.success() => return Ok(()),
+    cargo.args(args).arg("--quiet").arg("--target-dir").arg(target);
+    console.say(&format!("building {package} for real processes"));
+    let cause = match cargo.stdin(Stdio::null()).stdout(Stdio::null()).status() {
+        Ok(status) if status.success() => return Ok(target.join("release").join(program)),
         Ok(status) => status.to_string(),
         Err(cause) => cause.to_string(),
     };
-    let command = format!("cargo build --release {}", wanted.join(" "));
-    Err(HarnessError::NotBuilt { cause, command })
+    Err(HarnessError::NotBuilt { cause, command: format!("cargo {}", args.join(" ")) })
 }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use mettle_reports::verdict::Bucket;
 use serde::{Deserialize, Serialize};
 
-use super::super::sweep::hash_of;
+use super::super::sweep::hash_of_build;
 use super::found::Found;
 use crate::error::HarnessError;
 
@@ -57,7 +57,7 @@ impl Journal {
         bucket: &Bucket,
     ) -> Result<Journal, HarnessError> {
         let path = folder.join(FILE);
-        let build = hash_of(Path::new("/proc/self/exe"))?;
+        let build = hash_of_build()?;
         let head = Head { build, plan: plan.to_owned(), bucket: bucket.clone() };
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let tried = read(&text, &head);

@@ -37,6 +37,7 @@ use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 
 use super::report_folder::{folder_of, report_folder};
+use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
@@ -51,7 +52,7 @@ pub(super) use runs::STEPS;
 use runs::{Bounds, Runs};
 use search::Search;
 
-/// Where results go, from the workspace root.
+/// Where results go, below the current directory.
 const FOLDER: &str = "target/shrunk";
 
 /// How long a search may take that a sweep or a hunt begins. A failure is to be shown small within two minutes.
@@ -137,7 +138,8 @@ fn smallest(
 /// The plan of a report folder, or of a file, for members that have these probes.
 pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
     let file = if path.is_dir() { path.join("plan.json") } else { path.to_owned() };
-    let text = std::fs::read_to_string(&file)
+    let text = catalog()
+        .read(&file)
         .map_err(|cause| HarnessError::NoReport { path: file.clone(), cause })?;
     Ok(Plan::parse(&file.display().to_string(), &text, probes)?)
 }

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::hash::Hasher as _;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
+pub(in super::super) use mettle_harness::digest::hash;
 use mettle_scenarios::planted::Plant;
 use serde::{Deserialize, Serialize};
-use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
+use super::super::shipped::catalog;
 use super::bounds::Stopped;
 use super::ended::Ended;
 use crate::args::SweepArgs;
@@ -53,7 +53,7 @@ impl Head {
         seeds: &std::ops::Range<u64>,
         args: &SweepArgs,
     ) -> Result<Head, HarnessError> {
-        let build = hash_of(Path::new("/proc/self/exe"))?;
+        let build = hash_of_build()?;
         let (from, to) = (seeds.start, seeds.end);
         let (shard, same_permille, plants) = (args.shard, args.same.permille(), args.plant.clone());
         Ok(Head { version: VERSION, build, scenarios, from, to, shard, same_permille, plants })
@@ -80,16 +80,14 @@ struct End {
 
 /// The hash over a file's bytes, 32 hex digits.
 pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
-    let bytes =
-        std::fs::read(path).map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?;
-    Ok(hash(&bytes))
+    let text = catalog().read(path);
+    Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
 }
 
-/// The hash over bytes, 32 hex digits.
-pub(in super::super) fn hash(bytes: &[u8]) -> String {
-    let mut hasher = SipHasher13::new();
-    hasher.write(bytes);
-    format!("{:032x}", hasher.finish128().as_u128())
+/// The hash over this program's file.
+pub(in super::super) fn hash_of_build() -> Result<String, HarnessError> {
+    let bytes = std::fs::read(crate::parent::myself()?);
+    Ok(hash(&bytes.map_err(|cause| HarnessError::NoProgram { cause })?))
 }
 
 /// What a file holds.

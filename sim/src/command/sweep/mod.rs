@@ -35,7 +35,7 @@ use crate::share::Shard;
 use bounds::{Bounds, Stopped};
 use ended::Ended;
 use kept::{Head, Keeper};
-pub(super) use kept::{hash, hash_of};
+pub(super) use kept::{hash, hash_of, hash_of_build};
 pub(crate) use merge::merge;
 use shrunk::{Done, Waiting, Work};
 use tally::Tally;

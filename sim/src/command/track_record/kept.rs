@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use mettle_scenarios::planted::Bug;
 use serde::{Deserialize, Serialize};
 
-use super::super::sweep::{count, hash, hash_of};
+use super::super::sweep::{count, hash, hash_of, hash_of_build};
 use crate::error::HarnessError;
 
 /// Where the files are, from the workspace root: one for each scenario.
@@ -109,7 +109,7 @@ pub(super) struct Keeper {
 impl Keeper {
     /// Opens the file of a scenario, or begins one.
     pub(super) fn open(scenario: &Path, name: &str) -> Result<Keeper, HarnessError> {
-        let program = hash_of(Path::new("/proc/self/exe"))?;
+        let program = hash_of_build()?;
         let build = hash(format!("{program} {}", hash_of(scenario)?).as_bytes());
         let path = Path::new(FOLDER).join(name.replace('/', "-") + ".json");
         Keeper::read(path, build, name)

@@ -10,13 +10,13 @@
 //! | `start` | the runs of one start, in order |
 //! | `small` | the smallest run that catches a bug |
 //! | `figures` | median and 95th percentile |
-//! | `page`, `by_hand`, `etcd` | `scenarios/planted/TRACK_RECORD.md` |
+//! | `page`, `reference`, `etcd` | `scenarios/planted/TRACK_RECORD.md` |
 
-mod by_hand;
 mod etcd;
 mod figures;
 mod kept;
 mod page;
+mod reference;
 mod small;
 mod start;
 

@@ -7,10 +7,10 @@ use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
 
-use super::by_hand::beside_a_person;
 use super::etcd::{SHIPPED, SOURCE};
 use super::figures::{Figures, Runs, or_dash};
 use super::kept::{Keeper, Measured};
+use super::reference::beside_references;
 use crate::error::HarnessError;
 
 /// The page, from the workspace root.
@@ -45,7 +45,7 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
         Bug::all().filter(|bug| !bug.is_regression()).map(row).collect::<Vec<_>>().join("\n");
     format!(
         "# How soon planted bugs are caught\n\n\
-         Each [planted bug](../PLANTED.md) is awake in runs of `scenarios/swarm/everything.toml`, one seed \
+         Each [planted bug](../PLANTED.md) in the table, which lacks some, is enabled in runs of `scenarios/swarm/everything.toml`, one seed \
          after another, until a checker finds something.\n\
          A catch counts only if the server without the bug passes the same seed.\n\
          A start is a first seed; after 500 runs without a catch it ends as `>500`, and a start that was \
@@ -56,7 +56,7 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
          `cargo sim planted --starts {ENOUGH} --shrink --record` writes this page, and goes on when it was \
          stopped.\n\n\
          {HEAD}\n|---|---|--:|--:|--:|--:|---|---|--:|\n{rows}\n\n{}\n{}",
-        beside_a_person(),
+        beside_references(),
         beside_etcd()
     )
 }

@@ -1,26 +1,27 @@
-//! What a person needs to catch a bug: the stories of `scenarios/planted/by-hand/`, beside what `shrink` leaves.
+//! Compares the sizes of saved plans with the model-written scenarios in `scenarios/planted/reference/`.
 
 use std::fmt::Write as _;
 
 use mettle_scenarios::planted::Bug;
 
-use super::super::chosen::one_scenario;
+use super::super::chosen::load;
 use super::super::kept_plans::{Size, kept};
 use crate::planner;
 
 /// The part of the page. It is made from the files alone, so it needs no measurement.
-pub(super) fn beside_a_person() -> String {
-    let mut text = "## Beside a person\n\n\
-         [These stories](by-hand) were written from the sites of their bugs, each as small as its author could make it. \
-         They are younger than `shrink`.\n\
-         Beside each stands the kept plan, which `shrink` made. A size is faults + operations.\n\n\
-         | bug | by hand | shrunk |\n|---|--:|--:|\n"
+pub(super) fn beside_references() -> String {
+    let mut text = "## Beside reference scenarios\n\n\
+         The [reference scenarios](reference) are model-written: each was written from the code of its bug, to be as \
+         small as possible.\n\
+         Beside each is the bug's saved plan, which `shrink` produced. A size is faults + operations.\n\n\
+         | bug | reference | shrunk |\n|---|--:|--:|\n"
         .to_owned();
     for bug in Bug::all() {
-        let Ok((_, story)) = one_scenario(&format!("planted/by-hand/{bug}")) else { continue };
+        let path = format!("scenarios/planted/reference/{bug}.toml");
+        let Ok(story) = load(path.as_ref()) else { continue };
         let Ok(shrunk) = kept(bug) else { continue };
-        let (by_hand, shrunk) = (Size::of(&planner::plan(&story, 1, &[])), Size::of(&shrunk));
-        let _ = writeln!(text, "| {bug} | {by_hand} | {shrunk} |");
+        let (reference, shrunk) = (Size::of(&planner::plan(&story, 1, &[])), Size::of(&shrunk));
+        let _ = writeln!(text, "| {bug} | {reference} | {shrunk} |");
     }
     text
 }

@@ -1,0 +1,29 @@
+//! `mettle-real`: the etcd harness built without `cfg(madsim)`, so that its members are real processes.
+
+use std::process::ExitCode;
+
+use clap::Parser;
+use mettle_harness::child::{ChildArgs, child};
+use mettle_harness::custom::Custom;
+use mettle_harness::error::EXIT_HARNESS;
+
+/// Drives real server processes. `mettle-sim real` starts it; there is no need to run it yourself.
+#[derive(Parser)]
+#[command(version)]
+enum Command {
+    /// Run the plan on standard input
+    Child(ChildArgs),
+}
+
+#[allow(clippy::print_stderr, reason = "the parent shows it")]
+fn main() -> ExitCode {
+    let Command::Child(args) = Command::parse();
+    if cfg!(madsim) {
+        eprintln!("error: mettle-real was built with cfg(madsim): install it without RUSTFLAGS");
+        return ExitCode::from(EXIT_HARNESS);
+    }
+    ExitCode::from(child(&args, &Custom::default()).unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        EXIT_HARNESS
+    }))
+}
