@@ -1,26 +1,23 @@
-//! Starts cargo, in either world, with an environment that cannot bend the result.
+//! Starts Cargo for the plain build or the simulated one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 /// What makes a build simulated; the same words as the alias in `.cargo/config.toml`.
 pub(crate) const SIMULATED_FLAGS: &str =
     "target.'cfg(all())'.rustflags=['--cfg','madsim','--cfg','planted']";
-const SIMULATED: [&str; 4] = ["--config", SIMULATED_FLAGS, "--target-dir", "target/sim"];
 
-const EXAMPLE: &str = "sim/examples/register";
+/// The target directory, in which this program is `PROFILE/mettle-ci`.
+pub(crate) fn target(root: &Path) -> PathBuf {
+    let own = std::env::current_exe().unwrap_or_default();
+    own.ancestors().nth(2).map_or_else(|| root.join("target"), Path::to_owned)
+}
 
-/// cargo, without the flags and settings that a cargo around us or a user left in the environment:
-/// an environment RUSTFLAGS silently wins over the simulated build's own.
+/// Cargo with the caller's settings, except flags that would replace the simulated build's cfgs.
 pub(crate) fn cargo(root: &Path) -> Command {
     let mut command = Command::new("cargo");
     command.current_dir(root).stdin(Stdio::null());
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text == "RUSTFLAGS" || (text.starts_with("CARGO_") && text != "CARGO_HOME") {
-            command.env_remove(&name);
-        }
-    }
+    command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
     command
 }
 
@@ -30,18 +27,23 @@ pub(crate) fn output(root: &Path, args: &[&str]) -> Option<Vec<u8>> {
     output.status.success().then_some(output.stdout)
 }
 
-/// rustfmt, then clippy in both worlds.
-pub(crate) fn lint(root: &Path) -> bool {
-    let clippy = ["clippy", "--workspace", "--all-targets"];
+/// Clippy on all targets, and on the simulated build of the crates that have `cfg(madsim)` code.
+pub(crate) fn clippy(root: &Path) -> bool {
+    let clippy = ["clippy", "--all-targets"];
     let deny = ["--", "-D", "warnings"];
-    run(root, "format", &["fmt", "--all", "--check"])
-        && run(root, "clippy, plain", &[&clippy[..], &deny].concat())
-        && run(
-            root,
-            "clippy, simulated",
-            &[&clippy[..], &["--profile", "sim"], &SIMULATED, &deny].concat(),
-        )
-        && fuzz_targets(root, "checker/fuzz/Cargo.toml")
+    let simulated = ["--profile", "sim", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
+    run(root, "clippy, plain", &[&clippy[..], &["--workspace"], &deny].concat())
+        && run(root, "clippy, simulated", &[&clippy[..], &simulated, &SIMULATED, &deny].concat())
+}
+
+/// The crates whose unit tests also run in the simulated build.
+const SIMULATED: [&str; 8] =
+    ["-p", "mettle-world", "-p", "mettle-harness", "-p", "mettle-sim", "-p", "mettle-server"];
+
+/// Unit tests in the simulated build.
+pub(crate) fn simulated_unit_tests(root: &Path) -> bool {
+    let test = ["test", "--lib", "--profile", "sim-test", "--config", SIMULATED_FLAGS];
+    run(root, "unit-sim", &[&test[..], &SIMULATED].concat())
 }
 
 /// Whether the fuzz targets of a workspace, which no other build sees, still fit. Nothing is linked,
@@ -50,13 +52,18 @@ pub(crate) fn lint(root: &Path) -> bool {
 pub(crate) fn fuzz_targets(root: &Path, manifest: &str) -> bool {
     let args = ["check", "--quiet", "--locked", "--bins", "--manifest-path", manifest];
     anstream::eprintln!("ci: fuzz targets");
-    let checked = cargo(root).args(args).env("CUSTOM_LIBFUZZER_PATH", "/libnone.a").status();
+    let mut check = cargo(root);
+    check.args(args).arg("--target-dir").arg(target(root));
+    let checked = check.env("CUSTOM_LIBFUZZER_PATH", "/libnone.a").status();
     said("fuzz targets", &args, checked)
 }
 
-/// The README's test command.
-pub(crate) fn test(root: &Path) -> bool {
-    run(root, "test", &["test"])
+/// Runs the slow tests that these arguments select, with the simulator's build for sweeps.
+pub(crate) fn slow_tests(root: &Path, targets: &[&str], filter: &[&str]) -> bool {
+    // Without `-p`, so that the features are those of `cargo test` and nothing is compiled again.
+    let args = [&["test", "--no-fail-fast"], targets, &["--", "--ignored"], filter].concat();
+    let status = cargo(root).args(&args).env("METTLE_SIM_PROFILE", "sim-lto").status();
+    said("slow tests", &args, status)
 }
 
 /// The long tests of the judge, optimised: all of them, or one. The tests say how far they are.
@@ -93,26 +100,13 @@ pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     run(root, "scale", &args)
 }
 
-/// The crate that uses the simulator as its user would: its own workspace, its own lock file, plain
-/// `cargo test`. It builds beside `cargo sim`, and so takes over what is compiled there.
+/// The crate that uses the simulator as a library, with a workspace and a lock file of its own.
 pub(crate) fn example(root: &Path) -> bool {
-    let target = root.join("target/sim");
-    let target = target.to_string_lossy();
-    let args = ["test", "--locked", "--profile", "sim", "--target-dir", &target];
-    run(&root.join(EXAMPLE), "example", &args)
-}
-
-/// Determinism of every shipped scenario.
-pub(crate) fn same(root: &Path) -> bool {
-    let folders = ["smoke", "traffic", "faults", "swarm", "planted", "regressions"];
-    let folders = folders.map(|name| format!("scenarios/{name}"));
-    let has_scenarios = |folder: &&String| {
-        let mut entries = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
-        entries.any(|entry| entry.path().extension().is_some_and(|ending| ending == "toml"))
-    };
-    let folders: Vec<&str> = folders.iter().filter(has_scenarios).map(String::as_str).collect();
-    let words = [&["sim", "same"][..], &folders, &["--seed", "1"]].concat();
-    !folders.is_empty() && run(root, "same", &words)
+    let target = target(root).join("example");
+    let test = ["test", "--locked", "--target-dir", &target.to_string_lossy()];
+    // Its few runs are short, so optimising would cost more than it saves.
+    let quick = ["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
+    run(&root.join("sim/examples/register"), "example", &[&test[..], &quick].concat())
 }
 
 #[allow(clippy::print_stderr, reason = "a command for people")]
@@ -122,7 +116,7 @@ pub(crate) fn run(root: &Path, what: &str, args: &[&str]) -> bool {
 }
 
 #[allow(clippy::print_stderr, reason = "a command for people")]
-fn said(what: &str, args: &[&str], status: std::io::Result<ExitStatus>) -> bool {
+pub(crate) fn said(what: &str, args: &[&str], status: std::io::Result<ExitStatus>) -> bool {
     let ok = status.is_ok_and(|status| status.success());
     if !ok {
         anstream::eprintln!("ci: {what} FAILED: cargo {}", args.join(" "));

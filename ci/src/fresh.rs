@@ -39,7 +39,7 @@ struct Failure {
 /// Sweeps so many fresh seeds; answers whether the sweep passed.
 pub(crate) fn sweep(root: &Path, seeds: u64) -> bool {
     let (base, range) = (base(), format!("0..{seeds}"));
-    let mut args = vec!["sim", "sweep", "scenarios/swarm", "--fresh", "--seed-base", &base];
+    let mut args = vec!["sim-lto", "sweep", "scenarios/swarm", "--fresh", "--seed-base", &base];
     args.extend(["--seeds", &range, "--same", "10%"]);
     let command = format!("cargo {}", args.join(" "));
     eprintln!("ci: fresh seeds: {command}");

@@ -1,13 +1,17 @@
 //! `cargo ci <verb>`: every check of the project behind one command.
 
+mod all;
 mod cargo;
 mod clients;
 mod compare;
+mod determinism;
 mod fresh;
 mod fuzz;
+mod install;
 mod nightly;
-mod shared_builds;
+mod python;
 mod tidy;
+mod tools;
 mod tune;
 
 use std::path::PathBuf;
@@ -15,6 +19,8 @@ use std::process::ExitCode;
 
 use anstream::{eprintln, print, println};
 use clap::{Parser, Subcommand};
+
+use all::Part;
 
 /// Every check of the project.
 #[derive(Parser)]
@@ -26,13 +32,14 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Rules that no compiler knows: sizes, door signs, rooms and floors, dependency edges, words, planted code
+    /// Rules that no standard tool checks: file sizes, module layers, dependency edges, planted bugs
     Tidy,
-    /// Prints the floors of every crate as its imports have them, as ARCHITECTURE.md lists them
-    Floors,
+    /// Prints the module layers that the imports imply, in the form of ci/layers.toml
+    #[command(alias = "floors")]
+    Layers,
     /// Prints the 100 sentences in comments that lean on pronouns most, and how many each crate has
     Prose,
-    /// rustfmt and clippy, in the plain world and in the simulated one, and whether builds share their libraries
+    /// rustfmt, tidy, clippy for the plain and the simulated build, ruff and mypy
     Lint,
     /// Everything that `cargo test` runs
     Test,
@@ -70,19 +77,23 @@ enum Verb {
     Same,
     /// Builds the simulator for long sweeps, optimised for what it does: twice the build, a quarter less time a run
     Tune,
-    /// Tidy, lint, test, same, and the swarm with a few fresh seeds
-    All,
+    /// Every check, or the named parts
+    All {
+        /// All of them when absent
+        #[arg(value_name = "PART")]
+        parts: Vec<Part>,
+    },
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let root = workspace_root();
     let ok = match arguments.verb {
-        Verb::Tidy => run_tidy(&root),
-        Verb::Floors => print_floors(&root),
+        Verb::Tidy => tidy::run(&root),
+        Verb::Layers => print_layers(&root),
         Verb::Prose => print_prose(&root),
-        Verb::Lint => lint(&root),
-        Verb::Test => cargo::test(&root),
+        Verb::Lint => Part::Lint.run(&root),
+        Verb::Test => Part::Test.run(&root),
         Verb::Soak { item, seeds } => {
             cargo::soak(&root, item.as_deref(), seeds.as_deref())
                 && (item.is_some() || fresh::sweep(&root, fresh::MANY))
@@ -93,22 +104,11 @@ fn main() -> ExitCode {
         Verb::Clients { server } => clients::run(&root, &server),
         Verb::Fuzz(args) => fuzz::run(&root, &args),
         Verb::Example => cargo::example(&root),
-        Verb::Same => cargo::same(&root),
+        Verb::Same => determinism::same(&root),
         Verb::Tune => tune(&root),
-        Verb::All => {
-            run_tidy(&root)
-                && lint(&root)
-                && cargo::fuzz_targets(&root, "server/fuzz/Cargo.toml")
-                && cargo::test(&root)
-                && cargo::same(&root)
-                && fresh::sweep(&root, fresh::FEW)
-        }
+        Verb::All { parts } => all::run(&root, &parts),
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
-
-fn lint(root: &std::path::Path) -> bool {
-    cargo::lint(root) && shared_builds::share_features(root)
 }
 
 #[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
@@ -129,7 +129,7 @@ fn workspace_root() -> PathBuf {
 }
 
 #[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
-fn print_floors(root: &std::path::Path) -> bool {
+fn print_layers(root: &std::path::Path) -> bool {
     let (text, findings) = tidy::floors(root);
     print!("{text}");
     for finding in &findings {
@@ -161,20 +161,6 @@ fn print_prose(root: &std::path::Path) -> bool {
     true
 }
 
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
-fn run_tidy(root: &std::path::Path) -> bool {
-    let findings = tidy::all(root);
-    for finding in &findings {
-        eprintln!("{finding}");
-    }
-    if findings.is_empty() {
-        println!("tidy: nothing to say");
-    } else {
-        eprintln!("tidy: {} findings", findings.len());
-    }
-    findings.is_empty()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -197,20 +183,30 @@ mod tests {
         match word.trim_matches(['[', ']']) {
             "H" | "S" => "8",
             "I/N" => "1/2",
+            "PART…" => "lint",
             word => word,
         }
     }
 
     #[test]
     fn every_command_of_the_guides_can_be_typed() {
-        let guides = [include_str!("../../README.md"), include_str!("../nightly/README.md")];
-        let all: Vec<&str> = guides.into_iter().flat_map(str::lines).flat_map(commands).collect();
+        let guides = ["README.md", "docs/testing.md", "ci/nightly/README.md"]
+            .map(|guide| std::fs::read_to_string(workspace_root().join(guide)).unwrap());
+        let all: Vec<&str> = guides.iter().flat_map(|it| it.lines()).flat_map(commands).collect();
         assert!(all.len() >= 15 && all.contains(&"all"), "{all:?}");
         for command in all {
             let words = command.split_whitespace().map(typed);
             if let Err(error) = Arguments::try_parse_from(["ci"].into_iter().chain(words)) {
                 panic!("cargo ci {command}: {error}");
             }
+        }
+    }
+
+    #[test]
+    fn the_manual_lists_every_part() {
+        let manual = std::fs::read_to_string(workspace_root().join("docs/testing.md")).unwrap();
+        for part in <Part as clap::ValueEnum>::value_variants() {
+            assert!(manual.contains(&format!("\n| `{}` |", part.name())), "{part:?}");
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
     let profdata = profdata(root)?;
     let folder = root.join(FOLDER);
     let (counts, profile) = (folder.join("counts"), folder.join("profile"));
-    let counting = build(root, "sim", &format!("-Cprofile-generate={}", counts.display()))?;
+    let counting = build(root, "sim-lto", &format!("-Cprofile-generate={}", counts.display()))?;
     // What an older build counted does not fit this one.
     let _ = std::fs::remove_dir_all(&counts);
     for (scenario, seeds) in LESSONS {

@@ -25,7 +25,8 @@ pub(super) fn text(night: &Night) -> String {
         cases.push(("planted bugs", format!("{}: {}", canary.bug, canary.wrong), text, false));
     }
     let parts = night.plans.iter().map(|part| ("kept plans", part));
-    for (suite, part) in parts.chain([("processes", &night.processes)]) {
+    let slow_tier = night.slow_tier.iter().map(|part| ("cargo ci all", part));
+    for (suite, part) in parts.chain([("processes", &night.processes)]).chain(slow_tier) {
         let Part { name, outcome, note, repro } = part;
         let text = (*outcome == Outcome::Fail).then(|| format!("{note}\n{repro}"));
         cases.push((suite, name.clone(), text, *outcome == Outcome::Skipped));

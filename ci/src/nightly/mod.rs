@@ -36,6 +36,9 @@ use seeds::Shard;
 /// Where a night leaves what it found, from the workspace root.
 const FOLDER: &str = "target/nightly";
 
+/// A night of this many hours runs the slow tier of tests before its clock starts. In a fleet, the first shard does.
+const SLOW_TIER_HOURS: f64 = 2.0;
+
 /// The words of `cargo ci nightly`.
 #[derive(Args)]
 pub(crate) struct NightlyArgs {
@@ -92,7 +95,8 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
     };
     // The files of the night before must not pass for those of this night.
     files::write(&folder, &mut night)?;
-    night.error = parts(root, seeds, &mut night).err();
+    let is_first = night.shard.as_ref().is_none_or(|shard| shard.starts_with("1/"));
+    night.error = parts(root, seeds, is_first && args.hours >= SLOW_TIER_HOURS, &mut night).err();
     night.is_unfinished = false;
     let written = files::write(&folder, &mut night);
     screen::summary(&night);
@@ -100,13 +104,21 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
 }
 
 /// Builds the programs and makes the parts of a night, one after the other.
-fn parts(root: &Path, seeds: Range<u64>, night: &mut Night) -> Result<(), String> {
+fn parts(
+    root: &Path,
+    seeds: Range<u64>,
+    runs_slow_tier: bool,
+    night: &mut Night,
+) -> Result<(), String> {
     let (sweeper, with_processes) = steps::build(root, night.hours)?;
+    if runs_slow_tier {
+        night.slow_tier = steps::slow_tier(root);
+    }
     let clock = Clock::start(night.hours);
     screen::say(&night.title());
     night.plans = plans::run(root);
     night.processes = steps::processes(root, with_processes);
-    night.canaries = canaries::run(root, seeds.start, &clock)?;
+    night.canaries = canaries::run(root, seeds.start, &clock);
     night.seconds = clock.seconds();
     files::write(&root.join(FOLDER), night)?;
     let swept = sweep::sweep(root, &sweeper, seeds, &clock, night);

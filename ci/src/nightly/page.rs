@@ -175,7 +175,7 @@ fn canaries(night: &Night) -> String {
 
 fn parts(night: &Night) -> String {
     let passed = night.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
-    let failed = night.plans.iter().chain([&night.processes]);
+    let failed = night.plans.iter().chain([&night.processes]).chain(&night.slow_tier);
     let mut text = String::new();
     for Part { name, note, repro, .. } in failed.filter(|part| part.outcome == Outcome::Fail) {
         let (name, note, repro) = (escaped(name), escaped(note), escaped(repro));

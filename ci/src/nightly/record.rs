@@ -34,6 +34,8 @@ pub(super) struct Night {
     pub(super) canaries: Vec<Canary>,
     pub(super) plans: Vec<Part>,
     pub(super) processes: Part,
+    /// The parts of `cargo ci all`; empty in a short night.
+    pub(super) slow_tier: Vec<Part>,
 }
 
 /// All sweeps of the night together.
@@ -145,7 +147,7 @@ impl Night {
             || self.error.is_some()
             || (!self.is_unfinished && !self.sweep.gaps().is_empty())
             || self.canaries.iter().any(|canary| !canary.caught)
-            || self.plans.iter().any(failed)
+            || self.plans.iter().chain(&self.slow_tier).any(failed)
             || failed(&self.processes);
         match (is_red, self.is_unfinished) {
             (true, _) => "red",
@@ -196,7 +198,8 @@ mod tests {
     #[test]
     fn a_night_is_red_for_each_reason_alone() {
         assert!(good().is_green());
-        let mut nights = vec![good(); 11];
+        let mut nights = vec![good(); 12];
+        nights[11].slow_tier.push(Part { outcome: Outcome::Fail, ..Part::default() });
         nights[0].sweep.failed = 1;
         nights[1].sweep.pass = 0;
         nights[2].canaries.push(Canary::default());

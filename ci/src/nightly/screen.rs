@@ -74,7 +74,7 @@ fn text(night: &Night) -> String {
     lines.push(format!("  processes  {outcome}: {note}"));
     let missed = night.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
-    let failed = night.plans.iter().chain([&night.processes]);
+    let failed = night.plans.iter().chain([&night.processes]).chain(&night.slow_tier);
     let failed = failed.filter(|part| part.outcome == Outcome::Fail);
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
     let groups = night.groups.iter().map(|it| {

@@ -3,15 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use clap::ValueEnum as _;
 use serde::de::DeserializeOwned;
 
 use super::record::{Outcome, Part};
 use super::screen;
+use crate::all;
 use crate::cargo::cargo;
 use crate::tune::tune;
 
-const PROCESSES: [&str; 9] =
-    ["test", "-p", "mettle-server", "-p", "mettle-sim", "--test", "it", "--test", "real"];
+const PROCESSES: [&str; 5] = ["test", "--test", "it", "--test", "real"];
 
 /// A simulator that sweeps.
 pub(super) enum Sweeper {
@@ -59,10 +60,10 @@ impl Sweeper {
     }
 }
 
-/// The command of a second build, if that build pays in so many hours. `sim-lto` takes ten minutes to
-/// build, and a sixth less time a run.
+/// The command of a second build, if that build pays in so many hours. docs/simulator.md
+/// has the figures.
 fn optimised(hours: f64) -> Option<&'static str> {
-    (hours >= 2.0).then_some("sim-lto")
+    (hours >= 0.5).then_some("sim-lto")
 }
 
 fn builds(command: &mut Command) -> bool {
@@ -146,6 +147,17 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
     part
 }
 
+/// Every part of `cargo ci all` but the swarm, which the night sweeps itself.
+pub(super) fn slow_tier(root: &Path) -> Vec<Part> {
+    let run = |part: &all::Part| Part {
+        name: part.name(),
+        outcome: if part.run(root) { Outcome::Pass } else { Outcome::Fail },
+        note: String::new(),
+        repro: format!("cargo ci all {}", part.name()),
+    };
+    all::Part::value_variants().iter().filter(|part| **part != all::Part::Swarm).map(run).collect()
+}
+
 /// The tests that failed, and the sum.
 fn told(text: &str) -> String {
     let failed = text.lines().filter(|line| line.starts_with("test ") && line.ends_with("FAILED"));
@@ -166,10 +178,10 @@ mod tests {
     }
 
     #[test]
-    fn a_night_below_two_hours_builds_no_second_simulator() {
-        assert_eq!((optimised(1.9), optimised(2.0)), (None, Some("sim-lto")));
+    fn a_short_night_builds_no_second_simulator() {
+        assert_eq!((optimised(0.4), optimised(0.5)), (None, Some("sim-lto")));
         // No cargo can start in a folder that is not there.
-        let sweeper = Sweeper::build(Path::new("/no/such/folder"), 1.9);
+        let sweeper = Sweeper::build(Path::new("/no/such/folder"), 0.4);
         assert!(matches!(sweeper, Ok(Sweeper::Cargo("sim"))));
     }
 

@@ -1,6 +1,5 @@
 //! The sweep of a night: fresh seeds in chunks until the time is up, the first report of each group kept.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
@@ -56,8 +55,8 @@ pub(super) fn sweep(
     night: &mut Night,
 ) -> Result<(), String> {
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    let names =
-        faults(&std::fs::read_to_string(root.join("scenarios/FAULTS.md")).unwrap_or_default());
+    let kinds = mettle_scenarios::fault::FAMILIES.iter().flat_map(|family| family.kinds);
+    let names: Vec<String> = kinds.map(|kind| kind.word.to_owned()).collect();
     let began = clock.seconds();
     let (mut next, mut size, mut kept_bytes) = (seeds.start, cores, 0);
     while next < seeds.end && size > 0 {
@@ -171,21 +170,6 @@ fn size_of(folder: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
 }
 
-/// The names in the tables of `FAULTS.md`.
-fn faults(text: &str) -> Vec<String> {
-    let mut names = BTreeSet::new();
-    let mut is_table_of_faults = false;
-    for line in text.lines() {
-        is_table_of_faults =
-            line.starts_with("| fault |") || is_table_of_faults && line.starts_with('|');
-        let name = line.strip_prefix("| `").and_then(|line| line.split('`').next());
-        if let Some(name) = name.filter(|_| is_table_of_faults) {
-            names.insert(name.to_owned());
-        }
-    }
-    names.into_iter().collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -215,12 +199,5 @@ mod tests {
         assert_eq!((fail(1), fail(2)), (true, false));
         assert_eq!((bytes, night.groups[0].report.as_deref()), (4, Some("reports/x-1")));
         std::fs::remove_dir_all(root).unwrap();
-    }
-
-    #[test]
-    fn the_table_of_faults_is_read() {
-        let names = faults(include_str!("../../../scenarios/FAULTS.md"));
-        assert!(names.iter().any(|name| name == "partition") && names.len() > 30, "{names:?}");
-        assert!(!names.iter().any(|name| name == "target"));
     }
 }

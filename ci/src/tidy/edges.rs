@@ -9,7 +9,7 @@ use super::Finding;
 use crate::cargo;
 
 /// Our crates and which of ours each may use.
-const MAY_USE: [(&str, &[&str]); 11] = [
+const MAY_USE: [(&str, &[&str]); 14] = [
     ("mettle-api", &[]),
     ("mettle-platform", &[]),
     ("mettle-server", &["mettle-api", "mettle-platform"]),
@@ -19,9 +19,11 @@ const MAY_USE: [(&str, &[&str]); 11] = [
     ("mettle-check", &["mettle-checker", "mettle-page", "mettle-search"]),
     ("mettle-scenarios", &[]),
     ("mettle-reports", &["mettle-checker", "mettle-page", "mettle-scenarios"]),
+    ("mettle-world", &["mettle-platform", "mettle-scenarios"]),
     (
-        "mettle-sim",
+        "mettle-harness",
         &[
+            "mettle-world",
             "mettle-api",
             "mettle-platform",
             "mettle-server",
@@ -30,7 +32,18 @@ const MAY_USE: [(&str, &[&str]); 11] = [
             "mettle-reports",
         ],
     ),
-    ("mettle-ci", &[]),
+    ("mettle-real", &["mettle-harness"]),
+    (
+        "mettle-sim",
+        &[
+            "mettle-harness",
+            "mettle-server",
+            "mettle-checker",
+            "mettle-scenarios",
+            "mettle-reports",
+        ],
+    ),
+    ("mettle-ci", &["mettle-scenarios"]),
 ];
 
 /// Crates that may not know a runtime, a simulated one included.

@@ -12,6 +12,7 @@ mod words;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use anstream::{eprintln, println};
 pub(crate) use prose::Sentence;
 
 /// A broken rule: the place, the problem, and the remedy.
@@ -47,8 +48,23 @@ impl Source {
     }
 }
 
+/// Prints the findings of all rules. Returns whether there is none.
+#[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
+pub(crate) fn run(root: &Path) -> bool {
+    let findings = all(root);
+    for finding in &findings {
+        eprintln!("{finding}");
+    }
+    if findings.is_empty() {
+        println!("tidy: nothing to say");
+    } else {
+        eprintln!("tidy: {} findings", findings.len());
+    }
+    findings.is_empty()
+}
+
 /// All rules over the whole tree.
-pub(crate) fn all(root: &Path) -> Vec<Finding> {
+fn all(root: &Path) -> Vec<Finding> {
     let sources = sources(root);
     let mut findings = Vec::new();
     for source in &sources {
@@ -60,7 +76,7 @@ pub(crate) fn all(root: &Path) -> Vec<Finding> {
     findings.extend(words::names_in_architecture(root, &sources));
     findings.extend(rooms::check(root, &sources));
     findings.extend(edges::check(root));
-    findings.extend(planted::check(root));
+    findings.extend(planted::check(&sources));
     findings.extend(locks::check(root, &sources));
     findings
 }
@@ -77,30 +93,32 @@ pub(crate) fn hard_sentences(root: &Path, count: usize) -> Vec<Sentence> {
 
 /// Every Rust file of ours, sorted.
 fn sources(root: &Path) -> Vec<Source> {
-    let mut paths = Vec::new();
-    for folder in ["server", "sim", "checker", "scenarios", "reports", "ci"] {
-        walk(&root.join(folder), &mut paths);
-    }
-    paths.sort();
-    paths
-        .into_iter()
-        .filter_map(|path| {
-            let text = std::fs::read_to_string(&path).ok()?;
-            let path = path.strip_prefix(root).ok()?.to_string_lossy().into_owned();
-            Some(Source { path, text })
-        })
-        .collect()
+    let read = |path: PathBuf| {
+        let text = std::fs::read_to_string(root.join(&path)).ok()?;
+        Some(Source { path: path.to_string_lossy().into_owned(), text })
+    };
+    files(root, "rs").into_iter().filter_map(read).collect()
 }
 
-fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
-    let Ok(entries) = std::fs::read_dir(folder) else { return };
-    for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
-        if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
-                walk(&path, found);
+/// Every file of ours with this extension, sorted, relative to the root.
+pub(crate) fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let mut directories = vec![PathBuf::new()];
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
+            let path = directory.join(entry.file_name());
+            let is_output = path.ends_with("target") && !path.ends_with("src/target");
+            if !entry.path().is_dir() {
+                found.push(path);
+            } else if !is_output
+                && !path.ends_with(".git")
+                && !entry.path().join("CACHEDIR.TAG").exists()
+            {
+                directories.push(path);
             }
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
-            found.push(path);
         }
     }
+    found.retain(|path| path.extension().is_some_and(|it| it == extension));
+    found.sort();
+    found
 }

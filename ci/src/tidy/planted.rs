@@ -1,36 +1,46 @@
-//! Planted bugs live in simulated builds only: proved by the bytes of `mettled`.
+//! Every `planted!` in the server names a bug of `planted.toml`, and every bug there is planted.
 
-use std::path::Path;
+use std::collections::BTreeSet;
 
-use super::Finding;
-use crate::cargo;
+use mettle_scenarios::planted::Bug;
 
-/// Stands in every build that has planted bugs; see `mettle_server::probe::PLANTED_MARK`.
-const MARK: &[u8] = b"mettle: planted bugs are compiled in";
+use super::{Finding, Source};
 
-pub(super) fn check(root: &Path) -> Vec<Finding> {
+const TABLE: &str = "scenarios/src/planted.toml";
+
+pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
+    against(sources, &Bug::all().map(Bug::name).collect())
+}
+
+fn against(sources: &[Source], bugs: &BTreeSet<&str>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut find = |what: String| findings.push(Finding { place: "mettled".into(), what });
-    if cargo::output(root, &["build", "--quiet", "-p", "mettle-server", "--bin", "mettled"])
-        .is_none()
-    {
-        find("does not build".into());
-        return findings;
+    let mut unplanted = bugs.clone();
+    for source in sources.iter().filter(|source| source.path.starts_with("server/src/")) {
+        let sites = source.text.split("planted!(").skip(1).filter_map(|it| it.split(')').next());
+        for name in sites.flat_map(|names| names.split('"').skip(1).step_by(2)) {
+            unplanted.remove(name);
+            if !bugs.contains(name) {
+                let what = format!("planted!(\"{name}\") has no entry in {TABLE}");
+                findings.push(Finding { place: source.path.clone(), what });
+            }
+        }
     }
-    match std::fs::read(root.join("target/debug/mettled")) {
-        Ok(bytes) if has_mark(&bytes) => find("has planted bugs compiled in".into()),
-        Ok(_) => {}
-        Err(error) => find(format!("target/debug/mettled cannot be read: {error}")),
-    }
-    // The same look at the simulator, where it is built, proves that the mark can be seen.
-    if let Ok(bytes) = std::fs::read(root.join("target/sim/sim/mettle-sim"))
-        && !has_mark(&bytes)
-    {
-        find("the mark of planted bugs is not in the simulator either: this check is blind".into());
-    }
+    let missing =
+        |name| Finding { place: TABLE.into(), what: format!("{name} is planted nowhere") };
+    findings.extend(unplanted.into_iter().map(missing));
     findings
 }
 
-fn has_mark(bytes: &[u8]) -> bool {
-    bytes.windows(MARK.len()).any(|window| window == MARK)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sites_and_entries_must_match() {
+        let text = r#"if planted!("R1", "R3") {}"#.to_owned();
+        let sources = [Source { path: "server/src/a.rs".into(), text }];
+        let found = against(&sources, &["R1", "R2"].into());
+        let found: Vec<&str> = found.iter().map(|finding| &finding.what[..14]).collect();
+        assert_eq!(found, [r#"planted!("R3")"#, "R2 is planted "]);
+    }
 }

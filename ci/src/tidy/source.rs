@@ -1,9 +1,15 @@
-//! Rules for one source file: its size, its module doc, biased selects, no ignored tests.
+//! Rules for one source file: its size, its module doc, biased selects, no test that never runs.
 
 use super::{Finding, Source};
 
 /// Lines of a file without its tests. Aim at 100-250.
 const LINES_MAX: usize = 500;
+
+/// Marks a test for the slow tier.
+const SLOW: &str = "#[ignore = \"slow: `cargo ci all` runs it\"]";
+
+/// The test targets that use `mettle-testing` in place of libtest.
+const OWN_HARNESS: [&str; 3] = ["server/tests/", "checker/cli/tests/", "sim/tests/"];
 
 pub(super) fn check(source: &Source) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -21,9 +27,14 @@ pub(super) fn check(source: &Source) -> Vec<Finding> {
         find(lines, format!("split the file: {lines} lines without tests, limit {LINES_MAX}"));
     }
     for (at, line) in source.text.lines().enumerate() {
-        if line.trim_start().starts_with("#[ignore") {
-            let remedy = "make it an item of `cargo ci soak` (checker/tests/it/soak.rs)";
-            find(at + 1, format!("a test that nobody runs: {remedy}"));
+        let line = line.trim_start();
+        if line.starts_with("#[ignore") && line != SLOW {
+            find(at + 1, format!("only slow tests are ignored: write {SLOW}"));
+        }
+        let has_own_harness = OWN_HARNESS.iter().any(|target| source.path.starts_with(target));
+        if has_own_harness && (line.starts_with("#[tokio::test") || line.starts_with("#[ignore")) {
+            let remedy = "write #[test] above #[tokio::main], or #[test(slow)]";
+            find(at + 1, format!("mettle-testing does not see this attribute: {remedy}"));
         }
     }
     for (number, line) in unbiased_selects(&source.text) {
@@ -80,6 +91,11 @@ mod tests {
         assert!(places("a.rs", run).is_empty());
         let ignored = run.replace("#[test]", "#[test]\n#[ignore = \"long\"]");
         assert_eq!(places("a.rs", &ignored).len(), 1);
+        let slow = run.replace("#[test]", &format!("#[test]\n{SLOW}"));
+        assert!(places("a.rs", &slow).is_empty());
+        let dropped = run.replace("#[test]", "#[tokio::test]");
+        assert!(places("server/src/a.rs", &dropped).is_empty());
+        assert_eq!(places("server/tests/it/a.rs", &dropped).len(), 1);
     }
 
     #[test]

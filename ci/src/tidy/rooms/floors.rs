@@ -1,56 +1,39 @@
-//! The list of floors, as ARCHITECTURE.md has it: one block of text a crate, the top floor first.
+//! The layers of each crate, as `ci/layers.toml` lists them: highest first.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 
 use super::{Arrows, Finding, targets};
 
-/// What opens a list: three backticks and `floors`, then the crate's name.
-const FENCE: &str = "```floors ";
+/// The table, relative to the root.
+pub(super) const FILE: &str = "ci/layers.toml";
 
-/// The floors of one crate.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Floors {
-    /// The floor of each room.
-    pub(super) of: BTreeMap<String, Floor>,
-}
+/// The layers of each crate, by its directory. A layer is a list of modules.
+pub(super) type Table = BTreeMap<String, Vec<Vec<String>>>;
 
-/// Where a room stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Floor {
-    /// Counted from the ground, which is 1.
-    pub(super) height: usize,
-    /// The line of ARCHITECTURE.md that says so.
-    pub(super) line: usize,
-}
+/// The layer of each module of one crate. The lowest is 1.
+pub(super) type Floors = BTreeMap<String, usize>;
 
-/// The lists of a text, by crate. A room that stands twice is a finding.
+/// Reads the table. A syntax error and a module that is listed twice are findings.
 pub(super) fn listed(text: &str, findings: &mut Vec<Finding>) -> BTreeMap<String, Floors> {
+    let mut find = |what| findings.push(Finding { place: FILE.into(), what });
+    let table: Table = toml::from_str(text).unwrap_or_else(|error| {
+        find(error.to_string());
+        Table::new()
+    });
     let mut found = BTreeMap::new();
-    let mut lines = text.lines().enumerate();
-    while let Some((_, line)) = lines.next() {
-        let Some(name) = line.strip_prefix(FENCE) else { continue };
-        let rows: Vec<(usize, &str)> =
-            lines.by_ref().take_while(|(_, line)| !line.starts_with("```")).collect();
-        found.insert(name.trim().to_owned(), block(&rows, findings));
-    }
-    found
-}
-
-/// One block; its last row is the ground floor.
-fn block(rows: &[(usize, &str)], findings: &mut Vec<Finding>) -> Floors {
-    let mut floors = Floors::default();
-    for (height, (number, row)) in (1..).zip(rows.iter().rev()) {
-        let line = number + 1;
-        for room in row.split_whitespace() {
-            if floors.of.insert(room.to_owned(), Floor { height, line }).is_some() {
-                findings.push(Finding {
-                    place: format!("ARCHITECTURE.md:{line}"),
-                    what: format!("`{room}` stands on two floors: name it once"),
-                });
+    for (name, layers) in table {
+        let mut floors = Floors::new();
+        for (height, layer) in (1..).zip(layers.iter().rev()) {
+            for module in layer {
+                if floors.insert(module.clone(), height).is_some() {
+                    find(format!("`{module}` of {name} is in two layers: list it once"));
+                }
             }
         }
+        found.insert(name, floors);
     }
-    floors
+    found
 }
 
 /// The block of a crate whose rooms are in no circle: each room as low as its imports let it stand.
@@ -68,13 +51,12 @@ pub(super) fn block_of(name: &str, rooms: &BTreeSet<String>, arrows: &Arrows) ->
         }
     }
     let top = heights.values().copied().max().unwrap_or(0);
-    let mut text = format!("{FENCE}{name}\n");
+    let mut text = format!("{name:?} = [\n");
     for height in (1..=top).rev() {
         let row: Vec<&str> =
             heights.iter().filter(|(_, own)| **own == height).map(|(room, _)| *room).collect();
-        text.push_str(&row.join(" "));
-        text.push('\n');
+        let _ = writeln!(text, "  {row:?},");
     }
-    text.push_str("```\n");
+    text.push_str("]\n");
     text
 }

@@ -36,7 +36,11 @@ pub(super) fn of(
             return Some(first.clone());
         }
         let known = doors.get(first).or_else(|| layout.macros.get(first));
-        Some(known.cloned().unwrap_or_else(|| "lib".to_owned()))
+        match known {
+            // What `lib.rs` re-exports from another crate belongs to no module of this one.
+            Some(room) => rooms.contains(room.as_str()).then(|| room.clone()),
+            None => Some("lib".to_owned()),
+        }
     };
     let found = collector.paths.into_iter();
     Ok(found.filter_map(|(path, line)| Some(Import { room: room(&path)?, line })).collect())

@@ -1,7 +1,7 @@
 //! Rooms and floors: which room of a crate may import which.
 //!
-//! A *room* is a direct child of a crate's `src/`: a folder, or a file. A *floor* is a line of the list
-//! under `## Floors` in ARCHITECTURE.md. A room imports rooms of lower floors only. So the list
+//! A *room* is a direct child of a crate's `src/`: a folder, or a file. A *floor* is a layer of
+//! `ci/layers.toml`. A room imports rooms of lower floors only. So the list
 //! excludes every circle between rooms, and a reader can start at the ground.
 
 mod floors;
@@ -11,7 +11,7 @@ mod layout;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use floors::Floors;
+use floors::{FILE, Floors};
 
 use super::{Finding, Source};
 
@@ -21,9 +21,9 @@ type Place = (String, usize);
 /// The arrows of a crate: from a room to a room, with the first place that draws each.
 type Arrows = BTreeMap<(String, String), Place>;
 
-/// Checks the arrows of every crate against the floors that ARCHITECTURE.md lists.
+/// Checks the arrows of every crate against its listed layers.
 pub(super) fn check(root: &Path, sources: &[Source]) -> Vec<Finding> {
-    let text = std::fs::read_to_string(root.join("ARCHITECTURE.md")).unwrap_or_default();
+    let text = std::fs::read_to_string(root.join(FILE)).unwrap_or_default();
     let mut findings = Vec::new();
     let listed = floors::listed(&text, &mut findings);
     for layout in layout::crates(sources) {
@@ -41,9 +41,9 @@ pub(super) fn check(root: &Path, sources: &[Source]) -> Vec<Finding> {
             // A crate of one or two files has no floors to speak of.
             None if rooms.len() <= 2 => {}
             None => findings.push(Finding {
-                place: "ARCHITECTURE.md".into(),
+                place: FILE.into(),
                 what: format!(
-                    "`## Floors` does not list the rooms of {}: `cargo ci floors` prints them",
+                    "the modules of {} are not listed: `cargo ci layers` prints them",
                     layout.name
                 ),
             }),
@@ -52,7 +52,7 @@ pub(super) fn check(root: &Path, sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-/// The floors of every crate as its imports have them, in the words of ARCHITECTURE.md; circles and
+/// The floors of every crate as its imports have them, in the form of the table; circles and
 /// files that cannot be parsed are findings.
 pub(crate) fn print(sources: &[Source]) -> (String, Vec<Finding>) {
     let (mut text, mut findings) = (String::new(), Vec::new());
@@ -143,27 +143,24 @@ fn targets<'a>(room: &str, arrows: &'a Arrows) -> impl Iterator<Item = &'a str> 
 /// Arrows that do not lead down, rooms without a floor, and floors without a room.
 fn against(name: &str, floors: &Floors, rooms: &BTreeSet<String>, arrows: &Arrows) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for room in rooms.iter().filter(|room| !floors.of.contains_key(*room)) {
+    for room in rooms.iter().filter(|room| !floors.contains_key(*room)) {
         findings.push(Finding {
-            place: "ARCHITECTURE.md".into(),
-            what: format!("`## Floors` gives no floor to the room `{room}` of {name}"),
+            place: FILE.into(),
+            what: format!("the module `{room}` of {name} has no layer"),
         });
     }
-    for (room, floor) in floors.of.iter().filter(|(room, _)| !rooms.contains(*room)) {
-        findings.push(Finding {
-            place: format!("ARCHITECTURE.md:{}", floor.line),
-            what: format!("{name} has no room `{room}`"),
-        });
+    for room in floors.keys().filter(|room| !rooms.contains(*room)) {
+        findings
+            .push(Finding { place: FILE.into(), what: format!("{name} has no module `{room}`") });
     }
     for ((from, to), (path, line)) in arrows {
-        let (Some(above), Some(below)) = (floors.of.get(from), floors.of.get(to)) else { continue };
-        if below.height >= above.height {
+        let (Some(above), Some(below)) = (floors.get(from), floors.get(to)) else { continue };
+        if below >= above {
             findings.push(Finding {
                 place: format!("{path}:{line}"),
                 what: format!(
-                    "room `{from}` (floor {}) imports room `{to}` (floor {}): move what both \
-                     need to a lower floor",
-                    above.height, below.height
+                    "module `{from}` (layer {above}) imports `{to}` (layer {below}): move what \
+                     both need to a lower layer"
                 ),
             });
         }

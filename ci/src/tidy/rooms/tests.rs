@@ -13,7 +13,8 @@ fn sources(files: &[(&str, &str)]) -> Vec<Source> {
 fn found(floors: &str, files: &[(&str, &str)]) -> Vec<String> {
     let sources = sources(files);
     let mut findings = Vec::new();
-    let listed = floors::listed(&format!("```floors house\n{floors}```\n"), &mut findings);
+    let layers: Vec<Vec<&str>> = floors.lines().map(|line| line.split(' ').collect()).collect();
+    let listed = floors::listed(&format!("house = {layers:?}"), &mut findings);
     for layout in layout::crates(&sources) {
         let arrows = arrows(&layout).expect("the files can be parsed");
         let rooms = layout.rooms();
@@ -52,8 +53,8 @@ fn a_circle_between_rooms_is_found_with_what_ties_it() {
 #[test]
 fn an_arrow_up_and_an_arrow_along_a_floor_are_found() {
     let files = [("lib.rs", ""), ("a.rs", ""), ("b.rs", "fn f() { crate::a::go() }")];
-    let up = "house/src/b.rs:1: room `b` (floor 1) imports room `a` (floor 2): move what both \
-              need to a lower floor";
+    let up = "house/src/b.rs:1: module `b` (layer 1) imports `a` (layer 2): move what both \
+              need to a lower layer";
     assert_eq!(found("lib\na\nb\n", &files), [up]);
     assert_eq!(found("lib\na b\n", &files).len(), 1);
     assert!(found("lib\nb\na\n", &files).is_empty());
@@ -65,8 +66,8 @@ fn rooms_and_floors_must_match() {
     assert_eq!(
         found("lib\nb\n", &files),
         [
-            "ARCHITECTURE.md: `## Floors` gives no floor to the room `a` of house",
-            "ARCHITECTURE.md:3: house has no room `b`"
+            "ci/layers.toml: the module `a` of house has no layer",
+            "ci/layers.toml: house has no module `b`"
         ]
     );
     assert_eq!(found("lib a\na\n", &files).len(), 1);
@@ -93,7 +94,28 @@ fn floors_are_printed_as_they_are_read() {
     let files =
         [("lib.rs", "pub use b::B;"), ("a.rs", "use crate::b::B;"), ("b.rs", ""), ("c.rs", "")];
     let (text, findings) = print(&sources(&files));
-    assert_eq!(text, "```floors house\na lib\nb c\n```\n");
+    assert_eq!(text, "\"house\" = [\n  [\"a\", \"lib\"],\n  [\"b\", \"c\"],\n]\n");
     assert!(findings.is_empty());
     assert!(found("a lib\nb c\n", &files).is_empty());
+}
+
+#[test]
+fn a_module_of_another_crate_is_in_no_layer() {
+    let files = [("lib.rs", "mod a; pub use other::net;"), ("a.rs", "use crate::net::Link;")];
+    assert_eq!(found("a lib\n", &files), Vec::<String>::new());
+}
+
+#[test]
+fn the_page_of_layers_is_current() {
+    let table: floors::Table = toml::from_str(include_str!("../../../layers.toml")).unwrap();
+    let mut page = "# Module layers\n\n\
+        <!-- Generated from ci/layers.toml: UPDATE_EXPECT=1 cargo test -p mettle-ci -->\n\n\
+        Each line is a layer of a crate's top-level modules, highest first. A module imports only from lower layers,\n\
+        so there are no cycles. `cargo ci tidy` checks that.\n"
+        .to_owned();
+    for (name, layers) in table {
+        let lines: Vec<String> = layers.iter().map(|layer| layer.join(" ")).collect();
+        page += &["\n## ", &name, "\n\n```text\n", &lines.join("\n"), "\n```\n"].concat();
+    }
+    expect_test::expect_file!["../../../../docs/layers.md"].assert_eq(&page);
 }

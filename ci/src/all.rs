@@ -1,0 +1,108 @@
+//! `cargo ci all`: every check, in named parts.
+#![allow(clippy::print_stderr, reason = "a command for people")]
+
+use std::path::Path;
+
+use anstream::eprintln;
+use clap::ValueEnum;
+
+use crate::{cargo, determinism, fresh, install, python, tidy, tools};
+
+/// A part of `cargo ci all`. They run in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Part {
+    /// rustfmt, tidy, clippy, ruff and mypy
+    Lint,
+    /// `cargo test`
+    Test,
+    /// cargo-deny: bans, licences and sources
+    Deny,
+    /// The fuzz targets compile
+    FuzzTargets,
+    /// Slow unit tests, model checking, and the long tests of real processes
+    Slow,
+    /// The comparisons with etcd again, with etcd 3.5
+    Etcd,
+    /// Unit tests in the simulated build
+    UnitSim,
+    /// Every shipped scenario with all its seeds
+    Scenarios,
+    /// Every shipped scenario twice, in different surroundings
+    Same,
+    /// Equal event hashes with both build profiles
+    Profiles,
+    /// Planted bugs are caught by their saved plans and their scenarios
+    Planted,
+    /// Bugs planted in the simulator itself are noticed
+    Sabotages,
+    /// shrink, why and the renewal of plans
+    Search,
+    /// The crate that uses the simulator as a library
+    Example,
+    /// The programs install from git and from the packaged crates, and work in an empty directory
+    Install,
+    /// The swarm with fresh seeds
+    Swarm,
+}
+
+/// The test targets that start the simulator. Their slow tests have parts of their own.
+const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "somebody notices"];
+
+impl Part {
+    /// Its name on the command line.
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().expect("no part is hidden").get_name().to_owned()
+    }
+
+    /// Runs the part. Returns whether it passed.
+    pub(crate) fn run(self, root: &Path) -> bool {
+        let [scenarios, planted, search, _] = GROUPS;
+        let group = |name| cargo::slow_tests(root, &["--test", "scenarios"], &[name]);
+        match self {
+            Part::Lint => lint(root),
+            Part::Test => cargo::run(root, "test", &["test"]),
+            Part::Deny => tools::deny(root),
+            Part::FuzzTargets => ["checker/fuzz/Cargo.toml", "server/fuzz/Cargo.toml"]
+                .iter()
+                .all(|manifest| cargo::fuzz_targets(root, manifest)),
+            Part::Slow => cargo::slow_tests(
+                root,
+                &["--tests"],
+                GROUPS.map(|it| ["--skip", it]).as_flattened(),
+            ),
+            Part::Etcd => tools::with_etcd_3_5(root),
+            Part::UnitSim => cargo::simulated_unit_tests(root),
+            Part::Scenarios => group(scenarios),
+            Part::Same => determinism::same(root),
+            Part::Profiles => determinism::profiles(root),
+            Part::Planted => group(planted),
+            Part::Sabotages => cargo::slow_tests(root, &["--test", "sabotages"], &[]),
+            Part::Search => group(search),
+            Part::Example => cargo::example(root),
+            Part::Install => install::check(root),
+            Part::Swarm => fresh::sweep(root, fresh::FEW),
+        }
+    }
+}
+
+/// The quick checks come first, and a failure does not hide the findings of the others.
+fn lint(root: &Path) -> bool {
+    let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"]);
+    [format, tidy::run(root), python::lint(root), cargo::clippy(root)].iter().all(|passed| *passed)
+}
+
+/// Runs the parts, or all if none is named, and prints the time of each. A failure does not stop the others.
+#[allow(clippy::disallowed_methods, reason = "it reports real time")]
+pub(crate) fn run(root: &Path, named: &[Part]) -> bool {
+    let is_chosen = |part: &&Part| named.is_empty() || named.contains(part);
+    let mut results = Vec::new();
+    for part in Part::value_variants().iter().filter(is_chosen) {
+        eprintln!("ci: part {}", part.name());
+        let start = std::time::Instant::now();
+        results.push((part.name(), part.run(root), start.elapsed().as_secs()));
+    }
+    for (name, passed, seconds) in &results {
+        eprintln!("ci: {name:<12} {:<6} {seconds:>5} s", if *passed { "ok" } else { "FAILED" });
+    }
+    results.iter().all(|(_, passed, _)| *passed)
+}

@@ -1,0 +1,44 @@
+//! A seed is one run: in any surroundings, and with any build profile.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::cargo::{output, run, target};
+
+/// The directories of the scenarios that must pass.
+const SHIPPED: [&str; 5] = ["smoke", "traffic", "faults", "swarm", "planted"];
+
+/// Every shipped scenario twice, in processes that differ in all that must not matter.
+pub(crate) fn same(root: &Path) -> bool {
+    run(root, "same", &[&["sim-lto", "same"][..], &SHIPPED, &["--seed", "1"]].concat())
+}
+
+/// Every shipped scenario has the same event hash with `cargo sim` and `cargo sim-lto`.
+#[allow(clippy::print_stderr, reason = "a command for people")]
+pub(crate) fn profiles(root: &Path) -> bool {
+    let (Some(quick), Some(optimised)) = (hashes(root, "sim"), hashes(root, "sim-lto")) else {
+        anstream::eprintln!("ci: a sweep of the shipped scenarios failed");
+        return false;
+    };
+    let differing = quick.iter().filter(|(name, hash)| optimised.get(*name) != Some(hash));
+    let differing: Vec<&String> = differing.map(|(name, _)| name).collect();
+    anstream::eprintln!("ci: {} event hashes compared; different: {differing:?}", quick.len());
+    !quick.is_empty() && quick == optimised
+}
+
+/// The event hash of each scenario at seed 1, read from the checkpoint file of a sweep.
+fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
+    let file = target(root).join(format!("hashes-{alias}.ndjson"));
+    let _ = std::fs::remove_file(&file);
+    let options = ["--seeds", "1..2", "--keep", &file.to_string_lossy()];
+    output(root, &[&[alias, "sweep"][..], &SHIPPED, &options].concat())?;
+    let text = std::fs::read_to_string(&file).ok()?;
+    let entry = |line: &str| {
+        let run: Value = serde_json::from_str(line).ok()?;
+        let hash = run.pointer("/judged/verdict/trace_hash")?.as_str()?;
+        Some((run["scenario"].as_str()?.to_owned(), hash.to_owned()))
+    };
+    text.lines().skip(1).map(entry).collect()
+}

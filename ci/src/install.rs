@@ -1,0 +1,119 @@
+//! The programs install with README's lines, from git and from the packaged crates, and work in an empty directory.
+#![allow(clippy::print_stderr, reason = "a command for people")]
+
+mod trial;
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::cargo::{cargo, target};
+use crate::tools::succeeds;
+
+/// The `RUSTFLAGS` of the simulator's install line.
+const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted -C debug-assertions";
+
+/// Each package that has a program, with its `RUSTFLAGS`.
+const PACKAGES: [(&str, Option<&str>); 4] = [
+    ("mettle-server", None),
+    ("mettle-check", None),
+    ("mettle-real", None),
+    ("mettle-sim", Some(SIMULATOR_FLAGS)),
+];
+
+/// Installs the last commit from git, and the working tree from its packages.
+pub(crate) fn check(root: &Path) -> bool {
+    // Outside the checkout, so that neither Cargo nor the programs find its files or its configuration.
+    let scratch = std::env::temp_dir().join(format!("mettle-install-{}", std::process::id()));
+    match both(root, &scratch) {
+        Ok(()) => std::fs::remove_dir_all(scratch).is_ok(),
+        Err(error) => {
+            anstream::eprintln!("ci: install FAILED: {error}\nci: see {}", scratch.display());
+            false
+        }
+    }
+}
+
+fn both(root: &Path, scratch: &Path) -> Result<(), String> {
+    let (git, packaged) = (scratch.join("git"), scratch.join("packaged"));
+    let url = format!("file://{}", root.display());
+    install(root, &git, |package| ["--locked", "--git", &url, package].map(Into::into).into())?;
+    trial::run(&git)?;
+    let crates = unpack(root, &packaged)?;
+    install(root, &packaged, |package| {
+        let patch = packaged.join("patch.toml");
+        vec![
+            "--path".into(),
+            crates.join(directory(package)).into(),
+            "--config".into(),
+            patch.into(),
+        ]
+    })?;
+    trial::run(&packaged)
+}
+
+/// The directory of an unpacked crate.
+fn directory(package: &str) -> String {
+    format!("{package}-{}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Installs every program into `prefix/bin`. `source` gives the arguments that select a package.
+fn install(
+    root: &Path,
+    prefix: &Path,
+    source: impl Fn(&str) -> Vec<OsString>,
+) -> Result<(), String> {
+    std::fs::create_dir_all(prefix).map_err(|cause| cause.to_string())?;
+    for (package, flags) in PACKAGES {
+        anstream::eprintln!("ci: installing {package} into {}", prefix.display());
+        let mut install = cargo(prefix);
+        // Unoptimised and in one target directory, the eight builds take minutes instead of an hour.
+        install.args(["install", "--quiet", "--debug", "--config", "profile.dev.debug=false"]);
+        install.arg("--target-dir").arg(target(root).join("install")).arg("--root").arg(prefix);
+        install.env("CARGO_INCREMENTAL", "0").envs(flags.map(|flags| ("RUSTFLAGS", flags)));
+        run(install.args(source(package)))?;
+    }
+    Ok(())
+}
+
+/// Packages the workspace and unpacks it below `prefix`. `prefix/patch.toml` stands in for a registry that has the crates.
+fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
+    let (archives, crates) = (prefix.join("package"), prefix.join("crates"));
+    std::fs::create_dir_all(&crates).map_err(|cause| cause.to_string())?;
+    // Installing the crates verifies them.
+    let package = ["package", "--workspace", "--quiet", "--no-verify", "--allow-dirty"];
+    run(cargo(root).args(package).arg("--target-dir").arg(prefix))?;
+    let mut patch = "[patch.crates-io]\n".to_owned();
+    for archive in std::fs::read_dir(&archives).map_err(|cause| cause.to_string())?.flatten() {
+        let file = archive.file_name().to_string_lossy().into_owned();
+        let Some(name) = file.strip_suffix(&format!("{}.crate", directory(""))) else { continue };
+        run(Command::new("tar").arg("-xzf").arg(archive.path()).arg("-C").arg(&crates))?;
+        let unpacked = crates.join(directory(name));
+        if !unpacked.join("LICENSE").is_file() {
+            return Err(format!("{file} has no LICENSE"));
+        }
+        let _ = writeln!(patch, "{name} = {{ path = '{}' }}", unpacked.display());
+    }
+    std::fs::write(prefix.join("patch.toml"), patch).map_err(|cause| cause.to_string())?;
+    Ok(crates)
+}
+
+fn run(command: &mut Command) -> Result<(), String> {
+    succeeds(command).then_some(()).ok_or_else(|| "a command failed".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_readme_has_the_install_lines_that_are_tested() {
+        let readme = std::fs::read_to_string(crate::workspace_root().join("README.md")).unwrap();
+        for (package, flags) in PACKAGES {
+            let flags = flags.map_or_else(String::new, |flags| format!("RUSTFLAGS=\"{flags}\" "));
+            let line = format!("\n$ {flags}cargo install --locked --git $REPO {package}");
+            assert!(readme.contains(&line), "{line}");
+        }
+    }
+}
