@@ -22,6 +22,7 @@ spec:
           command: [sh, -ec]
           args:
             - |
+              apt-get update && apt-get install -y etcd-server etcd-client python3-pip
               git clone --depth 1 "$SOURCE" /mettle
               cd /mettle
               exec cargo ci nightly --hours 8

@@ -43,7 +43,7 @@ const SIMULATED: [&str; 8] =
 /// Unit tests in the simulated build.
 pub(crate) fn simulated_unit_tests(root: &Path) -> bool {
     let test = ["test", "--lib", "--profile", "sim-test", "--config", SIMULATED_FLAGS];
-    run(root, "unit-sim", &[&test[..], &SIMULATED].concat())
+    run(root, "unit-sim", &[&test[..], &SIMULATED, &["--", "--include-ignored"]].concat())
 }
 
 /// Whether the fuzz targets of a workspace, which no other build sees, still fit. Nothing is linked,

@@ -81,7 +81,7 @@ fn install(
 fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
     let (archives, crates) = (prefix.join("package"), prefix.join("crates"));
     std::fs::create_dir_all(&crates).map_err(|cause| cause.to_string())?;
-    // Installing the crates verifies them.
+    // Installing the crates below builds them, so Cargo need not.
     let package = ["package", "--workspace", "--quiet", "--no-verify", "--allow-dirty"];
     run(cargo(root).args(package).arg("--target-dir").arg(prefix))?;
     let mut patch = "[patch.crates-io]\n".to_owned();

@@ -75,7 +75,7 @@ enum Verb {
     Example,
     /// `cargo sim same` over the shipped scenarios
     Same,
-    /// Builds the simulator for long sweeps, optimised for what it does: twice the build, a quarter less time a run
+    /// Builds the simulator with profile-guided optimisation, for sweeps of many hours
     Tune,
     /// Every check, or the named parts
     All {

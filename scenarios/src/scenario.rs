@@ -23,7 +23,7 @@ use crate::time::Draw;
 
 pub use schema::schema;
 
-/// How many seeds a scenario fixes for `cargo test`.
+/// How many seeds a scenario fixes for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;
 
 /// One scenario file.
@@ -35,7 +35,7 @@ pub struct Scenario {
     pub title: String,
     /// Why it is worth running.
     pub why: String,
-    /// The seeds `cargo test` runs.
+    /// The seeds `cargo ci all scenarios` runs.
     pub seeds: Vec<u64>,
     /// Faults may damage a quorum of copies; then the members need only stop rather than lie.
     pub unrestricted: bool,

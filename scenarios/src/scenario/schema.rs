@@ -44,7 +44,7 @@ pub fn schema() -> String {
         "minItems": super::FIXED_SEEDS,
         "maxItems": super::FIXED_SEEDS,
         "uniqueItems": true,
-        "description": "The seeds that `cargo test` runs.",
+        "description": "The seeds with which the project's own tests run this scenario.",
     });
     let named = definitions().into_iter().chain(super::taped::definitions());
     let mut all: Map<String, Json> =

@@ -17,7 +17,7 @@ A test writes this page from the schema and the comments in the code
 
 `title`, `why` and `[cluster]` are needed. A *time* is `\"250ms\"` or `\"4s\"`; where a range is allowed, such as
 `\"5s..20s\"`, each seed draws from it. A *number* is `8`; where it may be open, `\"1..40\"` and `[1, 4, 16]` are drawn too.
-`seeds` are the three seeds of `cargo test`; `unrestricted = true` lets faults damage a quorum of copies.
+`seeds` are the three seeds of `cargo ci all scenarios`; `unrestricted = true` lets faults damage a quorum of copies.
 `[[operation]]` and `[[watch]]` say what clients do; [the guide](README.md#what-clients-do-step-by-step) lists their keys.
 ";
 

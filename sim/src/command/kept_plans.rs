@@ -12,14 +12,14 @@ use mettle_scenarios::{Plan, invocation};
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
-use super::hunt::{Reseeded, reseeded};
+use super::hunt::{Reseeded, caught, reseeded};
 use super::renew::renew;
 use super::save;
 use super::shrink::read;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent;
+use crate::parent::{self, RunJob};
 
 /// A plan is tried with this many seeds, its own first.
 const SEEDS: u64 = 64;
@@ -168,12 +168,17 @@ impl Row {
 fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
     let (saved, path) = (read(&row.plan, NAMES)?, row.plan.display());
     row.size = Size::of(&saved);
-    if saved.limits.redb != u64::from(row.bug.needs_redb()) {
-        return Ok(Some(format!("{path} does not run on the backend that planted.toml names")));
-    }
-    let Some(Reseeded { plan, checker, clean }) = reseeded(row.bug, &saved, 0..SEEDS, 1)? else {
-        row.seeds = SEEDS;
-        return Ok(Some(format!("{path} is stale: {SEEDS} seeds miss the bug")));
+    let has_its_backend = saved.limits.redb == u64::from(row.bug.needs_redb());
+    let found = if has_its_backend { reseeded(row.bug, &saved, 0..SEEDS, 1)? } else { None };
+    let Some(Reseeded { plan, checker, clean }) = found else {
+        row.seeds = if has_its_backend { SEEDS } else { 0 };
+        let failure = caught(parent::run(&RunJob::new(saved)).verdict?);
+        row.is_regressed = failure.is_some();
+        return Ok(Some(match failure {
+            Some(failure) => format!("the clean server does not pass {path}: {}", failure.reason),
+            None if has_its_backend => format!("{path} is stale: {SEEDS} seeds miss the bug"),
+            None => format!("{path} does not run on the backend that planted.toml names"),
+        }));
     };
     (row.seeds, row.checker) = (plan.seed.wrapping_sub(saved.seed) + 1, Some(checker));
     if clean.verdict != Status::Pass {

@@ -45,7 +45,8 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
         Bug::all().filter(|bug| !bug.is_regression()).map(row).collect::<Vec<_>>().join("\n");
     format!(
         "# How soon planted bugs are caught\n\n\
-         Each [planted bug](../PLANTED.md) in the table, which lacks some, is enabled in runs of `scenarios/swarm/everything.toml`, one seed \
+         The table has the [planted bugs](../PLANTED.md) that had a scenario at the last measurement; a dash means not measured.\n\
+         Each is enabled in runs of `scenarios/swarm/everything.toml`, one seed \
          after another, until a checker finds something.\n\
          A catch counts only if the server without the bug passes the same seed.\n\
          A start is a first seed; after 500 runs without a catch it ends as `>500`, and a start that was \

@@ -168,7 +168,7 @@ fn clients(folder: &Path) -> Result<Vec<PathBuf>, ReadError> {
         1 => Ok(reports.swap_remove(0).1),
         0 => {
             let remedy = "a report of etcd's robustness tests has client-1, client-2 and so on; \
-                          a report of `cargo sim` has history.ndjson";
+                          a report of Mettle's simulator has history.ndjson";
             Err(bad(&name, None, "has no client-* folder", remedy))
         }
         count => {
