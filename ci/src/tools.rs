@@ -73,6 +73,9 @@ pub(crate) fn with_etcd_3_5(root: &Path) -> bool {
         anstream::eprintln!("ci: etcd 3.5.1 cannot be installed in {}", directory.display());
         return false;
     }
-    let args = [&["test", "--test", "it", "--", "--include-ignored"][..], &COMPARISONS].concat();
-    said("etcd 3.5", &args, cargo(root).args(&args).env("PATH", path_with(&programs)).status())
+    // The harness takes one filter at a time.
+    COMPARISONS.iter().all(|filter| {
+        let args = ["test", "--test", "it", "--", "--include-ignored", filter];
+        said("etcd 3.5", &args, cargo(root).args(args).env("PATH", path_with(&programs)).status())
+    })
 }
