@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Each command line, its exit code, and a text that it must print.
 const COMMANDS: [(&str, i32, &str); 11] = [
     ("mettle-sim run faults/leader-partition --seed 7", 0, "PASS"),
-    ("mettle-check target/reports/faults-leader-partition-7/history.ndjson", 0, "LEGAL"),
+    ("mettle-check target/reports/faults-leader-partition-7/history.ndjson", 0, ": legal"),
     ("mettle-sim --help", 0, "Usage: mettle-sim <COMMAND>"),
     ("mettle-sim schema", 0, "$schema"),
     ("mettle-sim new faults/mine", 0, "mettle-sim run faults/mine"),
