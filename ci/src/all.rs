@@ -45,8 +45,8 @@ pub(crate) enum Part {
     Swarm,
 }
 
-/// The test targets that start the simulator. Their slow tests have parts of their own.
-const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "somebody notices"];
+/// Name prefixes of the slow simulator tests. Each has its own part, so `slow` skips them.
+const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "sabotaged::"];
 
 impl Part {
     /// Its name on the command line.

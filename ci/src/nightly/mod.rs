@@ -36,7 +36,7 @@ use seeds::Shard;
 /// Where a night leaves what it found, from the workspace root.
 const FOLDER: &str = "target/nightly";
 
-/// A night of this many hours runs the slow tier of tests before its clock starts. In a fleet, the first shard does.
+/// A nightly run of at least this many hours runs the slow tier first, outside its time limit, on shard 1 only.
 const SLOW_TIER_HOURS: f64 = 2.0;
 
 /// The words of `cargo ci nightly`.

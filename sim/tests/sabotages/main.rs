@@ -41,7 +41,7 @@ fn main() -> ExitCode {
     });
     let sabotages = (1..).zip(NAMES).map(|(seed, name)| {
         let noticed = move || noticed_by(name).notices(name, seed);
-        Test::new(format!("somebody notices: {name}"), noticed).slow()
+        Test::new(format!("sabotaged::{name}"), noticed).slow()
     });
     mettle_testing::run(clean.into_iter().chain([same]).chain(sabotages).collect())
 }

@@ -1,7 +1,7 @@
 //! Tests that start the simulator: scenarios, saved plans, planted bugs and commands.
 //!
-//! The simulator is built on first use, so listing the tests builds nothing. The first word of a test's name is its
-//! group, by which `cargo ci all` selects the slow ones.
+//! The simulator is built on first use, so listing the tests builds nothing. `cargo ci all` selects slow tests by the
+//! prefix of their name.
 
 #![allow(
     clippy::disallowed_methods,
