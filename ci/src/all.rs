@@ -45,7 +45,7 @@ pub(crate) enum Part {
     Swarm,
 }
 
-/// Name prefixes of the slow simulator tests. Each has its own part, so `slow` skips them.
+/// Name prefixes of the slow simulator tests. Each group has a separate part, which `slow` skips.
 const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "sabotaged::"];
 
 impl Part {
