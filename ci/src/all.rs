@@ -85,10 +85,10 @@ impl Part {
     }
 }
 
-/// The quick checks come first, and a failure does not hide the findings of the others.
+/// The quick checks all run. Clippy takes minutes and would bury their findings, so it runs only if they pass.
 fn lint(root: &Path) -> bool {
     let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"]);
-    [format, tidy::run(root), python::lint(root), cargo::clippy(root)].iter().all(|passed| *passed)
+    [format, tidy::run(root), python::lint(root)] == [true; 3] && cargo::clippy(root)
 }
 
 /// Runs the parts, or all if none is named, and prints the time of each. A failure does not stop the others.

@@ -31,8 +31,17 @@ pub(crate) fn output(root: &Path, args: &[&str]) -> Option<Vec<u8>> {
 pub(crate) fn clippy(root: &Path) -> bool {
     let clippy = ["clippy", "--all-targets"];
     let deny = ["--", "-D", "warnings"];
-    let simulated = ["--profile", "sim", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
-    run(root, "clippy, plain", &[&clippy[..], &["--workspace"], &deny].concat())
+    // `.ci/run` makes clippy the compiler, so that one pass lints the code and builds the tests.
+    let plain =
+        if std::env::var_os("RUSTC_WORKSPACE_WRAPPER").is_some_and(|it| it == "clippy-driver") {
+            vec!["build", "--workspace", "--all-targets"]
+        } else {
+            [&clippy[..], &["--workspace"], &deny].concat()
+        };
+    // With `--target` the cfgs do not reach macros and build scripts, so those of the plain build are reused.
+    let simulated =
+        ["--target", "host-tuple", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
+    run(root, "clippy, plain", &plain)
         && run(root, "clippy, simulated", &[&clippy[..], &simulated, &SIMULATED, &deny].concat())
 }
 

@@ -42,6 +42,8 @@ pub(crate) fn cargo(verb: &str, profile: &str) -> Command {
     let mut command = Command::new("cargo");
     command.args([verb, "--profile", profile, "--config", FLAGS, "--target-dir"]).arg(target());
     command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
+    // `.ci/run` has linted this code already, and clippy turns off optimisations of the compiler.
+    command.env_remove("RUSTC_WORKSPACE_WRAPPER");
     command
 }
 
