@@ -23,6 +23,7 @@ pub mod changes;
 mod check;
 mod cluster_settings;
 mod early_expiry;
+pub mod epochs;
 mod fallback_search;
 pub mod follow;
 mod guarantees;

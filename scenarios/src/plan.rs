@@ -80,6 +80,11 @@ struct Version {
 }
 
 impl Plan {
+    /// Whether it is a maintenance run: see [`Maintenance`](crate::fault::Maintenance).
+    pub fn has_maintenance(&self) -> bool {
+        self.faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_)))
+    }
+
     /// Whether an operator replaces members while the cluster runs.
     pub fn replaces_members(&self) -> bool {
         let changes =

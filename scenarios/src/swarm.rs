@@ -5,6 +5,7 @@
 //! comes up in its absence.
 
 mod drawn;
+mod maintenance;
 mod mix;
 mod unrest;
 
@@ -65,7 +66,9 @@ impl Swarm {
     /// Whether seeds may draw a fault.
     pub(crate) fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
-        (self.only.is_empty() || has(&self.only)) && !has(&self.without)
+        // One such action changes the workload and the checker of the whole run, so it must be asked for.
+        let is_default = self.only.is_empty() && !fault::Maintenance::has_word(word);
+        (is_default || has(&self.only)) && !has(&self.without)
     }
 
     /// Whether seeds may draw a fault in a cluster of so many members.
@@ -96,9 +99,13 @@ impl Swarm {
             // Every kind bids and the highest bid wins. So a new row in the table of faults takes
             // some of the draws and moves no other.
             let bid = |kind: &&&'static Kind| draw(sources, kind, "bid", ordinal, u64::MAX);
-            let kind = kept.iter().max_by_key(bid)?;
+            let kind =
+                kept.iter().filter(|kind| kind.word != maintenance::FOUND).max_by_key(bid)?;
             let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
             let rule = rule(kind, members, duration_ns, probes, draw)?;
+            if matches!(rule.fault, fault::Fault::Maintenance(_)) {
+                return Some(maintenance::with_sequel(rule, draw));
+            }
             let rule = relapsing(rule, draw);
             let repeats = draw("repeats", 999) < u64::from(self.repeated_permille);
             Some(match kind.damages {
@@ -113,6 +120,9 @@ impl Swarm {
         let breaks = self.breaks(&kept, members, duration_ns, sources);
         let unrest = self.unrest(&kept, members, duration_ns, sources);
         let mut rules: Vec<FaultRule> = drawn.chain(breaks).chain(unrest).collect();
+        if self.draws(maintenance::FOUND) {
+            rules.extend(maintenance::founding(members, duration_ns, sources));
+        }
         // Between two faults that strike leaders again and again nobody would serve.
         let again = rules.iter_mut().rev().filter(|rule| rule.every.is_some() && unseats(rule));
         again.skip(1).for_each(|rule| rule.every = None);

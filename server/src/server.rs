@@ -12,7 +12,6 @@ mod restore;
 mod roster;
 mod running;
 mod start_over;
-#[cfg(not(madsim))]
 mod stopped;
 
 use std::future::Future;
@@ -40,7 +39,6 @@ pub use restore::restore;
 use roster::Known;
 use running::{Equipment, Running};
 use start_over::start_over;
-#[cfg(not(madsim))]
 pub use stopped::{Stopped, open_stopped};
 
 /// A member that is asked to stop ends within this, whatever its disk does.

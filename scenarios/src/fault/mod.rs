@@ -18,6 +18,7 @@ mod hinders;
 mod image;
 mod kind;
 mod link;
+mod maintenance;
 mod network;
 mod operator;
 mod page;
@@ -36,6 +37,7 @@ pub use hinders::Hinders;
 pub use image::ImageFault;
 pub use kind::{Family, Kind, Meanwhile, Targets};
 pub use link::{Between, LinkFault};
+pub use maintenance::{ClusterFlags, Maintenance};
 pub use network::{NetworkFault, Reset};
 pub use operator::OperatorAct;
 pub use page::page;
@@ -73,10 +75,12 @@ pub enum Fault<T: Value = u64> {
     Client(ClientFault<T>),
     /// What an operator does meanwhile.
     Operator(OperatorAct),
+    /// What an operator does to machines, flags and data directories.
+    Maintenance(Maintenance),
 }
 
 /// All families, in the order of the list of allowed words.
-pub const FAMILIES: [&Family; 9] = [
+pub const FAMILIES: [&Family; 10] = [
     &network::FAMILY,
     &cut::FAMILY,
     &link::FAMILY,
@@ -86,6 +90,7 @@ pub const FAMILIES: [&Family; 9] = [
     &clock::FAMILY,
     &client::FAMILY,
     &operator::FAMILY,
+    &maintenance::FAMILY,
 ];
 
 impl<T: Value> Fault<T> {
@@ -101,6 +106,7 @@ impl<T: Value> Fault<T> {
             Fault::Clock(fault) => fault.kind(),
             Fault::Client(fault) => fault.kind(),
             Fault::Operator(act) => act.kind(),
+            Fault::Maintenance(action) => action.kind(),
         }
     }
 
@@ -147,6 +153,7 @@ impl Fault<Draw> {
             Fault::Clock(fault) => Fault::Clock(fault.draw(random, keyed)),
             Fault::Client(fault) => Fault::Client(fault.draw(random)),
             Fault::Operator(act) => Fault::Operator(*act),
+            Fault::Maintenance(action) => Fault::Maintenance(*action),
         }
     }
 }

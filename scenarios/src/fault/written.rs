@@ -21,6 +21,7 @@ impl Serialize for Fault {
             Fault::Clock(fault) => fault.serialize(serializer),
             Fault::Client(fault) => fault.serialize(serializer),
             Fault::Operator(act) => act.serialize(serializer),
+            Fault::Maintenance(action) => action.serialize(serializer),
         }
     }
 }

@@ -83,7 +83,7 @@ fn is_write(entry: &Entry) -> bool {
     Command::decode(command).is_ok_and(|command| command.body.is_write())
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod tests {
     use super::super::opened::open_log;
     use super::*;

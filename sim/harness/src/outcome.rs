@@ -53,6 +53,8 @@ pub struct Outcome {
     pub newcomers: Vec<Newcomer>,
     /// Operations by outcome.
     pub operations: Operations,
+    /// The operator actions after which a new epoch may begin.
+    pub resets: Vec<mettle_checker::epochs::Reset>,
     /// What else traffic came to, by the words of a scenario's floor.
     pub traffic: BTreeMap<String, u64>,
     /// Rules broken that the observer watches while time runs.

@@ -25,7 +25,7 @@ use mettle_scenarios::fault::{ClockFault, DiskFault, Fault, OperatorAct};
 use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::invariant::{Broken, Evidence, Invariant, Told};
-use crate::outcome::{Outcome, Violation};
+use crate::outcome::{Convergence, Outcome, Violation};
 use crate::stream::Fork;
 use crate::trace::{Keep, Look, Trace};
 pub use answer::{Answer, Judged, Strike};
@@ -160,15 +160,29 @@ fn live(
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let broken = own_rules(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
-    let service = served::service_of(plan, &outcome, &history);
+    let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
+    let service =
+        if has_epochs { Vec::new() } else { served::service_of(plan, &outcome, &history) };
     let is_broken = !outcome.violations.is_empty() || service.iter().any(|it| it.finding.is_some());
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
-    let judgement = mettle_checker::check(&history, &options(plan, args.steps.min(most)));
+    let judgement = if has_epochs {
+        // A run that ended early has no list of resets.
+        let is_whole =
+            !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
+        mettle_checker::epochs::check(
+            if is_whole { &history.records } else { &[] },
+            &outcome.resets,
+        )
+    } else {
+        mettle_checker::check(&history, &options(plan, args.steps.min(most)))
+    };
     let judged = judge::Judged {
         judgement: &judgement,
         service: &service,
         records: &history.records,
-        tells_facts: !outcome.is_from_outside && custom.system.log_reader().is_some(),
+        tells_facts: !outcome.is_from_outside
+            && !has_epochs
+            && custom.system.log_reader().is_some(),
     };
     let verdict = judge::verdict(plan, &outcome, &judged)?;
     outcome.timeline.placed = judgement.placed;

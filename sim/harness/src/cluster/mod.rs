@@ -10,7 +10,7 @@
 //!   and the supervisor drops the tasks, since a task cannot drop itself.
 //! - `run` returns. The supervisor starts the member again after about a second, at most
 //!   [`STARTS_PER_MINUTE_MAX`] times a minute, and again when all faults are over. A member that
-//!   cannot trust its disk stays down.
+//!   cannot trust its disk stays down. In a maintenance run every end is followed by a start (`Restart=always`).
 //!
 //! A paused member is resumed before it is killed: its tasks would otherwise be dropped in the
 //! killer's context.
@@ -39,7 +39,7 @@ use crate::environment::Environment;
 use crate::member::Member;
 use crate::observe::Observer;
 use crate::stream::{FaultId, Streams};
-use crate::system::{Seat, System};
+use crate::system::{CommandLine, Seat, System};
 use crate::trace::Kind;
 use supervisor::Event;
 
@@ -122,6 +122,7 @@ impl Cluster {
                 is_downgraded: false,
                 quota_bytes: None,
                 life,
+                command_line: None,
             };
             let id = system.id(&seat);
             let member = cluster.make(system.clone(), seat);
@@ -129,7 +130,10 @@ impl Cluster {
             cluster.members().insert(number, member);
         }
         for number in Member::all(plan.members) {
-            cluster.boot(number);
+            // In a maintenance run the operator starts the founders.
+            if !plan.has_maintenance() {
+                cluster.boot(number);
+            }
         }
         tokio::spawn(supervisor::run(cluster.clone(), heard));
         cluster
@@ -237,6 +241,11 @@ impl Cluster {
     /// From its next start on, a member runs the earlier program, or today's.
     pub fn set_program(&self, number: Member, is_earlier: bool) {
         self.reseat(number, |seat| seat.is_downgraded = is_earlier);
+    }
+
+    /// From its next start on, a member has these flags.
+    pub fn set_command_line(&self, number: Member, flags: CommandLine) {
+        self.reseat(number, |seat| seat.command_line = Some(flags));
     }
 
     fn reseat(&self, number: Member, change: impl FnOnce(&mut Seat)) {

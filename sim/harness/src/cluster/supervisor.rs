@@ -68,6 +68,7 @@ impl Cluster {
             Ok(()) => ("stopped".to_owned(), false, Cause::Own),
             Err(Ended { reason, cause, for_good }) => (reason, for_good, cause),
         };
+        let always = self.members()[&number].seat.plan.has_maintenance();
         let last = {
             let mut members = self.members();
             let member = members.get_mut(&number).expect("a member of the plan");
@@ -84,8 +85,8 @@ impl Cluster {
                 return;
             }
             member.restarts.retain(|at| now_ns.saturating_sub(*at) < MINUTE_NS);
-            let last = for_good || member.restarts.len() >= STARTS_PER_MINUTE_MAX;
-            member.refused |= for_good;
+            let last = !always && (for_good || member.restarts.len() >= STARTS_PER_MINUTE_MAX);
+            member.refused |= for_good && last;
             member.condition = if last { Condition::Gone } else { Condition::Down };
             if !last {
                 member.restarts.push(now_ns);
@@ -93,7 +94,8 @@ impl Cluster {
             last
         };
         self.note(number, format_args!("ended by itself: {reason}"));
-        let explained = self.explained(number, cause);
+        // A maintenance run checks at its end which members had to serve.
+        let explained = always || self.explained(number, cause);
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);

@@ -35,6 +35,9 @@ use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 use crate::trace::Kind;
 
+#[cfg(madsim)]
+pub(crate) use start::begin;
+
 /// Runs one planned fault from its beginning to its undoing.
 pub async fn run(run: RunContext, planned: PlannedFault) {
     let Some(planned) = start::begin(&run, planned).await else { return };
@@ -52,6 +55,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,
         Fault::Process(fault) => process::run(&run, &planned, &resolved, fault).await,
         Fault::Client(fault) => client::run(&run, &planned, &resolved, fault).await,
+        Fault::Maintenance(_) => unreachable!("the operator of a maintenance run does it"),
         Fault::Operator(act) => operator::run(&run, &planned, &resolved, *act).await,
         #[cfg(madsim)]
         Fault::Disk(fault) => disk::run(&run, &planned, &resolved, fault).await,
@@ -67,7 +71,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
 }
 
 /// The fault does not happen, and the run says why.
-fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
+pub(crate) fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
     run.note(Kind::Fault, format_args!("{} is skipped: {reason}", planned.id));
     run.ledger.skipped(planned.id);
 }
@@ -112,7 +116,7 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
 }
 
 /// Whom the steps before have struck, and the fault that was waited for.
-fn struck(run: &RunContext, planned: &PlannedFault) -> Vec<Member> {
+pub(crate) fn struck(run: &RunContext, planned: &PlannedFault) -> Vec<Member> {
     let mut struck = Vec::new();
     let mut follows = planned.start.as_ref().and_then(|start| start.follows);
     while let Some(id) = follows {

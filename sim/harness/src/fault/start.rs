@@ -11,7 +11,7 @@ use crate::run_context::RunContext;
 const LEADER_PATIENCE_NS: u64 = 3_000_000_000;
 
 /// Waits until a fault begins; answers the fault as of that moment, or nothing when it never does.
-pub(super) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
+pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
     let started = match &planned.start {
         None => {
             run.sleep_until(planned.at_ns).await;

@@ -42,6 +42,10 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         // Nobody else saw which of hundreds of writes without an answer were done.
         traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
     }
+    if faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_))) {
+        // A maintenance run has its own workload, without watchers.
+        (traffic.evidence, traffic.watchers) = (false, 0);
+    }
     let fired = least_fired(&faults, members, scenario.unrestricted);
     let floor = if let Some(tape) = &scenario.tape {
         taped::cover(&mut traffic, tape);

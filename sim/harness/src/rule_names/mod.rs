@@ -6,9 +6,17 @@
 mod inside;
 mod outside;
 
+/// The rules that only maintenance runs check.
+pub const MAINTENANCE: [&str; 4] = [
+    "a member that does not serve says why",
+    "no automatic action destroys the last copy",
+    "one cluster serves under one id",
+    "the operator has a way out",
+];
+
 /// Every rule, in its own words.
 pub fn all() -> impl Iterator<Item = &'static str> {
-    inside::NAMES.iter().chain(outside::NAMES).copied()
+    inside::NAMES.iter().chain(outside::NAMES).chain(&MAINTENANCE).copied()
 }
 
 /// The name of a rule as a checker has it.

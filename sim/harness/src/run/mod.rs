@@ -17,6 +17,8 @@ mod clients;
 mod deeds;
 mod listed;
 #[cfg(madsim)]
+mod maintenance;
+#[cfg(madsim)]
 mod office;
 mod operate;
 #[cfg(madsim)]

@@ -11,7 +11,7 @@ use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
 use rand::RngCore;
 use tokio::sync::oneshot;
 
-use super::{clients, listed, office, retention, server_log, still};
+use super::{clients, listed, maintenance, office, retention, server_log, still};
 use crate::atlas::Atlas;
 use crate::cluster::Cluster;
 use crate::consequences::consequences;
@@ -65,6 +65,7 @@ struct Collected {
 struct Conclusion {
     convergence: Convergence,
     sim_ns: u64,
+    resets: Vec<mettle_checker::epochs::Reset>,
 }
 
 /// Runs a plan. Once in a process: the server's hook can be set only once.
@@ -131,7 +132,8 @@ async fn stages(parts: Parts, collected: Collected) {
     let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
     let environment = Environment::new(streams, config, trace);
     let system = &custom.system;
-    let observer = Observer::new(environment.clone(), &plan, system.log_reader());
+    let log_reader = system.log_reader().filter(|_| !plan.has_maintenance());
+    let observer = Observer::new(environment.clone(), &plan, log_reader);
     if !custom.invariants.is_empty() {
         observer.keep_facts();
     }
@@ -154,11 +156,27 @@ async fn stages(parts: Parts, collected: Collected) {
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
+    let (convergence, resets) = if run.plan.has_maintenance() {
+        maintenance::run(&run, &node).await
+    } else {
+        (with_traffic(&run, &node).await, Vec::new())
+    };
+    housekeeping.abort();
+    *collected.end.lock().expect("no holder panics") =
+        Conclusion { convergence, sim_ns: run.environment.now_ns(), resets };
+    run.cluster.end_all();
+    Handle::current().kill(node.id());
+    // The executor drops what the ended nodes left.
+    run.sleep(Duration::from_millis(1)).await;
+}
+
+/// Runs the clients and the faults, and then the converge phase.
+async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     let office = tokio::spawn(office::watch(run.clone()));
     if let Some(wait) = leak::wait().await {
         run.sleep(wait).await;
     }
-    let mut tasks = clients::start(&run, &|client| node.spawn(client));
+    let mut tasks = clients::start(run, &|client| node.spawn(client));
     for planned in run.plan.faults.clone() {
         tasks.push(tokio::spawn(fault::run(run.clone(), planned)));
     }
@@ -167,18 +185,9 @@ async fn stages(parts: Parts, collected: Collected) {
     }
     // Clients of a short tape are idle before the time is over.
     run.sleep_until(run.plan.duration_ns).await;
-    let convergence = converged(&run, &node).await;
-    housekeeping.abort();
+    let convergence = converged(run, node).await;
     office.abort();
-    {
-        let mut end = collected.end.lock().expect("no holder panics");
-        end.convergence = convergence;
-        end.sim_ns = run.environment.now_ns();
-    }
-    run.cluster.end_all();
-    Handle::current().kill(node.id());
-    // The executor drops what the ended nodes left.
-    run.sleep(Duration::from_millis(1)).await;
+    convergence
 }
 
 /// Heals a core of the cluster, then all of it, and asks each time whether it serves.
@@ -270,6 +279,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     let mut outcome = Outcome {
         panic,
         convergence: std::mem::take(&mut end.convergence),
+        resets: std::mem::take(&mut end.resets),
         timeline: Timeline { end_ns: end.sim_ns, ..Timeline::default() },
         ..Outcome::default()
     };
@@ -306,6 +316,11 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.examined.extend(run.recorder.take_cases());
         outcome.candidacies = Some(rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
+        if plan.has_maintenance() {
+            // The observer's rules assume one log and fixed machines.
+            outcome.violations.clear();
+            outcome.examined.retain(|rule, _| crate::rule_names::MAINTENANCE.contains(rule));
+        }
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
         outcome.strikes = run.ledger.strikes();
         let net = &run.environment.net;

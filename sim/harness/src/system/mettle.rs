@@ -14,9 +14,9 @@ use mettle_server::probe::NAMES;
 use mettle_server::server;
 use mettle_server::wal::{Scan, WalError};
 
-use super::{Cause, DurableLog, Ended, LogReader, Process, Seat, System};
+use super::{Cause, CommandLine, DurableLog, Ended, LogReader, Process, Seat, System};
 use crate::disk::FileClass;
-use crate::host::{CLIENT_PORT, HTTP_PORT, Host, MOVED_PEER_PORT, PEER_PORT, client_url};
+use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use crate::member::Member;
 
 /// A leader notes this often what long leases have left: a run does not last five minutes.
@@ -28,15 +28,13 @@ pub struct Mettle;
 
 impl System for Mettle {
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
-        let mut config = Config { joins: seat.joins, ..config(&seat.plan, seat.member, seat.life) };
+        let tuned = config(&seat.plan, seat.member, seat.life);
+        let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
         if let Some(bytes) = seat.quota_bytes {
             config.quota_backend_bytes = bytes;
         }
         if seat.is_downgraded {
             config.limits.wal_spare_segments = 0;
-        }
-        if seat.has_moved {
-            move_to(&mut config, MOVED_PEER_PORT);
         }
         Box::pin(async move { server::run(config, platform, stop).await.map_err(ended) })
     }
@@ -147,15 +145,6 @@ fn cause(fatal: &Fatal) -> Cause {
         Fatal::NotStopped(_) => Cause::Hung,
         Fatal::Config(_) | Fatal::NotAMember { .. } | Fatal::TaskLost { .. } => Cause::Own,
     }
-}
-
-/// Has a member listen for its peers on another port, and say so of itself.
-fn move_to(config: &mut Config, port: u16) {
-    let own = config.initial_cluster.iter_mut().find(|member| member.name == config.name);
-    let own = own.expect("a member is one of its cluster");
-    own.peer_addr.set_port(port);
-    own.peer_urls = vec![format!("http://{}", own.peer_addr)];
-    config.listen_peer = vec![own.peer_addr];
 }
 
 /// The configuration of member `number` in one of its lives, counted from 1.

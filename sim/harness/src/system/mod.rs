@@ -3,8 +3,10 @@
 //! A [`System`] runs one member on a [`Platform`] and says a few things about it. Mettle is the first
 //! one ([`Mettle`]). Clients speak the part of etcd's API that a scenario's traffic needs.
 
+mod command_line;
 mod mettle;
 
+pub use command_line::CommandLine;
 pub use mettle::{Mettle, NOTE_AFTER, config};
 
 use std::fmt;
@@ -67,6 +69,8 @@ pub struct Seat {
     pub quota_bytes: Option<u64>,
     /// Names this life of its process.
     pub life: u64,
+    /// The flags that an operator has set. Without them, the flags name all members of the plan.
+    pub command_line: Option<CommandLine>,
 }
 
 impl Seat {

@@ -191,6 +191,11 @@ impl DiskHandle {
         self.with(member, Volume::image)
     }
 
+    /// What `cp -a` would read from a member's disk now, unsynced writes included.
+    pub fn copy(&self, member: Member) -> super::Image {
+        self.with(member, Volume::written_out)
+    }
+
     /// A member's disk is what it once was. Only while its process is dead.
     pub fn roll_back(&self, id: FaultId, member: Member, image: &super::Image) {
         self.replace(id, member, |volume, now_ns| volume.roll_back(now_ns, image));

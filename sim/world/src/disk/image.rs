@@ -19,6 +19,31 @@ pub struct Image {
 }
 
 impl Image {
+    /// The path and the bytes of each file.
+    pub fn files(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        let files = self.names.files.iter();
+        files.filter_map(|(path, id)| Some((path.as_str(), self.contents.get(id)?.as_slice())))
+    }
+
+    /// This image, but with the files of one class from another image of the same disk.
+    #[must_use]
+    pub fn with_files_of(mut self, class: FileClass, other: &Image) -> Image {
+        self.names.files.retain(|path, _| !class.covers(FileClass::of(path)));
+        self.names.directories.extend(other.names.directories.iter().cloned());
+        for (path, id) in
+            other.names.files.iter().filter(|(path, _)| class.covers(FileClass::of(path)))
+        {
+            // A file may have moved to another class between the two images.
+            let is_taken = self.names.files.values().any(|taken| taken == id);
+            let ids = self.contents.keys().chain(other.contents.keys());
+            let new =
+                if is_taken { FileId(ids.map(|id| id.0).max().unwrap_or(0) + 1) } else { *id };
+            self.names.files.insert(path.clone(), new);
+            self.contents.insert(new, other.contents.get(id).cloned().unwrap_or_default());
+        }
+        self
+    }
+
     /// Bytes of all files together.
     pub fn bytes(&self) -> u64 {
         self.contents.values().map(|bytes| bytes.len() as u64).sum()

@@ -1,0 +1,223 @@
+//! Checks a history across restores, forced new clusters and lost data directories.
+//!
+//! The workload only adds keys, each once, and every response lists all keys. So each response shows the whole
+//! sequence of writes. An *epoch* is one such sequence under one cluster id. Within an epoch the responses are
+//! linearizable. A new epoch needs a [`Reset`], and each reset explains one epoch.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::history::{Blob, Record, Request, RequestOp, Response, ResponseOp};
+use crate::verdict::{Check, Figures, Report, Verdict};
+
+/// An acknowledged write stays in its epoch, and a new epoch begins with what its reset allows.
+pub const DURABLE: &str = "epoch.durable";
+/// An epoch is not served after a later epoch of the same cluster id has begun.
+pub const SINGLE: &str = "epoch.single";
+
+/// An operator action after which a new epoch may begin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reset {
+    /// When it happened.
+    pub at_ns: u64,
+    /// What the epoch begins with.
+    pub start: Start,
+    /// The first response of this member to a later request belongs to the new epoch.
+    pub member: Option<u64>,
+    /// Members of earlier epochs may be unable to notice the new one, and keep serving.
+    pub overlaps: bool,
+}
+
+/// What a new epoch begins with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Exactly these writes, in this order.
+    Snapshot(Vec<Blob>),
+    /// At least these writes of the latest epoch.
+    Keeping(BTreeSet<Blob>),
+}
+
+/// A response that lists all keys.
+struct Observation<'h> {
+    record: &'h Record,
+    return_ns: u64,
+    cluster: u64,
+    own: Option<&'h Blob>,
+    writes: Vec<&'h Blob>,
+}
+
+struct Epoch<'h> {
+    cluster: u64,
+    /// The longest sequence seen.
+    writes: Vec<&'h Blob>,
+    /// Each response that lengthened the sequence: return time, length, record.
+    growth: Vec<(u64, usize, u64)>,
+    /// The time of its reset.
+    began_ns: u64,
+    /// When a later epoch replaced it, and the record that shows this.
+    ended: Option<(u64, u64)>,
+}
+
+#[derive(Default)]
+struct Epochs<'h> {
+    all: Vec<Epoch<'h>>,
+    /// The epoch in which each write was both requested and acknowledged.
+    made_in: BTreeMap<&'h Blob, usize>,
+    first_seen_ns: BTreeMap<&'h Blob, u64>,
+}
+
+/// Checks the records. `resets` are in the order of their times.
+pub fn check(records: &[Record], resets: &[Reset]) -> Report {
+    let mut observations: Vec<_> = records.iter().filter_map(observation).collect();
+    observations.sort_by_key(|seen| (seen.return_ns, seen.record.id));
+    let (mut epochs, mut unused) = (Epochs::default(), Vec::from_iter(resets));
+    let broken = observations.iter().find_map(|seen| epochs.add(seen, &mut unused).err());
+    let examined = observations.len() as u64;
+    let check = |name| {
+        let own = broken.iter().find(|it| matches!(it, Verdict::Broken(it) if it.checker == name));
+        Check { name, verdict: own.cloned().unwrap_or(Verdict::Legal), examined }
+    };
+    Report {
+        checks: vec![check(DURABLE), check(SINGLE)],
+        verdict: broken.unwrap_or(Verdict::Legal),
+        figures: Figures { ok: examined, ..Figures::default() },
+        placed: Vec::new(),
+    }
+}
+
+fn observation(record: &Record) -> Option<Observation<'_>> {
+    let response = record.response.as_ref()?;
+    let (own, listed) = match (&record.request, response) {
+        (Request::Range(range), Response::Range(listed)) if !range.serializable => (None, listed),
+        (Request::Txn(txn), Response::Txn(done)) => {
+            match (txn.success.first()?, done.responses.last()?) {
+                (RequestOp::Put(put), ResponseOp::Range(listed)) => (Some(&put.key), listed),
+                _ => return None,
+            }
+        }
+        _ => return None,
+    };
+    let mut kvs = Vec::from_iter(&listed.kvs);
+    kvs.sort_by_key(|kv| kv.mod_revision);
+    let writes = kvs.into_iter().map(|kv| &kv.key).collect();
+    let (return_ns, cluster) = (record.return_ns?, response.header()?.cluster_id);
+    Some(Observation { record, return_ns, cluster, own, writes })
+}
+
+impl<'h> Epoch<'h> {
+    /// The first write that the observation must show and does not, and a record that shows it.
+    fn missing(&self, seen: &Observation<'h>) -> Option<(&'h Blob, u64)> {
+        let common = self.writes.iter().zip(&seen.writes).take_while(|(a, b)| a == b).count();
+        let &(return_ns, _, record) = self.growth.iter().find(|(_, length, _)| *length > common)?;
+        let is_concurrent = common == seen.writes.len() && return_ns >= seen.record.call_ns;
+        (!is_concurrent).then(|| (self.writes[common], record))
+    }
+}
+
+impl<'h> Epochs<'h> {
+    fn add(&mut self, seen: &Observation<'h>, unused: &mut Vec<&Reset>) -> Result<(), Verdict> {
+        let Record { id, member, call_ns, .. } = *seen.record;
+        if let Some(own) = seen.own.filter(|own| seen.writes.last() != Some(own)) {
+            let reason = format!(
+                "lost write: m{member} acknowledged {own} with the response to another request"
+            );
+            return Err(Verdict::broken(DURABLE, reason, vec![id]));
+        }
+        let is_due = |reset: &&Reset| reset.member == Some(member) && reset.at_ns <= call_ns;
+        let due = unused.iter().position(is_due);
+        let fitting = || (0..self.all.len()).rev().filter(|place| self.fits(*place, seen));
+        let is_live =
+            |place: &usize| self.all[*place].ended.is_none_or(|(at_ns, _)| call_ns <= at_ns);
+        let admits = |reset: &&Reset| reset.at_ns <= seen.return_ns && self.admits(reset, seen);
+        // The strictest reset is used first, which leaves the others for later epochs.
+        let is_exact = |reset: &&Reset| matches!(reset.start, Start::Snapshot(_)) && admits(reset);
+        let reset = unused.iter().position(is_exact).or_else(|| unused.iter().position(admits));
+        let place = match (due.filter(|due| admits(&unused[*due])), fitting().find(is_live), reset)
+        {
+            (Some(reset), ..) | (None, None, Some(reset)) => {
+                self.begin(seen, Some(unused.remove(reset)))
+            }
+            (None, Some(place), _) => place,
+            (None, None, None) if self.all.is_empty() => self.begin(seen, None),
+            (None, None, None) => return Err(self.violation(seen, fitting().next())),
+        };
+        let epoch = &mut self.all[place];
+        if let Some(own) = seen.own.filter(|_| call_ns >= epoch.began_ns) {
+            self.made_in.insert(own, place);
+        }
+        if let Some(new) = seen.writes.get(epoch.writes.len()..).filter(|new| !new.is_empty()) {
+            for write in new {
+                self.first_seen_ns.entry(write).or_insert(seen.return_ns);
+            }
+            epoch.writes.extend(new);
+            epoch.growth.push((seen.return_ns, epoch.writes.len(), id));
+        }
+        Ok(())
+    }
+
+    fn fits(&self, place: usize, seen: &Observation<'h>) -> bool {
+        let epoch = &self.all[place];
+        let mut new = seen.writes.iter().skip(epoch.writes.len());
+        epoch.cluster == seen.cluster
+            && epoch.missing(seen).is_none()
+            && new.all(|write| self.made_in.get(write).is_none_or(|made_in| *made_in <= place))
+    }
+
+    /// The latest epoch of this cluster id, or else of any.
+    fn latest(&self, cluster: u64) -> Option<&Epoch<'h>> {
+        self.all.iter().rfind(|epoch| epoch.cluster == cluster).or(self.all.last())
+    }
+
+    fn admits(&self, reset: &Reset, seen: &Observation<'h>) -> bool {
+        match &reset.start {
+            Start::Snapshot(saved) => {
+                let is_new =
+                    |write| self.first_seen_ns.get(write).is_none_or(|ns| *ns > reset.at_ns);
+                seen.writes.iter().copied().take(saved.len()).eq(saved)
+                    && seen.writes[saved.len()..].iter().all(is_new)
+            }
+            Start::Keeping(kept) => {
+                let has: BTreeSet<_> = seen.writes.iter().collect();
+                let mut before =
+                    self.latest(seen.cluster).into_iter().flat_map(|epoch| &epoch.writes);
+                before.all(|write| has.contains(write) || !kept.contains(*write))
+            }
+        }
+    }
+
+    fn begin(&mut self, seen: &Observation<'h>, reset: Option<&Reset>) -> usize {
+        if reset.is_some_and(|reset| !reset.overlaps) {
+            for epoch in self.all.iter_mut().filter(|epoch| epoch.cluster == seen.cluster) {
+                epoch.ended.get_or_insert((seen.return_ns, seen.record.id));
+            }
+        }
+        let began_ns = reset.map_or(0, |reset| reset.at_ns);
+        let (writes, growth) = (Vec::new(), Vec::new());
+        self.all.push(Epoch { cluster: seen.cluster, writes, growth, began_ns, ended: None });
+        self.all.len() - 1
+    }
+
+    /// `ended` is an epoch that the observation fits, and that was replaced before.
+    fn violation(&self, seen: &Observation<'h>, ended: Option<usize>) -> Verdict {
+        let (Record { id, member, .. }, cluster) = (seen.record, seen.cluster);
+        if let Some((_, later)) = ended.and_then(|place| self.all[place].ended) {
+            let reason =
+                format!("split brain: m{member} serves an earlier epoch of cluster {cluster:x}");
+            return Verdict::broken(SINGLE, reason, vec![*id, later]);
+        }
+        let Some((write, record)) = self.latest(cluster).and_then(|epoch| epoch.missing(seen))
+        else {
+            let reason = format!(
+                "split brain: m{member} serves cluster {cluster:x}, which no operator action began"
+            );
+            return Verdict::broken(SINGLE, reason, vec![*id]);
+        };
+        let count = seen.writes.len();
+        let reason = format!(
+            "lost write: m{member} serves {count} writes without {write}, and no operator action removed that write"
+        );
+        Verdict::broken(DURABLE, reason, vec![*id, record])
+    }
+}

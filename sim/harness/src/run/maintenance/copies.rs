@@ -1,0 +1,79 @@
+//! Which disks hold a write. The files are searched for its key, so no format of the server is trusted.
+
+use std::collections::BTreeSet;
+
+use super::site::Site;
+use super::workload::{Ack, DIGITS, PREFIX, key};
+use crate::member::Member;
+use crate::rule_names::MAINTENANCE;
+
+const RULE: &str = MAINTENANCE[1];
+
+impl Site {
+    /// The writes in the files that a member would open.
+    pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
+        self.search(member, |path| path.matches('/').count() <= 1 && !path.ends_with(".new"))
+    }
+
+    fn search(&self, member: Member, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<u32> {
+        let image = self.run.environment.disk.copy(member);
+        let files = image.files().filter(|(path, _)| is_wanted(path));
+        files.flat_map(|(_, bytes)| numbers(bytes)).collect()
+    }
+
+    /// For each machine, the writes in any of its files.
+    fn all_copies(&self) -> Vec<BTreeSet<u32>> {
+        self.machines.keys().map(|member| self.search(*member, |_| true)).collect()
+    }
+
+    /// Every acknowledged write is on some disk, unless the operator or a fault has removed it.
+    pub(super) fn check_copies(&mut self) {
+        if self.machines.keys().any(|member| !self.run.atlas.is_whole(*member)) {
+            return self.note_removed();
+        }
+        let copies = self.all_copies();
+        let is_gone = |ack: &Ack| {
+            !self.removed.contains(&ack.number)
+                && !copies.iter().any(|held| held.contains(&ack.number))
+        };
+        self.run.looked(RULE);
+        if let Some(ack) = self.writes.acks().into_iter().find(is_gone) {
+            let reason = format!(
+                "{} acknowledged {}, no operator action removed it, and no disk holds it any more",
+                ack.member,
+                key(ack.number)
+            );
+            self.run.broken(RULE, reason);
+            self.note_removed();
+        }
+    }
+
+    /// Runs an action that deletes files.
+    pub(super) fn removing(&mut self, action: impl FnOnce(&Site)) {
+        self.check_copies();
+        action(self);
+        self.note_removed();
+    }
+
+    pub(super) fn note_removed(&mut self) {
+        let acks = self.writes.acks();
+        let known: BTreeSet<u32> =
+            self.all_copies().iter().flat_map(|held| committed(held, &acks)).collect();
+        self.removed
+            .extend(acks.iter().map(|ack| ack.number).filter(|number| !known.contains(number)));
+    }
+}
+
+/// The held writes that their holder knows to be committed, since it also holds a write requested after their response.
+pub(super) fn committed(held: &BTreeSet<u32>, acks: &[Ack]) -> Vec<u32> {
+    let held = || acks.iter().filter(|ack| held.contains(&ack.number));
+    let last_call_ns = held().map(|ack| ack.call_ns).max().unwrap_or(0);
+    held().filter(|ack| ack.return_ns < last_call_ns).map(|ack| ack.number).collect()
+}
+
+fn numbers(bytes: &[u8]) -> impl Iterator<Item = u32> {
+    let keys = bytes.windows(PREFIX.len() + DIGITS).filter(|window| window[0] == b'/');
+    keys.filter_map(|window| {
+        str::from_utf8(window.strip_prefix(PREFIX.as_bytes())?).ok()?.parse().ok()
+    })
+}

@@ -1,0 +1,183 @@
+//! Decides which operator actions may begin a new epoch, and which writes that epoch must keep.
+//!
+//! A restore and a forced cluster always may. A wipe or an old copy may only if the members without a write can form a
+//! quorum. Even then the write must survive if a *witness*, a member that holds it, was reachable throughout.
+
+use std::collections::BTreeSet;
+
+use mettle_checker::epochs::{Reset, Start};
+use mettle_checker::history::Blob;
+
+use super::SECOND_NS;
+use super::copies::committed;
+use super::site::Site;
+use super::workload::key;
+use crate::member::Member;
+
+/// A witness has acknowledged a write this recently, and connections have recovered from faults this old.
+const BEFORE_NS: u64 = 3 * SECOND_NS;
+/// A witness needs this long after the members' start to stop or to update them.
+const AFTER_NS: u64 = 6 * SECOND_NS;
+
+/// A member has lost what it promised.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Amnesia {
+    since_ns: u64,
+    /// The fewest voters that its directory may list. `None` for a new directory.
+    voters: Option<usize>,
+}
+
+pub(super) struct Exposure {
+    reset: Reset,
+    witnessed: Option<Witnessed>,
+}
+
+/// What must also survive, unless another fault strikes around this action.
+struct Witnessed {
+    writes: Vec<Blob>,
+    action: u32,
+    until_ns: u64,
+    /// Members with old copies. They must have caught up in time.
+    copies: Vec<Member>,
+}
+
+impl Site {
+    pub(super) fn forget(&mut self, member: Member, voters: Option<usize>) {
+        self.machine(member).amnesia = Some(Amnesia { since_ns: self.now_ns(), voters });
+        // What a forced member had is gone, if it has not served by now.
+        let pending = |reset: &&mut Reset| {
+            reset.member == Some(member.into())
+                && self.writes.served_since(member, reset.at_ns).is_none()
+        };
+        for reset in self.exposures.iter_mut().map(|exposure| &mut exposure.reset).filter(pending) {
+            (reset.member, reset.start) = (None, Start::Keeping(BTreeSet::new()));
+        }
+    }
+
+    pub(super) fn amnesia(&self, member: Member) -> Option<Amnesia> {
+        let amnesia = self.machines[&member].amnesia;
+        amnesia.filter(|amnesia| self.writes.served_since(member, amnesia.since_ns).is_none())
+    }
+
+    /// A member lists no fewer voters than the cluster had at any time since shortly before the member last served.
+    pub(super) fn fewest_voters(&self, member: Member) -> usize {
+        let acks = self.writes.acks();
+        let last_ns = acks.iter().rfind(|ack| ack.member == member).map_or(0, |ack| ack.call_ns);
+        let since =
+            self.sizes.iter().filter(|(_, at_ns)| **at_ns >= last_ns.saturating_sub(BEFORE_NS));
+        let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
+        let fewest = since.map(|(size, _)| *size).chain(put_back).fold(self.voters(), usize::min);
+        // After a reset, a member may belong to another cluster than the operator's.
+        if self.exposures.is_empty() { fewest } else { 1 }
+    }
+
+    fn expose(&mut self, start: Start, member: Option<Member>, overlaps: bool) -> &mut Exposure {
+        let overlaps = overlaps || !self.exposures.is_empty() || !self.is_sound;
+        let reset = Reset { at_ns: self.now_ns(), start, member: member.map(u64::from), overlaps };
+        self.exposures.push(Exposure { reset, witnessed: None });
+        self.is_sound = false;
+        self.exposures.last_mut().expect("it was just added")
+    }
+
+    pub(super) fn expose_forced(&mut self, member: Member) {
+        let held = self.held_by(member);
+        let acks = self.writes.acks().into_iter().filter(|ack| held.contains(&ack.number));
+        let kept = acks.map(|ack| key(ack.number)).collect();
+        self.sizes.insert(1, self.now_ns());
+        self.expose(Start::Keeping(kept), Some(member), true);
+    }
+
+    /// `overlaps` if the restored cluster lists other voters than the old one, so that both can have a quorum.
+    pub(super) fn expose_restored(&mut self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
+        let is_lagging = |member: &Member| self.fewest_voters(*member) < self.voters();
+        let overlaps = overlaps || self.in_service().iter().chain(group).any(is_lagging);
+        self.expose(Start::Snapshot(saved), None, overlaps);
+    }
+
+    /// Notes what follows from an action that has replaced the directories of `group`.
+    pub(super) fn assess(&mut self, group: &[Member]) {
+        let amnesiacs: Vec<_> =
+            self.machines.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
+        let is_amnesiac = |member: &Member| amnesiacs.iter().any(|(other, _)| other == member);
+        let voters = self.roster.iter().filter(|(_, listed)| !listed.is_learner).map(|(it, _)| it);
+        let healthy = voters.filter(|member| !is_amnesiac(member)).count();
+        self.is_sound &= group.is_empty() || healthy > self.voters() / 2;
+        let forced: Vec<_> =
+            group.iter().copied().filter(|it| self.machines[it].flags.force).collect();
+        for member in forced {
+            self.expose_forced(member);
+        }
+        let quorum = |(member, amnesia): &(Member, Amnesia)| {
+            let flags = &self.machines[member].flags;
+            let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
+            amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
+        };
+        let Some(quorum) = amnesiacs.iter().map(quorum).min().filter(|_| !group.is_empty()) else {
+            return;
+        };
+        let copies: Vec<_> =
+            amnesiacs.iter().filter(|(_, it)| it.voters.is_some()).map(|(it, _)| *it).collect();
+        // Intact members recognise an empty directory. They may not recognise an old copy.
+        let accomplices = self.machines.keys().filter(|member| {
+            is_amnesiac(member) || !copies.is_empty() && self.roster.contains_key(member)
+        });
+        let held: Vec<_> = accomplices.map(|member| self.held_by(*member)).collect();
+        let acks = self.writes.acks();
+        let is_kept =
+            |number: &u32| held.iter().filter(|held| !held.contains(number)).count() < quorum;
+        let kept: BTreeSet<_> =
+            acks.iter().map(|ack| ack.number).filter(is_kept).map(key).collect();
+        if kept.len() == acks.len() && amnesiacs.len() < quorum {
+            return;
+        }
+        let (now_ns, running) = (self.now_ns(), self.run.cluster.running());
+        let is_witness = |member: &&Member| {
+            running.contains(member)
+                && !is_amnesiac(member)
+                && self.writes.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
+        };
+        // A witness dials only the members that it lists.
+        let is_listed = |(member, _): &(Member, Amnesia)| {
+            self.roster
+                .get(member)
+                .is_some_and(|listed| listed.url == self.machines[member].flags.peer_url)
+        };
+        let is_plain = self.exposures.is_empty() && amnesiacs.iter().all(is_listed);
+        let witnesses =
+            self.roster.iter().filter(|(_, it)| is_plain && !it.is_learner).map(|(it, _)| it);
+        let held = witnesses
+            .filter(is_witness)
+            .flat_map(|member| committed(&self.held_by(*member), &acks));
+        let (writes, action) = (held.map(key).collect(), self.action.id);
+        let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
+        self.expose(Start::Keeping(kept), None, true).witnessed =
+            Some(Witnessed { writes, action, until_ns, copies });
+    }
+
+    /// Whether no other fault or action disturbed the witnesses.
+    fn is_undisturbed(&self, at_ns: u64, witnessed: &Witnessed) -> bool {
+        let Witnessed { action, until_ns, copies, .. } = witnessed;
+        let disturbs = self.run.ledger.spans().into_iter().any(|span| {
+            span.id != *action
+                && span.start_ns < *until_ns
+                && span.end_ns.is_none_or(|end_ns| end_ns + BEFORE_NS > at_ns)
+        });
+        let has_caught_up = |member: &Member| {
+            self.writes.served_since(*member, at_ns).is_some_and(|ns| ns < *until_ns)
+        };
+        !disturbs && copies.iter().all(has_caught_up)
+    }
+
+    pub(super) fn resets(&self) -> Vec<Reset> {
+        let reset = |Exposure { reset, witnessed }: &Exposure| {
+            let mut reset = reset.clone();
+            if let (Start::Keeping(kept), Some(witnessed)) = (&mut reset.start, witnessed)
+                && self.is_undisturbed(reset.at_ns, witnessed)
+            {
+                kept.extend(witnessed.writes.iter().cloned());
+            }
+            reset
+        };
+        self.exposures.iter().map(reset).collect()
+    }
+}

@@ -1,0 +1,176 @@
+//! The machines of a maintenance run, and what their operator knows of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mettle_scenarios::fault::{Fault, Maintenance};
+use mettle_scenarios::plan::PlannedFault;
+
+use super::SECOND_NS;
+use super::exposure::{Amnesia, Exposure};
+use super::workload::Writes;
+use crate::client::Client;
+use crate::disk::Image;
+use crate::host::{ClientNumber, peer_url};
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+use crate::system::CommandLine;
+use crate::trace::Kind;
+
+/// Keeps a machine's process down while the operator has stopped it.
+const STOPPED: FaultId = FaultId(u32::MAX - 16);
+/// A process that has not ended this long after SIGTERM is killed.
+const STOP_TIMEOUT_NS: u64 = 10 * SECOND_NS;
+pub(super) const POLL: Duration = Duration::from_millis(50);
+
+pub(super) struct Machine {
+    pub(super) flags: CommandLine,
+    /// Its supervisor starts it.
+    pub(super) is_enabled: bool,
+    /// The latest copy of its data directory, and the fewest voters that the copy may list.
+    pub(super) copy: Option<(Image, usize)>,
+    /// Its directory was replaced or is new. That counts until it acknowledges a write.
+    pub(super) amnesia: Option<Amnesia>,
+}
+
+/// A member as the cluster lists it.
+#[derive(Clone, Debug)]
+pub(super) struct Listed {
+    pub(super) id: u64,
+    pub(super) url: String,
+    pub(super) is_learner: bool,
+}
+
+pub(super) struct Site {
+    pub(super) run: RunContext,
+    pub(super) client: Client,
+    pub(super) writes: Writes,
+    pub(super) machines: BTreeMap<Member, Machine>,
+    /// The members of the cluster that the operator maintains, as last listed.
+    pub(super) roster: BTreeMap<Member, Listed>,
+    /// Each number of voters that the cluster may have had, and when that was last the case.
+    pub(super) sizes: BTreeMap<usize, u64>,
+    pub(super) token: Option<String>,
+    pub(super) backup: Option<Vec<u8>>,
+    /// The current action.
+    pub(super) action: PlannedFault,
+    pub(super) exposures: Vec<Exposure>,
+    /// Writes of which the operator has removed every copy that is known to be committed.
+    pub(super) removed: BTreeSet<u32>,
+    /// No action has cost the cluster its quorum, so every member must serve without help.
+    pub(super) is_sound: bool,
+}
+
+impl Site {
+    /// Starts the founders.
+    pub(super) fn found(run: &RunContext, writes: Writes) -> Site {
+        let founders = run.plan.faults.iter().find_map(|planned| match planned.fault {
+            Fault::Maintenance(Maintenance::Found { founders }) => Some(founders),
+            _ => None,
+        });
+        let founders = Member::all(founders.unwrap_or(u32::MAX).clamp(1, run.plan.members));
+        let cluster: Vec<_> = founders.clone().map(|member| (member, peer_url(member))).collect();
+        let machine = |member| {
+            let (peer_url, cluster) = (peer_url(member), cluster.clone());
+            let flags =
+                CommandLine { peer_url, cluster, existing: false, token: None, force: false };
+            (member, Machine { flags, is_enabled: false, copy: None, amnesia: None })
+        };
+        let mut site = Site {
+            run: run.clone(),
+            client: run.client_beside(ClientNumber::OPERATOR),
+            writes,
+            machines: Member::all(run.plan.members).map(machine).collect(),
+            roster: BTreeMap::new(),
+            sizes: BTreeMap::new(),
+            token: None,
+            backup: None,
+            action: run.plan.faults[0].clone(),
+            exposures: Vec::new(),
+            removed: BTreeSet::new(),
+            is_sound: true,
+        };
+        site.declare(&cluster);
+        for member in Member::all(run.plan.members) {
+            run.cluster.take_down(member, STOPPED);
+        }
+        for member in founders {
+            site.forget(member, None);
+            site.start(&[member]);
+        }
+        site
+    }
+
+    pub(super) fn now_ns(&self) -> u64 {
+        self.run.environment.now_ns()
+    }
+
+    pub(super) fn machine(&mut self, member: Member) -> &mut Machine {
+        self.machines.get_mut(&member).expect("a machine of the plan")
+    }
+
+    pub(super) fn in_service(&self) -> Vec<Member> {
+        let enabled = self.machines.iter().filter(|(_, machine)| machine.is_enabled);
+        enabled.map(|(member, _)| *member).collect()
+    }
+
+    pub(super) fn voters(&self) -> usize {
+        self.roster.values().filter(|listed| !listed.is_learner).count()
+    }
+
+    /// The operator's cluster consists of these voters from now on.
+    pub(super) fn declare(&mut self, cluster: &[(Member, String)]) {
+        let listed = |url: &String| Listed { id: 0, url: url.clone(), is_learner: false };
+        self.set_roster(cluster.iter().map(|(member, url)| (*member, listed(url))).collect());
+    }
+
+    pub(super) fn set_roster(&mut self, roster: BTreeMap<Member, Listed>) {
+        if !self.roster.is_empty() {
+            self.sizes.insert(self.voters(), self.now_ns());
+        }
+        self.roster = roster;
+    }
+
+    /// The roster as `--initial-cluster` has it.
+    pub(super) fn listed(&self) -> Vec<(Member, String)> {
+        self.roster.iter().map(|(member, listed)| (*member, listed.url.clone())).collect()
+    }
+
+    /// Starts machines with their flags.
+    pub(super) fn start(&mut self, group: &[Member]) {
+        for &member in group {
+            self.machine(member).is_enabled = true;
+            let flags = self.machines[&member].flags.clone();
+            let args = flags.args(member, 1)[4..].join(" ");
+            self.run.note(Kind::Fault, format_args!("the operator starts {member} {args}"));
+            self.run.cluster.set_command_line(member, flags);
+            self.run.cluster.release(member, STOPPED);
+        }
+    }
+
+    /// Stops machines with SIGTERM, and waits for their processes to end.
+    pub(super) async fn stop(&mut self, group: &[Member]) {
+        let cluster = &self.run.cluster;
+        let told: Vec<_> = group.iter().filter(|member| cluster.stop(**member, STOPPED)).collect();
+        let until_ns = self.now_ns() + STOP_TIMEOUT_NS;
+        while self.now_ns() < until_ns
+            && told.iter().any(|member| cluster.running().contains(member))
+        {
+            self.run.sleep(POLL).await;
+        }
+        self.kill(group);
+    }
+
+    pub(super) fn kill(&mut self, group: &[Member]) {
+        for &member in group {
+            self.run.cluster.take_down(member, STOPPED);
+            self.machine(member).is_enabled = false;
+        }
+    }
+
+    /// Waits for the duration of the current action.
+    pub(super) async fn downtime(&self) {
+        self.run.sleep_until(self.now_ns() + self.action.duration_ns).await;
+    }
+}
