@@ -111,6 +111,7 @@ pub const NAMES: &[&str] = &[
     "range answered while it is read",
     "read index answered for an earlier attempt",
     "read index asked again",
+    "read retried after EIO",
     "read round left by all its callers",
     "redb panicked on a damaged page",
     "rejoin applied",

@@ -60,6 +60,13 @@ pub enum DiskFault<T: Value = u64> {
         /// In how many sectors.
         sectors: T::Number,
     },
+    /// Sectors fail every read with EIO until they are overwritten or their file is removed.
+    BadSector {
+        /// Which files.
+        files: FileClass,
+        /// How many sectors.
+        sectors: T::Number,
+    },
     /// Writes land at another offset of the same file.
     MisdirectedWrite {
         /// Which files.
@@ -140,6 +147,7 @@ pub(super) static FAMILY: Family = Family {
         &rows::SYNC_ERROR,
         &rows::DISK_FULL,
         &rows::BIT_ROT,
+        &rows::BAD_SECTOR,
         &rows::MISDIRECTED_WRITE,
         &rows::STALE_SECTOR,
         &rows::LYING_SYNC,
@@ -158,6 +166,7 @@ impl<T: Value> DiskFault<T> {
             DiskFault::SyncError { .. } => &rows::SYNC_ERROR,
             DiskFault::DiskFull { .. } => &rows::DISK_FULL,
             DiskFault::BitRot { .. } => &rows::BIT_ROT,
+            DiskFault::BadSector { .. } => &rows::BAD_SECTOR,
             DiskFault::MisdirectedWrite { .. } => &rows::MISDIRECTED_WRITE,
             DiskFault::StaleSector { .. } => &rows::STALE_SECTOR,
             DiskFault::LyingSync { .. } => &rows::LYING_SYNC,
@@ -181,6 +190,9 @@ impl DiskFault<Draw> {
             }
             DiskFault::BitRot { files, ref sectors } => {
                 DiskFault::BitRot { files, sectors: sectors.draw("sectors", keyed) }
+            }
+            DiskFault::BadSector { files, ref sectors } => {
+                DiskFault::BadSector { files, sectors: sectors.draw("sectors", keyed) }
             }
             DiskFault::MisdirectedWrite { files, ref permille } => {
                 let permille = permille.draw_count("permille", keyed);

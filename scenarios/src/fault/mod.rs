@@ -110,6 +110,13 @@ impl<T: Value> Fault<T> {
         }
     }
 
+    /// Whether the fault damages a copy: by its kind, or as a sticky read error, which a member cannot tell from a
+    /// bad sector.
+    pub fn damages(&self) -> bool {
+        self.kind().damages
+            || matches!(self, Fault::Disk(DiskFault::ReadError { sticky: true, .. }))
+    }
+
     /// The word that names it.
     pub fn word(&self) -> &'static str {
         self.kind().word

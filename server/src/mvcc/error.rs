@@ -7,6 +7,7 @@ use super::Revision;
 use crate::command::Rejected;
 use crate::identity::Identity;
 use crate::planted;
+use crate::platform::Unreadable;
 
 /// What went wrong with the store. None of these is an answer for a client.
 #[derive(Debug, thiserror::Error)]
@@ -124,6 +125,18 @@ impl StoreError {
         }
     }
 
+    /// Whether a read of the file kept failing with EIO.
+    pub fn is_unreadable(&self) -> bool {
+        self.unreadable().is_some()
+    }
+
+    fn unreadable(&self) -> Option<&Unreadable> {
+        match self {
+            StoreError::Storage(error) => Unreadable::of(error),
+            _ => None,
+        }
+    }
+
     /// What is corrupt in the file, if that is the error.
     fn corruption(&self) -> Option<String> {
         match self {
@@ -148,7 +161,9 @@ impl StoreError {
 
     /// Why no file was made from a snapshot, as an error of the snapshot: the member has another state.
     pub(crate) fn into_snapshots(self) -> StoreError {
-        if let Some(reason) = self.corruption() {
+        if let Some(reason) =
+            self.corruption().or_else(|| self.unreadable().map(ToString::to_string))
+        {
             return StoreError::Snapshot(reason);
         }
         match self {
@@ -164,24 +179,35 @@ impl StoreError {
 
 /// The first error of a store, after which the store does nothing more.
 ///
-/// Any task that meets the failed store may be the one that ends the member. So each of them hears of a corruption:
+/// Any task that meets the failed store may be the one that ends the member. So each of them hears of damage:
 /// the next process mends the state only if the member ended for that reason.
 #[derive(Default)]
 pub(super) struct Failure {
-    /// Set by the first error, with its reason if the file is corrupt.
-    corruption: OnceLock<Option<String>>,
+    first: OnceLock<FirstError>,
+}
+
+/// What later callers are told of the first error.
+enum FirstError {
+    Corrupt(String),
+    Unreadable(Unreadable),
+    Other,
 }
 
 impl Failure {
     pub(super) fn note(&self, error: &StoreError) {
-        self.corruption.get_or_init(|| error.corruption().filter(|_| !planted!("S39")));
+        self.first.get_or_init(|| {
+            let corrupt = error.corruption().filter(|_| !planted!("S39")).map(FirstError::Corrupt);
+            let unreadable = error.unreadable().cloned().map(FirstError::Unreadable);
+            corrupt.or(unreadable).unwrap_or(FirstError::Other)
+        });
     }
 
     pub(super) fn check(&self) -> Result<(), StoreError> {
-        match self.corruption.get() {
+        match self.first.get() {
             None => Ok(()),
-            Some(Some(reason)) => Err(StoreError::Corrupt(reason.clone())),
-            Some(None) => Err(StoreError::Failed),
+            Some(FirstError::Corrupt(reason)) => Err(StoreError::Corrupt(reason.clone())),
+            Some(FirstError::Unreadable(read)) => Err(StoreError::Storage(read.clone().into())),
+            Some(FirstError::Other) => Err(StoreError::Failed),
         }
     }
 }
@@ -197,6 +223,16 @@ mod tests {
         failure.note(&StoreError::Corrupt("a page".to_owned()));
         failure.note(&StoreError::Failed);
         assert!(matches!(failure.check(), Err(StoreError::Corrupt(reason)) if reason == "a page"));
+    }
+
+    #[test]
+    fn a_store_that_failed_on_an_unreadable_sector_keeps_saying_so() {
+        let read = Unreadable { path: "state.redb".to_owned(), offset: 0, len: 512 };
+        let failure = Failure::default();
+        failure.note(&StoreError::Storage(read.into()));
+        let error = failure.check().unwrap_err();
+        assert!(error.is_unreadable() && !error.is_corruption());
+        assert!(error.into_snapshots().is_of_snapshot(), "an import damages no state");
     }
 
     #[test]

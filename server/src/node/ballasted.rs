@@ -1,4 +1,4 @@
-//! A disk whose writes take the [`Ballast`]'s space when they find no other.
+//! A disk whose writes take the [`Ballast`]'s space when they find no other, and whose reads are retried after EIO.
 
 use std::io;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::ballast::Ballast;
+use super::rereading::Attempts;
 use crate::platform::{BoxFuture, Disk, File, Open, StateFile};
 
 /// See the head of the file.
@@ -36,8 +37,8 @@ impl Disk for Ballasted {
             if self.ballast.helps(&opened) {
                 opened = self.disk.open(path, mode).await;
             }
-            let ballast = self.ballast.clone();
-            Ok(Arc::new(BallastedFile { file: opened?, ballast }) as Arc<dyn File>)
+            let (path, ballast) = (path.to_owned(), self.ballast.clone());
+            Ok(Arc::new(BallastedFile { file: opened?, path, ballast }) as Arc<dyn File>)
         })
     }
 
@@ -59,7 +60,11 @@ impl Disk for Ballasted {
 
     fn state_file(&self, path: &str) -> io::Result<Box<dyn StateFile>> {
         let file = self.disk.state_file(path)?;
-        Ok(Box::new(BallastedStateFile { file, ballast: self.ballast.clone() }))
+        Ok(Box::new(BallastedStateFile {
+            file,
+            path: path.to_owned(),
+            ballast: self.ballast.clone(),
+        }))
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
@@ -81,6 +86,7 @@ impl Disk for Ballasted {
 
 struct BallastedFile {
     file: Arc<dyn File>,
+    path: String,
     ballast: Arc<Ballast>,
 }
 
@@ -101,7 +107,8 @@ impl File for BallastedFile {
     }
 
     fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>> {
-        self.file.read_at(offset, len)
+        let attempts = Attempts::new(&self.path, offset, len);
+        Box::pin(attempts.run_async(move || self.file.read_at(offset, len)))
     }
 
     fn write_at(&self, offset: u64, bytes: Bytes) -> BoxFuture<'_, io::Result<()>> {
@@ -134,6 +141,7 @@ impl File for BallastedFile {
 #[derive(Debug)]
 struct BallastedStateFile {
     file: Box<dyn StateFile>,
+    path: String,
     ballast: Arc<Ballast>,
 }
 
@@ -143,7 +151,7 @@ impl StateFile for BallastedStateFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)
+        Attempts::new(&self.path, offset, out.len()).run(|| self.file.read(offset, out))
     }
 
     fn is_cached(&self, offset: u64, len: usize) -> bool {

@@ -3,7 +3,8 @@
 use crate::consensus::types::Broken;
 use crate::identity::Life;
 use crate::mvcc::StoreError;
-use crate::wal::WalError;
+use crate::platform::Unreadable;
+use crate::wal::{self, WalError};
 
 /// Why a member stops by itself.
 #[derive(Debug, thiserror::Error)]
@@ -165,6 +166,7 @@ impl Fatal {
         match self {
             Fatal::Wal(error) => !matches!(error, WalError::Io { .. } | WalError::Poisoned),
             Fatal::Store(error) => error.is_corruption(),
+            Fatal::BeyondHelp(fatal) => !fatal.is_unreadable(),
             Fatal::Broken(_)
             | Fatal::StateBehindLog { .. }
             | Fatal::LogBehindState { .. }
@@ -174,7 +176,6 @@ impl Fatal {
             | Fatal::Replaced { .. }
             | Fatal::Removed { .. }
             | Fatal::Differs { .. }
-            | Fatal::BeyondHelp(_)
             | Fatal::LogLost
             | Fatal::StateLost { .. } => true,
             Fatal::Config(_)
@@ -183,6 +184,18 @@ impl Fatal {
             | Fatal::StartsAnew(_)
             | Fatal::TaskLost { .. }
             | Fatal::NotStopped(_) => false,
+        }
+    }
+
+    /// Whether a read kept failing with EIO. That is damage, but not corruption: the device may recover.
+    pub fn is_unreadable(&self) -> bool {
+        match self {
+            Fatal::Wal(WalError::Io { source, .. }) | Fatal::Io { source, .. } => {
+                Unreadable::of(source).is_some()
+            }
+            Fatal::Store(error) => error.is_unreadable(),
+            Fatal::BeyondHelp(fatal) | Fatal::StartsAnew(fatal) => fatal.is_unreadable(),
+            _ => false,
         }
     }
 
@@ -200,6 +213,12 @@ impl Fatal {
             )
             | Fatal::StateBehindLog { .. }
             | Fatal::Differs { .. } => Some(Loss::State),
+            Fatal::Wal(_) if self.is_unreadable() => Some(Loss::Log),
+            Fatal::Store(_) if self.is_unreadable() => Some(Loss::State),
+            Fatal::Io { source, .. } => {
+                let (directory, _) = Unreadable::of(source)?.path.split_once('/')?;
+                (directory == wal::DIR).then_some(Loss::Log)
+            }
             _ => None,
         }
     }
@@ -212,4 +231,41 @@ pub enum Loss {
     Log,
     /// The state alone, which grows from the log.
     State,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    fn unreadable(path: &str) -> io::Error {
+        Unreadable { path: path.to_owned(), offset: 0, len: 512 }.into()
+    }
+
+    fn of_log(source: io::Error) -> Fatal {
+        Fatal::Wal(WalError::Io { action: "read", path: "wal/1.wal".to_owned(), source })
+    }
+
+    #[test]
+    fn an_unreadable_log_or_state_is_a_loss_and_no_corruption() {
+        for (fatal, loss) in [
+            (of_log(unreadable("wal/1.wal")), Some(Loss::Log)),
+            (Fatal::io("read")(unreadable("wal/1.wal")), Some(Loss::Log)),
+            (Fatal::Store(StoreError::Storage(unreadable("state.new"))), Some(Loss::State)),
+            (Fatal::io("read")(unreadable("members")), None),
+            (Fatal::BeyondHelp(Box::new(of_log(unreadable("wal/1.wal")))), None),
+        ] {
+            assert!(fatal.is_unreadable() && !fatal.is_corruption(), "{fatal}");
+            assert_eq!(fatal.loss(), loss, "{fatal}");
+        }
+    }
+
+    #[test]
+    fn an_unmarked_io_error_is_no_loss() {
+        let eio = || io::Error::from_raw_os_error(5);
+        for fatal in [of_log(eio()), Fatal::Store(StoreError::Storage(eio()))] {
+            assert!(!fatal.is_unreadable() && fatal.loss().is_none(), "{fatal}");
+        }
+    }
 }

@@ -60,6 +60,7 @@ mod promoter;
 pub mod proposals;
 pub mod reads;
 pub mod repairs;
+mod rereading;
 pub mod scrub;
 pub mod snapshot;
 mod stopping;

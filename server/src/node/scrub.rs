@@ -2,8 +2,8 @@
 //! start it reads the state at once. In every pause it looks after the damaged records that readers have met.
 //!
 //! Damaged records are fetched from the other members ([`mend`]). Where that fails the member ends, and then takes another
-//! member's state. What only a start reads of the state is written anew if it is damaged. A damaged segment of the log is
-//! left behind: the state is made durable, and the log begins after it. Only segments that are written to no more are read.
+//! member's state. What only a start reads of the state is written anew if it is damaged. A damaged or unreadable log
+//! segment is left behind: the state is made durable, and the log begins after it. Only segments that are written to no more are read.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::handle::Shared;
 use super::snapshot::STATE_FILE;
 use super::{Fatal, mend};
 use crate::mvcc::{Revision, StoreError};
-use crate::platform::{Disk, Open, reading};
+use crate::platform::{Disk, Open, Unreadable, reading};
 use crate::probe;
 use crate::wal::{damage_in, segment_paths};
 
@@ -150,12 +150,16 @@ async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<
     let mut paths = segment_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
     paths.pop();
     for path in paths {
-        let bytes = match read_slowly(&**disk, &path).await {
+        let damage = match read_slowly(&**disk, &path).await {
             // The log was cut meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            read => read.map_err(Fatal::io(format!("read {path}")))?,
+            Err(error) => match Unreadable::of(&error).map(|read| read.offset as usize) {
+                None => return Err(Fatal::io(format!("read {path}"))(error)),
+                offset => offset,
+            },
+            Ok(bytes) => damage_in(&path, &bytes, shared.identity),
         };
-        if let Some(offset) = damage_in(&path, &bytes, shared.identity) {
+        if let Some(offset) = damage {
             if shared.config.limits.wal_spare_segments > 0 && is_gone(&**disk, &path).await {
                 // The log was cut meanwhile, and a new segment may have been written over what was read.
                 continue;

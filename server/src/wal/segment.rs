@@ -7,7 +7,7 @@ use super::layout::{SEGMENT_HEADER_LEN, SegmentHeader};
 use super::recover::COPY_SUFFIX;
 use crate::consensus::types::Index;
 use crate::identity::Identity;
-use crate::platform::{Disk, Open};
+use crate::platform::{Disk, Open, Unreadable};
 
 /// Ends the name of a segment that was cut off, until a new segment is written over it.
 pub(super) const SPARE_SUFFIX: &str = ".spare";
@@ -52,14 +52,19 @@ pub async fn segment_paths(disk: &dyn Disk) -> io::Result<Vec<String>> {
     Ok(numbers.map(|number| segment_path(DIR, number)).collect())
 }
 
-/// Whose log lies on a disk; nothing when there is none, or its head is damaged.
+/// Whose log lies on a disk; nothing when there is none, or its head is damaged or unreadable.
 pub async fn owner(disk: &dyn Disk) -> io::Result<Option<Identity>> {
     let paths = match segment_paths(disk).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         paths => paths?,
     };
     let Some(first) = paths.first() else { return Ok(None) };
-    let head = disk.open(first, Open::Existing).await?.read_at(0, SEGMENT_HEADER_LEN).await?;
+    let file = disk.open(first, Open::Existing).await?;
+    let head = match file.read_at(0, SEGMENT_HEADER_LEN).await {
+        // Recovery reports the damage. An error here would keep the repair from starting.
+        Err(error) if Unreadable::of(&error).is_some() => return Ok(None),
+        head => head?,
+    };
     Ok(SegmentHeader::decode(&head).ok().map(|header| header.identity))
 }
 

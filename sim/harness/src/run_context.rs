@@ -90,7 +90,7 @@ impl RunContext {
     #[cfg(madsim)]
     pub fn plan_damages_disks(&self) -> bool {
         let mut faults = self.plan.faults.iter().map(|planned| &planned.fault);
-        faults.any(|fault| fault.kind().damages && !matches!(fault, Fault::Operator(_)))
+        faults.any(|fault| fault.damages() && !matches!(fault, Fault::Operator(_)))
     }
 
     /// A rule has a case: something that could break the rule.

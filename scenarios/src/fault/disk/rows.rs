@@ -39,7 +39,7 @@ fn permille(keys: &mut Keys<'_>) -> Result<Number, LoadError> {
 
 pub(super) static READ_ERROR: Kind = Kind {
     word: "read_error",
-    about: "Reading, opening and listing fail with EIO.",
+    about: "Reading, opening and listing fail with EIO. With `sticky` it damages copies.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Any)?;
         Ok(DiskFault::ReadError { files, sticky: sticky(keys)? }.into())
@@ -90,6 +90,18 @@ pub(super) static BIT_ROT: Kind = Kind {
         let files = FileClass::read(keys, FileClass::Any)?;
         let sectors = keys.choice("sectors", 1..=10_000, 4, Spread::Wide)?;
         Ok(DiskFault::BitRot { files, sectors }.into())
+    },
+    lasts: Lasts::Instant,
+    ..DAMAGE
+};
+
+pub(super) static BAD_SECTOR: Kind = Kind {
+    word: "bad_sector",
+    about: "Sectors fail every read with EIO until they are overwritten or their file is removed.",
+    read: |keys| {
+        let files = FileClass::read(keys, FileClass::Any)?;
+        let sectors = keys.choice("sectors", 1..=10_000, 4, Spread::Wide)?;
+        Ok(DiskFault::BadSector { files, sectors }.into())
     },
     lasts: Lasts::Instant,
     ..DAMAGE

@@ -21,8 +21,8 @@ pub(super) async fn run(
     let errors = |effect: DiskEffect| effect.errors > 0;
     let slowed = |effect: DiskEffect| effect.slowed > 0;
     let seen: fn(DiskEffect) -> bool = match fault {
-        DiskFault::BitRot { sectors, .. } => {
-            rot(run, planned, resolved, fault, *sectors);
+        DiskFault::BitRot { sectors, .. } | DiskFault::BadSector { sectors, .. } => {
+            damage_at_rest(run, planned, resolved, fault, *sectors);
             read_damaged
         }
         DiskFault::ReadError { .. }
@@ -34,7 +34,7 @@ pub(super) async fn run(
         DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. } => slowed,
         DiskFault::StalledDisk => |effect| effect.stalled > 0,
     };
-    if !matches!(fault, DiskFault::BitRot { .. }) {
+    if !matches!(fault, DiskFault::BitRot { .. } | DiskFault::BadSector { .. }) {
         hold(run, planned, resolved, fault).await;
     }
     run.ledger.effect(planned.id, Effect::OnDisk { seen });
@@ -45,7 +45,7 @@ fn read_damaged(effect: DiskEffect) -> bool {
 }
 
 /// The fault as the simulated disk has it, when all files together hold so many bytes. Nothing for
-/// bits that rot: they do so at one moment, apart from operations.
+/// damage at rest, which happens at one moment, apart from operations.
 fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
     Some(match *fault {
         DiskFault::ReadError { files, sticky } => {
@@ -74,7 +74,7 @@ fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
         DiskFault::SlowDisk { factor } => disk::DiskFault::Slow { factor },
         DiskFault::SlowSync { factor } => disk::DiskFault::SlowSync { factor },
         DiskFault::StalledDisk => disk::DiskFault::Stall,
-        DiskFault::BitRot { .. } => return None,
+        DiskFault::BitRot { .. } | DiskFault::BadSector { .. } => return None,
     })
 }
 
@@ -111,11 +111,13 @@ fn distrust(run: &RunContext, member: Member, fault: &DiskFault) {
 fn damages_log(fault: &DiskFault) -> bool {
     let damages = match fault {
         DiskFault::BitRot { .. }
+        | DiskFault::BadSector { .. }
         | DiskFault::MisdirectedWrite { .. }
         | DiskFault::StaleSector { .. }
         | DiskFault::LyingSync { .. } => true,
-        DiskFault::ReadError { .. }
-        | DiskFault::WriteError { .. }
+        // A member gives up a log that it keeps failing to read.
+        DiskFault::ReadError { sticky, .. } => *sticky,
+        DiskFault::WriteError { .. }
         | DiskFault::SyncError { .. }
         | DiskFault::DiskFull { .. }
         | DiskFault::SlowDisk { .. }
@@ -132,6 +134,7 @@ fn files(fault: &DiskFault) -> disk::FileClass {
         | DiskFault::WriteError { files, .. }
         | DiskFault::SyncError { files, .. }
         | DiskFault::BitRot { files, .. }
+        | DiskFault::BadSector { files, .. }
         | DiskFault::MisdirectedWrite { files, .. }
         | DiskFault::StaleSector { files, .. }
         | DiskFault::LyingSync { files } => class(files),
@@ -142,8 +145,8 @@ fn files(fault: &DiskFault) -> disk::FileClass {
     }
 }
 
-/// Bits flip on the disks of the group.
-fn rot(
+/// Bits flip, or sectors become unreadable, on the disks of the group.
+fn damage_at_rest(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
@@ -153,7 +156,11 @@ fn rot(
     let id = FaultId(planned.id);
     for member in &resolved.group {
         distrust(run, *member, fault);
-        run.environment.disk.rot(id, *member, files(fault), sectors);
+        if matches!(fault, DiskFault::BadSector { .. }) {
+            run.environment.disk.break_sectors(id, *member, files(fault), sectors);
+        } else {
+            run.environment.disk.rot(id, *member, files(fault), sectors);
+        }
         run.cluster.disk_fault(*member, id, files(fault));
     }
     let span = run.fault_begins(planned, resolved);
@@ -184,5 +191,13 @@ mod tests {
             sticky: true,
             cache: FailedSync::Kept
         }));
+    }
+
+    #[test]
+    fn only_reads_that_keep_failing_damage_a_log() {
+        let files = FileClass::Wal;
+        assert!(damages_log(&DiskFault::BadSector { files, sectors: 1 }));
+        assert!(damages_log(&DiskFault::ReadError { files, sticky: true }));
+        assert!(!damages_log(&DiskFault::ReadError { files, sticky: false }));
     }
 }

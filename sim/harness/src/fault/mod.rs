@@ -86,7 +86,7 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
         view.running = view.members.iter().copied().filter(|m| !gone.contains(m)).collect();
     }
     let candidates = view.running.clone();
-    if kind.damages {
+    if planned.fault.damages() {
         view.running = run.atlas.open_to(&view.running);
     }
     let nobody = || {
@@ -107,7 +107,7 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     if let Some(why) = operator::objection(run, planned) {
         return Err(why.to_owned());
     }
-    if kind.damages {
+    if planned.fault.damages() {
         let empty: Vec<Member> =
             view.members.iter().copied().filter(|m| !run.observer.holds_a_log(*m)).collect();
         run.atlas.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;

@@ -191,7 +191,7 @@ fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
 /// How many copies a fault damages at most.
 fn copies(fault: &PlannedFault, members: u32) -> u32 {
     match fault.target {
-        _ if !fault.fault.kind().damages => 0,
+        _ if !fault.fault.damages() => 0,
         _ if fault.fault == Fault::Image(ImageFault::Swap) => 2,
         Target::Group(Group::Any | Group::Leader | Group::Follower | Group::Member(_)) => 1,
         Target::Group(Group::Minority) => (members - 1) / 2,

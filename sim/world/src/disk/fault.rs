@@ -102,7 +102,7 @@ pub struct DiskEffect {
     pub syncs_ignored: u64,
     /// Sectors whose content a fault has changed or kept from changing.
     pub sectors_damaged: u64,
-    /// Reads of such a sector.
+    /// Reads of such a sector, and reads that a sticky read error failed.
     pub damaged_reads: u64,
     /// Disks whose contents were replaced, or lost, as a whole.
     pub disks_replaced: u64,

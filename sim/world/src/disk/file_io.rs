@@ -50,8 +50,16 @@ impl Volume {
         let start = (offset as usize).min(contents.cached.len());
         let end = start.saturating_add(len).min(contents.cached.len());
         let touched = start as u64 / SECTOR..(end as u64).div_ceil(SECTOR);
+        let mut fails = false;
         for id in contents.damaged.range(touched).map(|(_, id)| *id) {
-            self.effects.entry(id).or_default().damaged_reads += 1;
+            let is_unreadable = self.unreadable.contains(&id);
+            let effect = self.effects.entry(id).or_default();
+            effect.damaged_reads += 1;
+            effect.errors += u64::from(is_unreadable);
+            fails |= is_unreadable;
+        }
+        if fails {
+            return Err(eio());
         }
         Ok(Bytes::copy_from_slice(&contents.cached[start..end]))
     }
@@ -187,7 +195,7 @@ impl Volume {
         (offset / SECTOR + far) % places * SECTOR
     }
 
-    fn damage(&mut self, file: FileId, offset: u64, len: u64, id: FaultId) {
+    pub(super) fn damage(&mut self, file: FileId, offset: u64, len: u64, id: FaultId) {
         let Some(contents) = self.files.get_mut(&file) else { return };
         let count = sectors(offset, len)
             .map(|part| contents.damaged.insert(part.start / SECTOR, id))

@@ -117,6 +117,11 @@ impl DiskHandle {
         self.with(member, |volume, now_ns| volume.rot(now_ns, id, class, count));
     }
 
+    /// Makes `count` sectors of the files of a class unreadable.
+    pub fn break_sectors(&self, id: FaultId, member: Member, class: FileClass, count: u64) {
+        self.with(member, |volume, now_ns| volume.break_sectors(now_ns, id, class, count));
+    }
+
     /// Takes every fault of this id off every disk.
     pub fn heal(&self, id: FaultId) {
         for member in self.members() {

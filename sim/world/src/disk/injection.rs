@@ -6,7 +6,7 @@ use super::SECTOR;
 use super::fault::{DiskEffect, DiskFault, FailedSync, Injected, Landing};
 use super::file::{FileClass, FileId};
 use super::operation::Operation;
-use super::volume::Volume;
+use super::volume::{Volume, eio};
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
 
@@ -58,6 +58,7 @@ impl Volume {
             return Ok(());
         }
         let used = self.used_bytes();
+        let mut read_fails = false;
         for fault in &mut self.faults {
             let (hit, sticky, errno) = match (fault.fault, operation) {
                 (
@@ -78,11 +79,17 @@ impl Volume {
             };
             if hit && !fault.spent {
                 fault.spent = !sticky;
-                self.effects.entry(fault.id).or_default().errors += 1;
-                return Err(io::Error::from_raw_os_error(errno));
+                let effect = self.effects.entry(fault.id).or_default();
+                effect.errors += 1;
+                if !matches!(fault.fault, DiskFault::ReadError { .. }) {
+                    return Err(io::Error::from_raw_os_error(errno));
+                }
+                // All pending read errors strike at once: in a row, three would look like a bad sector.
+                effect.damaged_reads += u64::from(sticky && matches!(operation, Operation::Read));
+                read_fails = true;
             }
         }
-        Ok(())
+        if read_fails { Err(eio()) } else { Ok(()) }
     }
 
     /// A write was refused for want of space.
@@ -202,6 +209,27 @@ impl Volume {
             let Some(&(file, sector)) = sectors.get(pick) else { return };
             self.flip(file, sector, bit, id);
             let line = format_args!("bit rot {} {member} file {} sector {sector}", id.0, file.0);
+            self.trace.record(now_ns, Some(member), Kind::Fault, line);
+        }
+    }
+
+    /// Makes up to `count` written sectors of the files of a class unreadable. A read of such a sector fails with
+    /// EIO until the sector is overwritten.
+    pub fn break_sectors(&mut self, now_ns: u64, id: FaultId, class: FileClass, count: u64) {
+        self.settle(now_ns);
+        let member = self.member;
+        let mut stream = self.streams.open("bad sector", u64::from(member), u64::from(id.0));
+        let mut sectors = self.sectors_of(class);
+        // A sector names one fault only, and an earlier fault must still explain its damage.
+        sectors.retain(|(file, sector)| {
+            self.holds_something(*file, *sector) && !self.files[file].damaged.contains_key(sector)
+        });
+        self.unreadable.insert(id);
+        for _ in 0..count.min(sectors.len() as u64) {
+            let pick = stream.below(sectors.len() as u64) as usize;
+            let (file, sector) = sectors.swap_remove(pick);
+            self.damage(file, sector * SECTOR, SECTOR, id);
+            let line = format_args!("bad sector {} {member} file {} sector {sector}", id.0, file.0);
             self.trace.record(now_ns, Some(member), Kind::Fault, line);
         }
     }

@@ -67,6 +67,8 @@ pub struct Volume {
     latency: [Dice; 2],
     pub(super) faults: Vec<Injected>,
     pub(super) effects: BTreeMap<FaultId, DiskEffect>,
+    /// The faults whose damaged sectors fail every read.
+    pub(super) unreadable: BTreeSet<FaultId>,
     pub(super) power_losses: Vec<(FaultId, PowerLossEffect)>,
     pub(super) waiting: Vec<Waker>,
     /// Who waits for an operation of a slow disk, and until when.
@@ -113,6 +115,7 @@ impl Volume {
             latency: [0, 1].map(|mode| streams.dice("disk latency", u64::from(member), mode)),
             faults: Vec::new(),
             effects: BTreeMap::new(),
+            unreadable: BTreeSet::new(),
             power_losses: Vec::new(),
             waiting: Vec::new(),
             sleeping: Vec::new(),

@@ -13,13 +13,14 @@ use redb::{BackendError, StorageBackend};
 use crate::mvcc::StoreError;
 use crate::mvcc::storage::summed::Summed;
 use crate::planted;
-use crate::platform::StateFile;
+use crate::platform::{StateFile, Unreadable};
 
 /// What is known of a file that redb owns.
 #[derive(Default)]
 pub(super) struct Seen {
     bytes: AtomicU64,
     damage: OnceLock<String>,
+    unreadable: OnceLock<Unreadable>,
 }
 
 impl Seen {
@@ -28,7 +29,7 @@ impl Seen {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Runs `work` on the file. A file that fails after damage was met is corrupt, whatever redb says.
+    /// Runs `work` on the file. A file that fails after damage was met is corrupt or unreadable, whatever redb says.
     pub(super) fn told<T>(
         &self,
         work: impl FnOnce() -> Result<T, StoreError>,
@@ -36,6 +37,9 @@ impl Seen {
         work().map_err(|error| match (error, self.damage.get()) {
             (StoreError::Storage(_), Some(damage)) if !planted!("S43") => {
                 StoreError::Corrupt(damage.clone())
+            }
+            (StoreError::Storage(error), _) => {
+                StoreError::Storage(self.unreadable.get().cloned().map_or(error, io::Error::from))
             }
             (error, _) => error,
         })
@@ -77,6 +81,9 @@ impl StorageBackend for Backend {
         if let Some(error) = read.as_ref().err().filter(|error| is_damage(error)) {
             self.seen.damage.get_or_init(|| error.to_string());
         }
+        if let Some(unreadable) = read.as_ref().err().and_then(Unreadable::of) {
+            self.seen.unreadable.get_or_init(|| unreadable.clone());
+        }
         Ok(read?)
     }
 
@@ -106,5 +113,15 @@ mod tests {
         assert!(!fails().is_corruption());
         seen.damage.set("block 7".to_owned()).unwrap();
         assert!(matches!(fails(), StoreError::Corrupt(damage) if damage == "block 7"));
+    }
+
+    #[test]
+    fn a_failure_after_an_unreadable_block_is_unreadable() {
+        let seen = Seen::default();
+        let fails = || seen.told::<()>(|| Err(redb::StorageError::PreviousIo.into())).unwrap_err();
+        assert!(!fails().is_unreadable());
+        let read = Unreadable { path: "state.redb".to_owned(), offset: 0, len: 4096 };
+        seen.unreadable.set(read).unwrap();
+        assert!(fails().is_unreadable() && !fails().is_corruption());
     }
 }

@@ -27,7 +27,7 @@ const DOWN: Duration = Duration::from_millis(200);
 /// Why there is no downgrade now, if there is none.
 pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     let faults = || run.plan.faults.iter();
-    if faults().any(|other| other.fault.kind().damages) {
+    if faults().any(|other| other.fault.damages()) {
         return Some("a member may lose the disk that it has said to be downgraded");
     }
     let is_second = faults().any(|other| other.fault == planned.fault && other.id < planned.id);

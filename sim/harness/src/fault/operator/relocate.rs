@@ -20,7 +20,7 @@ use crate::trace::Kind;
 /// Who loses its disk looks for the others where they were when the cluster was declared. An operator would
 /// start such a member with the new list, and the simulator's does not.
 pub(super) fn objection(run: &RunContext) -> Option<&'static str> {
-    if run.plan.faults.iter().any(|other| other.fault.kind().damages) {
+    if run.plan.faults.iter().any(|other| other.fault.damages()) {
         return Some("a member may lose its disk, and would not find who moved");
     }
     let know_each_other = Member::all(run.plan.members).all(|one| run.observer.holds_a_log(one));

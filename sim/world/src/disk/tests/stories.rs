@@ -438,6 +438,37 @@ fn what_is_damaged_stays_so_when_other_files_are_lost() {
 }
 
 #[test]
+fn a_bad_sector_fails_every_read_until_it_is_overwritten() {
+    let mut story = Story::new(1);
+    let file = story.open("state");
+    story.write(file, SECTOR, &[7; 512]).unwrap();
+    story.sync(file).unwrap();
+    story.disk.break_sectors(story.now, FaultId(1), FileClass::State, 9);
+    for _ in 0..3 {
+        let read = story.disk.read(story.caller(), file, 0, 600).result;
+        assert_eq!(read.unwrap_err().raw_os_error(), Some(libc::EIO));
+    }
+    assert!(story.disk.read(story.caller(), file, 0, 512).result.is_ok(), "another sector");
+    assert_eq!(story.disk.effect(FaultId(1)).errors, 3);
+    story.write(file, SECTOR, &[8; 512]).unwrap();
+    assert_eq!(story.read(file)[512..], [8; 512]);
+    assert!(!story.disk.is_damaged(FaultId(1)));
+}
+
+#[test]
+fn pending_read_errors_fail_one_read_together() {
+    let mut story = Story::new(1);
+    let file = story.open("state");
+    for id in 1..=3 {
+        let once = DiskFault::ReadError { class: FileClass::Any, sticky: false };
+        story.disk.inject(story.now, FaultId(id), once);
+    }
+    assert!(story.disk.read(story.caller(), file, 0, 1).result.is_err());
+    assert_eq!(story.read(file), b"");
+    assert_eq!(story.disk.effect(FaultId(3)).errors, 1);
+}
+
+#[test]
 fn opening_and_changing_names_fail_as_faults_say() {
     let mut story = Story::new(1);
     story.open("state");
