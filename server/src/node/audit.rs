@@ -5,6 +5,9 @@
 //! itself has a wrong state, takes another member's, and nobody has to act.
 //!
 //! Only voters make a quorum. A learner's state is often a copy of the leader's, damage included.
+//!
+//! If voters differ and no quorum agrees, no repair is possible. That is final once all voters have spoken, or after
+//! [`DISPUTE_TICKS`].
 
 use std::collections::BTreeMap;
 
@@ -14,12 +17,17 @@ use crate::consensus::types::{Index, NodeId};
 /// Entries of which statements are remembered, beside the one that is spoken of.
 const ENTRIES_MAX: usize = 16;
 
+/// Heartbeat intervals for which voters that differ wait for the digests of the remaining voters: 5 s by default.
+const DISPUTE_TICKS: u32 = 50;
+
 /// What members said of their states.
 pub(super) struct Audit {
     own: NodeId,
     heard: BTreeMap<Index, BTreeMap<NodeId, u64>>,
     /// The last entry of which this member has said something by itself.
     said: Index,
+    /// Entries after which voters differ without a quorum, each with the ticks until its timeout.
+    disputes: BTreeMap<Index, u32>,
 }
 
 /// What follows from a statement.
@@ -39,7 +47,7 @@ pub(super) enum Finding {
 impl Audit {
     /// For the member `own`.
     pub(super) fn new(own: NodeId) -> Audit {
-        Audit { own, heard: BTreeMap::new(), said: 0 }
+        Audit { own, heard: BTreeMap::new(), said: 0, disputes: BTreeMap::new() }
     }
 
     /// What a leader is to say now, if there is news: `newest` is the last entry with a digest.
@@ -62,6 +70,14 @@ impl Audit {
         }
         let heard = self.heard.entry(index).or_default();
         heard.insert(said.member, said.digest);
+        if agreed(heard, voters).is_some() {
+            self.disputes.retain(|disputed, _| *disputed > index);
+        } else if voters.iter().all(|voter| heard.contains_key(voter)) {
+            self.disputes.remove(&index);
+        } else if digest.is_some() && is_disputed(heard, voters) {
+            // Without its own digest the member started after the entry, and may have missed statements.
+            self.disputes.entry(index).or_insert(DISPUTE_TICKS);
+        }
         let Some(own) = digest else { return Finding::Nothing };
         let differ = heard.values().any(|other| *other != own);
         if agreed(heard, voters).is_some_and(|agreed| agreed != own) {
@@ -79,6 +95,27 @@ impl Audit {
             voters.iter().all(|voter| heard.contains_key(voter)) && agreed(heard, voters).is_none()
         })
     }
+
+    /// A heartbeat interval has passed. Returns an entry whose dispute has timed out, once.
+    pub(super) fn tick(&mut self, voters: &[NodeId]) -> Option<Index> {
+        let mut timed_out = None;
+        self.disputes.retain(|index, ticks| {
+            *ticks -= 1;
+            // The voters may have changed meanwhile.
+            if *ticks == 0 && self.heard.get(index).is_none_or(|heard| is_disputed(heard, voters)) {
+                timed_out = Some(*index);
+            }
+            *ticks > 0
+        });
+        timed_out
+    }
+}
+
+/// Whether voters have stated different digests, and no quorum agrees.
+fn is_disputed(heard: &BTreeMap<NodeId, u64>, voters: &[NodeId]) -> bool {
+    let mut digests = voters.iter().filter_map(|voter| heard.get(voter));
+    let first = digests.next();
+    digests.any(|digest| Some(digest) != first) && agreed(heard, voters).is_none()
 }
 
 /// The digest that a quorum of the voters has said.
@@ -150,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_word_of_all_voters_shows_that_no_quorum_agrees() {
+    fn no_timeout_is_needed_once_all_voters_have_spoken() {
         let is_undecided = |digests: &[u64], voters: &[NodeId]| {
             let mut audit = Audit::new(1);
             for (member, digest) in (1..).zip(digests) {
@@ -161,6 +198,47 @@ mod tests {
         assert!(is_undecided(&[7, 8], &[1, 2]) && is_undecided(&[7, 8, 9], &[1, 2, 3]));
         assert!(!is_undecided(&[7, 8, 7], &[1, 2, 3]) && !is_undecided(&[7], &[1]));
         assert!(!is_undecided(&[7, 8, 9], &[1, 2, 4]), "member 3 is a learner");
+    }
+
+    /// Member 1, whose own digest is `own`, after statements of the form (member, entry, digest).
+    fn having_heard(own: Option<u64>, statements: &[(NodeId, Index, u64)]) -> Audit {
+        let mut audit = Audit::new(1);
+        for &(member, index, digest) in statements {
+            audit.hear(Statement::after(member, index, digest), own, THREE);
+        }
+        audit
+    }
+
+    /// The ticks at which a dispute times out, each with its entry.
+    fn timeouts(mut audit: Audit, voters: &[NodeId]) -> Vec<(u32, Index)> {
+        (1..=3 * DISPUTE_TICKS).filter_map(|tick| Some((tick, audit.tick(voters)?))).collect()
+    }
+
+    #[test]
+    fn a_dispute_times_out_once_without_the_missing_voter() {
+        let audit = having_heard(Some(7), &[(1, 64, 7), (2, 64, 8)]);
+        assert!(!audit.is_undecided(64, THREE));
+        assert_eq!(timeouts(audit, THREE), [(DISPUTE_TICKS, 64)]);
+    }
+
+    #[test]
+    fn only_an_open_dispute_among_voters_times_out() {
+        for (why, statements) in [
+            ("only the leader speaks", vec![(1, 64, 7)]),
+            ("member 4 is a learner", vec![(1, 64, 7), (4, 64, 8)]),
+            ("a quorum agrees", vec![(1, 64, 7), (2, 64, 8), (3, 64, 7)]),
+            ("a quorum agrees later", vec![(1, 64, 7), (2, 64, 8), (1, 128, 7), (3, 128, 7)]),
+            ("all voters have spoken", vec![(1, 64, 7), (2, 64, 8), (3, 64, 9)]),
+        ] {
+            assert!(timeouts(having_heard(Some(7), &statements), THREE).is_empty(), "{why}");
+        }
+        let removed = having_heard(Some(7), &[(1, 64, 7), (2, 64, 8)]);
+        assert!(timeouts(removed, &[1, 3]).is_empty(), "member 2 was removed");
+    }
+
+    #[test]
+    fn a_member_that_may_have_missed_statements_starts_no_timeout() {
+        assert!(timeouts(having_heard(None, &[(2, 64, 8), (3, 64, 7)]), THREE).is_empty());
     }
 
     #[test]

@@ -5,7 +5,6 @@ use tokio::sync::oneshot;
 use super::EventLoop;
 use crate::command::{Body, Corruption, Draft, Header, ProposalId, Statement};
 use crate::consensus::types::{Index, Role};
-use crate::limits::CorruptionChecks;
 use crate::node::Fatal;
 use crate::node::audit::Finding;
 use crate::node::checks::{Standing, Step};
@@ -26,6 +25,10 @@ impl EventLoop {
             if can_compare && let Some(statement) = self.audit.begin(newest) {
                 self.tell(&Body::Audit(statement));
             }
+        }
+        // Without a leader no voter can speak, so that time does not count.
+        if can_compare && let Some(index) = self.audit.tick(&self.core.membership().voters) {
+            self.raise_corrupt(index);
         }
         let (applied, compacted) = (self.applied, store.compact_revision());
         let own = self.shared.identity.member_id;
@@ -54,7 +57,11 @@ impl EventLoop {
             self.shared.metrics.digests_differed.add(1);
         }
         match self.audit.hear(said, digest, &self.core.membership().voters) {
-            Finding::Nothing => self.raise_alarm_if_undecided(said.entry()),
+            Finding::Nothing => {
+                if self.audit.is_undecided(said.entry(), &self.core.membership().voters) {
+                    self.raise_corrupt(said.entry());
+                }
+            }
             Finding::Speak(statement) => {
                 tracing::error!(
                     index = said.entry(),
@@ -67,16 +74,12 @@ impl EventLoop {
         }
     }
 
-    /// Nobody mends anything when no quorum agrees. An operator who has asked for checks then gets the alarm CORRUPT.
+    /// No repair is possible when no quorum agrees, so the leader raises the alarm CORRUPT.
     ///
     /// # Source
     /// etcd `etcdserver/corrupt.go`: the alarm names member 0 when no majority has the same hash.
-    fn raise_alarm_if_undecided(&mut self, index: Index) {
-        let is_asked = self.shared.config.limits.checks != CorruptionChecks::default();
-        if is_asked
-            && self.core.role() == Role::Leader
-            && self.audit.is_undecided(index, &self.core.membership().voters)
-        {
+    fn raise_corrupt(&mut self, index: Index) {
+        if self.core.role() == Role::Leader {
             tracing::error!(
                 index,
                 "the members' states differ, and no quorum agrees: the alarm CORRUPT is raised. \
