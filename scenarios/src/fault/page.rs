@@ -32,8 +32,9 @@ pub fn page() -> String {
     write!(
         page,
         "\nGroups: {}. Triggers: {}.\n\n\
-         A fault that damages copies strikes fewer members than a quorum in a run, unless the \
-         scenario says `unrestricted = true`; what would strike more is skipped and counted.\n",
+         A fault that damages copies strikes fewer members than a quorum at a time, unless the \
+         scenario says `unrestricted = true`; what would strike more is skipped and counted. \
+         A copy counts as damaged until its member has replaced the struck files and caught up.\n",
         groups.join(", "),
         triggers.join(", "),
     )

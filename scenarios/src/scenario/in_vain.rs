@@ -85,29 +85,35 @@ fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Lack> {
     }
 }
 
-/// Refuses faults that together damage too many copies. A copy counts as damaged to the end of the
-/// run, so their times do not matter. Only those count that name their member and wait for nothing.
+/// Refuses faults that together damage too many copies. A repair frees a copy, so only faults whose
+/// times overlap count together. Only those count that name their member and wait for nothing.
 fn copies(sections: &[Section<'_>], scenario: &Scenario) -> Result<(), LoadError> {
     if scenario.unrestricted {
         return Ok(());
     }
     let members = scenario.members.most();
     let most = (members - 1) / 2;
-    let mut damaged = BTreeSet::new();
+    let mut earlier = Vec::new();
     for (section, rule) in sections.iter().zip(&scenario.faults) {
         let Target::Group(Group::Member(number)) = rule.target else { continue };
-        if rule.fault.kind().damages && rule.after.is_none() {
-            damaged.insert(number);
+        if !rule.fault.kind().damages || rule.after.is_some() {
+            continue;
         }
+        let (from_ns, until_ns) =
+            (rule.at.min_ns, rule.at.max_ns.saturating_add(rule.lasts.max_ns));
+        earlier.push((number, from_ns, until_ns));
+        let overlapping =
+            earlier.iter().filter(|(_, from, until)| *from <= until_ns && from_ns <= *until);
+        let damaged: BTreeSet<_> = overlapping.map(|(number, ..)| *number).collect();
         if damaged.len() as u64 > most {
             let problem = format!(
-                "the faults would damage {} of {members} copies, and {most} may be damaged in a \
-                 run: one of them would never happen",
+                "the faults would damage {} of {members} copies, and {most} may be damaged at a \
+                 time: one of them would never happen",
                 damaged.len()
             );
             return Err(section
                 .complain("target", problem)
-                .remedy("aim at fewer members, or say `unrestricted = true` above all tables")
+                .remedy("leave time for a repair between them, or say `unrestricted = true` above all tables")
                 .into());
         }
     }

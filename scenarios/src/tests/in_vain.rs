@@ -37,6 +37,18 @@ fn faults_together_leave_a_quorum_of_copies() {
 }
 
 #[test]
+fn faults_may_damage_one_member_after_another() {
+    let wipe = |target: &str, at: &str| {
+        format!("[[fault]]\nkind = 'wipe'\nat = '{at}'\nfor = '1s'\ntarget = '{target}'")
+    };
+    loads(&format!("[cluster]\n{}\n{}", wipe("m1", "3s"), wipe("m2", "15s")));
+    refused(
+        &format!("[cluster]\n{}\n{}", wipe("m1", "3s"), wipe("m2", "3s")),
+        "would damage 2 of 3",
+    );
+}
+
+#[test]
 fn a_fault_of_watchers_needs_one() {
     let (head, slow) = ("[cluster]\n[traffic]\nwatchers = 0\n", "[[fault]]\nkind = 'slow_watcher'");
     refused(&format!("{head}evidence = false\n{slow}"), "nobody watches");

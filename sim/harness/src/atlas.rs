@@ -1,10 +1,10 @@
 //! The atlas of copies: which members' disks faults have damaged, so that a quorum stays whole.
 //!
 //! A cluster owes its clients what they were promised only while a quorum of copies is whole. A
-//! fault that would damage more is skipped, unless the plan is unrestricted. A copy that was
-//! damaged once counts as damaged to the end of the run.
+//! fault that would damage more is skipped, unless the plan is unrestricted. A copy counts as
+//! damaged until every fault that struck it is repaired (see `fault::repair`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::member::Member;
@@ -18,7 +18,10 @@ struct State {
     members: usize,
     /// How many members may be damaged.
     most: usize,
-    damaged: BTreeSet<Member>,
+    /// The damaged members, each with the number of its unrepaired faults.
+    damaged: BTreeMap<Member, usize>,
+    /// The members that were damaged at any time.
+    struck: BTreeSet<Member>,
 }
 
 impl Atlas {
@@ -26,7 +29,8 @@ impl Atlas {
     pub fn new(members: u32, unrestricted: bool) -> Atlas {
         let most = if unrestricted { members } else { (members - 1) / 2 } as usize;
         let members = members as usize;
-        Atlas(Arc::new(Mutex::new(State { members, most, damaged: BTreeSet::new() })))
+        let state = State { members, most, damaged: BTreeMap::new(), struck: BTreeSet::new() };
+        Atlas(Arc::new(Mutex::new(state)))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -37,7 +41,7 @@ impl Atlas {
     pub fn open_to(&self, members: &[Member]) -> Vec<Member> {
         let state = self.state();
         let full = state.damaged.len() >= state.most;
-        let open = |member: &Member| !full || state.damaged.contains(member);
+        let open = |member: &Member| !full || state.damaged.contains_key(member);
         members.iter().copied().filter(open).collect()
     }
 
@@ -45,18 +49,36 @@ impl Atlas {
     /// Whoever is among `empty` has no copy yet.
     pub fn damage(&self, group: &[Member], empty: &[Member]) -> Result<(), TooMany> {
         let mut state = self.state();
-        let all: BTreeSet<Member> = state.damaged.iter().chain(group).copied().collect();
+        let all: BTreeSet<Member> = state.damaged.keys().chain(group).copied().collect();
         let without = empty.iter().filter(|member| !all.contains(member)).count();
         if all.len() + without > state.most && state.most < state.members {
             return Err(TooMany { damaged: all.len(), without, most: state.most });
         }
-        state.damaged = all;
+        for member in group {
+            *state.damaged.entry(*member).or_default() += 1;
+            state.struck.insert(*member);
+        }
         Ok(())
     }
 
-    /// Whether no fault has damaged a member's copy.
+    /// The damage of one fault to a member's copy is repaired. Returns whether the copy is whole now.
+    pub fn repaired(&self, member: Member) -> bool {
+        let mut state = self.state();
+        if let Some(faults) = state.damaged.remove(&member).filter(|faults| *faults > 1) {
+            state.damaged.insert(member, faults - 1);
+            return false;
+        }
+        true
+    }
+
+    /// Whether a fault has ever damaged a member's copy, repaired or not.
+    pub fn was_damaged(&self, member: Member) -> bool {
+        self.state().struck.contains(&member)
+    }
+
+    /// Whether a member's copy has no unrepaired damage.
     pub fn is_whole(&self, member: Member) -> bool {
-        !self.state().damaged.contains(&member)
+        !self.state().damaged.contains_key(&member)
     }
 
     /// Whether so many copies are damaged that no quorum of whole ones is left.
@@ -96,6 +118,18 @@ mod tests {
         );
         assert_eq!(atlas.open_to(&members(&[1, 3, 5])), members(&[1]));
         assert!(!atlas.is_short(5));
+    }
+
+    #[test]
+    fn another_copy_may_be_damaged_once_every_fault_is_repaired() {
+        let (atlas, m1) = (Atlas::new(3, false), Member::of(1));
+        atlas.damage(&[m1], &[]).unwrap();
+        atlas.damage(&[m1], &[]).unwrap();
+        assert!(!atlas.repaired(m1), "the second fault remains");
+        assert!(atlas.damage(&members(&[2]), &[]).is_err());
+        assert!(atlas.repaired(m1) && atlas.is_whole(m1) && atlas.was_damaged(m1));
+        atlas.damage(&members(&[2]), &[]).unwrap();
+        assert_eq!(atlas.open_to(&members(&[1, 2, 3])), members(&[2]));
     }
 
     #[test]

@@ -22,7 +22,7 @@ impl Struck {
     /// An error is met in the life in which it was returned. Damage is met as long as it stands. What
     /// was read of the state file may have been written to another page since, with its damage. A
     /// sync that lied shows when power has failed, at any later start. What was once lost stays lost:
-    /// the member may be refused for it long after.
+    /// the member may be refused for it long after. The cluster forgets a fault once its damage is repaired.
     pub(super) fn explains(&self, end: Cause) -> bool {
         let Struck { files, before, now, stands } = *self;
         let strikes = |class: FileClass| files.covers(class) || class.covers(files);

@@ -188,6 +188,17 @@ impl Cluster {
         member.disk_faults.insert(fault, (files, DiskEffect::default()));
     }
 
+    /// Forgets a fault whose damage is repaired: it explains no further exit. Does nothing for an unknown fault.
+    pub fn forget_disk_fault(&self, number: Member, fault: FaultId) {
+        let mut members = self.members();
+        members.get_mut(&number).expect("a member of the plan").disk_faults.remove(&fault);
+    }
+
+    /// Which files of a member a fault has struck, if any.
+    pub fn struck_files(&self, number: Member, fault: FaultId) -> Option<FileClass> {
+        self.members()[&number].disk_faults.get(&fault).map(|(files, _)| *files)
+    }
+
     /// Thaws all, and starts all that are down, whatever keeps them so.
     pub fn raise_all(&self) {
         let numbers: Vec<Member> = self.members().keys().copied().collect();

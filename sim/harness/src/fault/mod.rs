@@ -23,6 +23,8 @@ mod links;
 mod network;
 mod operator;
 mod process;
+#[cfg(madsim)]
+mod repair;
 mod start;
 mod witness;
 
@@ -49,6 +51,8 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Ok(resolved) => resolved,
         Err(reason) => return skip(&run, &planned, &reason),
     };
+    #[cfg(madsim)]
+    let began_ns = run.environment.now_ns();
     match &planned.fault {
         Fault::Network(fault) => network::run(&run, &planned, &resolved, fault).await,
         Fault::Cut(fault) => cut::run(&run, &planned, &resolved, fault).await,
@@ -68,6 +72,8 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
             unreachable!("a machine cannot do it: it was left out")
         }
     }
+    #[cfg(madsim)]
+    repair::watch(&run, &planned, &resolved.group, began_ns).await;
 }
 
 /// The fault does not happen, and the run says why.

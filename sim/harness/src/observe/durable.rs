@@ -90,6 +90,26 @@ impl Durable {
         }
     }
 
+    /// The highest committed index so far; 0 for none.
+    pub(super) fn last_committed(&self) -> u64 {
+        self.committed.last_key_value().map_or(0, |(index, _)| *index)
+    }
+
+    /// Whether a member votes, has taken part with its present log, and holds a committed entry durably in that log.
+    pub(super) fn has_caught_up(&mut self, media: &dyn Media, member: Member, index: u64) -> bool {
+        let Some(&(entry, _)) = self.committed.get(&index) else { return false };
+        !self.beginners.contains(&member)
+            && !self.absent.contains(&member)
+            && self.followed(media, member).is_some_and(|log| log.holds(index, entry))
+    }
+
+    /// All damage to a member's disk is repaired: the disk counts for exactly what it holds again.
+    pub(super) fn repaired(&mut self, member: Member) {
+        self.distrusted.remove(&member);
+        self.damaged.remove(&member);
+        self.lost.retain(|(of, _)| *of != member);
+    }
+
     /// A member begins a new log.
     pub(super) fn begins_new_log(&mut self, member: Member) {
         self.beginners.insert(member);

@@ -13,6 +13,7 @@ use mettle_scenarios::planted::Plant;
 use mettle_server::probe::{self, Fact, Hook, Said, Standing, Talk};
 
 use super::messages::{Link, Messages};
+use super::replaced::Replacements;
 use super::wait::{self, Waits};
 use super::{Happening, Leftovers, Rules, Standings};
 use crate::environment::Environment;
@@ -42,6 +43,7 @@ struct State {
     standings: Standings,
     leftovers: Leftovers,
     messages: Messages,
+    replacements: Replacements,
     probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
     traps: Vec<Trap>,
@@ -136,6 +138,7 @@ impl Hook for Observer {
             let mut state = self.state();
             *state.probes.entry(name).or_default() += 1;
             state.rules.reached(now_ns, member, name);
+            state.replacements.reached(member, name);
             state.waits.due(|waited| match waited {
                 Happening::Trigger(Trigger::Probe(probe)) => probe == name,
                 _ => false,
@@ -177,6 +180,9 @@ impl Hook for Observer {
                 || fact == Fact::BeginsNewLog
             {
                 state.began.entry(member).or_default().push(now_ns);
+            }
+            if fact == Fact::BeginsNewLog {
+                state.replacements.begins_new_log(member);
             }
             state.rules.hear(now_ns, member, fact, &self.0.environment.disk);
             state.waits.due(|waited| wait::is_fact(waited, &fact))

@@ -25,6 +25,8 @@ mod office;
 mod promises;
 mod raft;
 mod remembered;
+#[cfg(any(madsim, test))]
+mod replaced;
 mod rules;
 #[cfg(madsim)]
 mod simulated_media;
@@ -48,6 +50,8 @@ pub use promises::{
     ACKNOWLEDGED_DURABLE, APPLIED_IN_ORDER, PROMISES_KEPT, RECOVERY_WHOLE, VOTE_DURABLE,
 };
 pub use raft::{LEADER_COMPLETE, LOG_UP_TO_DATE, LOGS_MATCH, OWN_TERM_COMMITS};
+#[cfg(madsim)]
+pub(crate) use replaced::Replaced;
 pub use rules::{
     APPLIED_COMMITTED, APPLIED_EQUAL, COMMITTED_EQUAL, HASHES_EQUAL, ONE_LEADER, ONE_VOTE, Rules,
     STATES_EQUAL,

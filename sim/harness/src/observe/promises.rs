@@ -151,6 +151,11 @@ impl Promises {
         self.of(member).excused = true;
     }
 
+    /// The damage to a member's disk is repaired: the disk must hold the member's promises again.
+    pub(super) fn repaired(&mut self, member: Member) {
+        self.of(member).excused = false;
+    }
+
     /// A member is about to start; `survived` is what its log can be read as.
     pub(super) fn starts(&mut self, member: Member, survived: Survived) {
         let promise = self.of(member);
@@ -348,6 +353,15 @@ mod tests {
         assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 8)), None);
         assert_eq!(promises.recovered(M2, log(2, 1, 0)), None);
         assert_eq!(promises.takes_part(M2), None);
+    }
+
+    #[test]
+    fn a_repaired_disk_must_hold_promises_again() {
+        let mut promises = Promises::default();
+        promises.excuse(M2);
+        assert_eq!(promises.begins_new_log(M2, true), None);
+        promises.repaired(M2);
+        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(VOTE_DURABLE));
     }
 
     #[test]

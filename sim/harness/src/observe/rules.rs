@@ -183,6 +183,22 @@ impl Rules {
         self.durable.damage(media, member, damage);
     }
 
+    /// The highest committed index so far; 0 for none.
+    pub fn last_committed(&self) -> u64 {
+        self.durable.last_committed()
+    }
+
+    /// Whether a member's present process takes part, knows that `index` is committed, and holds the entry durably.
+    pub fn has_caught_up(&mut self, member: Member, index: u64, media: &dyn Media) -> bool {
+        self.committed_by(member) >= index && self.durable.has_caught_up(media, member, index)
+    }
+
+    /// All damage to a member's disk is repaired: every rule applies again, and a new log needs new damage.
+    pub fn disk_repaired(&mut self, member: Member) {
+        self.promises.repaired(member);
+        self.durable.repaired(member);
+    }
+
     /// An operator is about to take a member out of the cluster, or has seen that a member votes.
     #[cfg(madsim)]
     pub(super) fn has_vote(&mut self, member: Member, has_vote: bool) {

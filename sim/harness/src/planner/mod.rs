@@ -176,7 +176,7 @@ fn least_fired(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usi
 }
 
 /// How many faults happen in every run: those that wait for nothing but their time, and find as many
-/// copies to damage as they need.
+/// copies to damage as they need. A repair frees a copy, but no repair is certain to come in time.
 fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
     let mut left = if unrestricted { u32::MAX } else { (members - 1) / 2 };
     let happens = |fault: &&PlannedFault| {

@@ -152,6 +152,11 @@ impl DiskHandle {
         self.with(member, |volume, _| volume.is_damaged(id))
     }
 
+    /// Whether a fault's damaged sectors or unsynced changes remain on a member's disk.
+    pub fn has_traces_of(&self, member: Member, id: FaultId) -> bool {
+        self.with(member, |volume, now_ns| volume.has_traces_of(now_ns, id))
+    }
+
     /// A member's disk is empty. Only while its process is dead.
     pub fn wipe(&self, id: FaultId, member: Member) {
         self.replace(id, member, Volume::wipe);

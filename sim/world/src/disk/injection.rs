@@ -132,6 +132,7 @@ impl Volume {
         };
         let Some(id) = self.faults.iter().find(lies).map(|fault| fault.id) else { return false };
         self.effects.entry(id).or_default().syncs_ignored += 1;
+        self.lies.insert(id, self.last_ordinal);
         if class == FileClass::Wal {
             self.lied_up_to = self.last_ordinal;
         }

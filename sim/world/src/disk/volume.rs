@@ -63,6 +63,8 @@ pub struct Volume {
     pub(super) last_ordinal: u64,
     /// The log is said to be synced up to this operation, by a sync that did nothing.
     pub(super) lied_up_to: u64,
+    /// The last operation that each fault has falsely reported as synced.
+    pub(super) lies: BTreeMap<FaultId, u64>,
     pub(super) barriers: Vec<Barrier>,
     latency: [Dice; 2],
     pub(super) faults: Vec<Injected>,
@@ -111,6 +113,7 @@ impl Volume {
             next_file: 1,
             last_ordinal: 0,
             lied_up_to: 0,
+            lies: BTreeMap::new(),
             barriers: Vec::new(),
             latency: [0, 1].map(|mode| streams.dice("disk latency", u64::from(member), mode)),
             faults: Vec::new(),
@@ -170,6 +173,16 @@ impl Volume {
                 && first.is_some_and(|op| op.ordinal <= self.lied_up_to)
         };
         self.files.values().any(is_owed)
+    }
+
+    /// Whether the disk has a sector that a fault damaged, or an unsynced change that a fault reported as synced.
+    pub fn has_traces_of(&mut self, now_ns: u64, id: FaultId) -> bool {
+        self.settle(now_ns);
+        let contents = self.files.values().filter_map(|contents| contents.unsynced.front());
+        let names = self.unsynced_names.iter().map(|op| op.ordinal);
+        let oldest = contents.map(|op| op.ordinal).chain(names).min();
+        let is_owed = oldest.zip(self.lies.get(&id)).is_some_and(|(oldest, lie)| oldest <= *lie);
+        is_owed || self.is_damaged(id)
     }
 
     /// Takes the wakers that are due; the caller wakes them without holding the disk.

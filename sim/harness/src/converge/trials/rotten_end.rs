@@ -1,7 +1,7 @@
 //! The last write that a member acknowledged rots while the member is down. Only the seal of the log shows that the
 //! write had been durable. The observer judges what the member makes of that log.
 //!
-//! Only in plans with rot in a log, and at a member whose copy counts as damaged already.
+//! Only in plans with rot in a log, and at a member whose copy a fault has damaged before.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -40,7 +40,11 @@ impl Attempt<'_> {
             return Ok(());
         }
         let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));
-        let Some(member) = damaged else { return Ok(()) };
+        let repaired = members.iter().copied().find(|member| run.atlas.was_damaged(*member));
+        let Some(member) = damaged.or(repaired) else { return Ok(()) };
+        if run.atlas.damage(&[member], &[]).is_err() {
+            return Ok(());
+        }
         run.sleep(Duration::from_nanos(SEALED_NS)).await;
         let from_ns = run.environment.now_ns();
         if !run.cluster.kill(member, ROTS) {

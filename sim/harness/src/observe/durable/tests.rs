@@ -187,3 +187,21 @@ fn a_lost_log_counts_until_its_member_takes_part_with_another() {
     assert_eq!(rule(&broken), Some(COMMITTED_DURABLE), "the new log lacks entry 2");
     assert_eq!(begun_anew(&mut disks, 2).takes_part(&disks, m2), None);
 }
+
+#[test]
+fn a_repaired_disk_counts_for_what_it_holds_again() {
+    let (mut durable, mut disks, m2) = (three(), Disks::new(), Member::new(2));
+    durable.damage(&disks, m2, Damage::FromNowOn);
+    disks.durable = vec![(1, 1), (1, 0), (1, 0)];
+    assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
+    assert_eq!(durable.last_committed(), 1);
+    assert!(!durable.has_caught_up(&disks, m2, 1), "its log is empty");
+    durable.begins_new_log(m2);
+    disks.durable = vec![(1, 2), (2, 1), (1, 0)];
+    assert!(!durable.has_caught_up(&disks, m2, 1), "it has not taken part");
+    assert_eq!(durable.takes_part(&disks, m2), None);
+    assert!(durable.has_caught_up(&disks, m2, 1));
+    durable.repaired(m2);
+    assert!(!durable.is_damaged(m2));
+    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(COMMITTED_DURABLE));
+}

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::{Observer, Trap};
 use crate::invariant::Told;
 use crate::member::Member;
-use crate::observe::{Damage, Happening, Leftovers, Rules, Standings, wait};
+use crate::observe::{Damage, Happening, Leftovers, Replaced, Rules, Standings, wait};
 use crate::sabotage::sabotaged;
 
 impl Observer {
@@ -78,7 +78,29 @@ impl Observer {
 
     /// A fault is about to damage a member's disk.
     pub fn disk_damaged(&self, member: Member, damage: Damage) {
-        self.state().rules.disk_damaged(member, damage, &self.0.environment.disk);
+        let mut state = self.state();
+        state.rules.disk_damaged(member, damage, &self.0.environment.disk);
+        state.replacements.log_damaged(member);
+    }
+
+    /// What a member has replaced in processes that started at `since_ns` or later.
+    pub(crate) fn replaced_since(&self, member: Member, since_ns: u64) -> Replaced {
+        self.state().replacements.since(member, since_ns)
+    }
+
+    /// The highest committed index so far; 0 for none.
+    pub fn last_committed(&self) -> u64 {
+        self.state().rules.last_committed()
+    }
+
+    /// Whether a member takes part, and holds the committed entries up to `index` durably.
+    pub fn has_caught_up(&self, member: Member, index: u64) -> bool {
+        self.state().rules.has_caught_up(member, index, &self.0.environment.disk)
+    }
+
+    /// All damage to a member's disk is repaired.
+    pub fn disk_repaired(&self, member: Member) {
+        self.state().rules.disk_repaired(member);
     }
 
     /// An operator is about to take a member out of the cluster, or has seen that a member votes.
@@ -112,6 +134,7 @@ impl Observer {
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member);
+        state.replacements.starts(member, self.0.environment.now_ns());
     }
 
     /// When a member has read its log for the first time since a moment (ns).

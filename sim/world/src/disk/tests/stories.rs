@@ -456,6 +456,21 @@ fn a_bad_sector_fails_every_read_until_it_is_overwritten() {
 }
 
 #[test]
+fn a_lying_sync_leaves_a_trace_until_the_next_real_sync() {
+    let mut story = Story::new(1);
+    let file = story.open("state");
+    story.sync_dir("");
+    story.disk.inject(story.now, FaultId(1), DiskFault::LyingSync { class: FileClass::Any });
+    story.write(file, 0, b"owed").unwrap();
+    story.sync(file).unwrap();
+    story.disk.heal(story.now, FaultId(1));
+    assert!(story.disk.has_traces_of(story.now, FaultId(1)));
+    story.sync(file).unwrap();
+    story.write(file, 0, b"later").unwrap();
+    assert!(!story.disk.has_traces_of(story.now, FaultId(1)));
+}
+
+#[test]
 fn pending_read_errors_fail_one_read_together() {
     let mut story = Story::new(1);
     let file = story.open("state");

@@ -1,0 +1,132 @@
+//! Decides when the damage of a fault is repaired: one damaging fault excuses one repair.
+//!
+//! A fault is repaired at a member when all of these hold:
+//!
+//! - The fault is over, and has left no damaged sector and no falsely synced change on the disk.
+//! - The fault had no effect, or a process that started afterwards has replaced the files that were struck.
+//! - The member takes part, and durably holds every entry that was committed by then.
+//!
+//! The fault then explains no further exit. When a member's last fault is repaired, the disk rules apply again, the member
+//! may be needed for a quorum, and the atlas may damage another copy.
+//!
+//! Only a replacement proves that damage is gone: a partial write or a copied page can hide a damaged sector. So an unnoticed
+//! rollback and a state that was repaired in place stay damaged until the run ends.
+
+use mettle_scenarios::fault::Fault;
+use mettle_scenarios::plan::PlannedFault;
+
+use crate::disk::{DiskEffect, FileClass};
+use crate::member::Member;
+use crate::observe::Replaced;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+use crate::trace::Kind;
+
+/// The interval between two checks.
+const POLL_NS: u64 = 200_000_000;
+
+/// The damage of one fault, which is over.
+#[derive(Clone, Copy, Debug)]
+struct Damage {
+    id: FaultId,
+    /// An operator has put a new member with an empty disk in the old member's place.
+    is_by_operator: bool,
+    /// Processes that started at this time or later write to a healthy disk (ns).
+    since_ns: u64,
+}
+
+/// Waits until a fault that began at `began_ns` is repaired at each member of `group`, or until the traffic ends.
+pub(super) async fn watch(
+    run: &RunContext,
+    planned: &PlannedFault,
+    group: &[Member],
+    began_ns: u64,
+) {
+    // An unrestricted plan may have damaged a quorum, and then no peer is a reliable source.
+    if !planned.fault.damages() || run.plan.unrestricted {
+        return;
+    }
+    let is_by_operator = matches!(planned.fault, Fault::Operator(_));
+    // An operator's action lasts beyond the start of the new member.
+    let since_ns = if is_by_operator { began_ns } else { run.environment.now_ns() };
+    let damage = Damage { id: FaultId(planned.id), is_by_operator, since_ns };
+    let mut waiting: Vec<(Member, Option<u64>)> =
+        group.iter().map(|member| (*member, None)).collect();
+    while !waiting.is_empty() && run.environment.now_ns() + POLL_NS < run.plan.duration_ns {
+        run.sleep_until(run.environment.now_ns() + POLL_NS).await;
+        waiting.retain_mut(|(member, target)| {
+            if !damage.is_gone(run, *member) {
+                *target = None;
+                return true;
+            }
+            // A fixed target, because under load a follower always trails the newest commit.
+            let index = target.filter(|index| *index > 0);
+            let index = *target.insert(index.unwrap_or_else(|| run.observer.last_committed()));
+            let is_repaired = run.cluster.running().contains(member)
+                && run.observer.has_caught_up(*member, index);
+            if is_repaired {
+                damage.close(run, *member);
+            }
+            !is_repaired
+        });
+    }
+}
+
+impl Damage {
+    /// Whether nothing of the fault remains on a member's disk.
+    fn is_gone(self, run: &RunContext, member: Member) -> bool {
+        let disk = &run.environment.disk;
+        let files = run.cluster.struck_files(member, self.id).unwrap_or(FileClass::Any);
+        let replaced = run.observer.replaced_since(member, self.since_ns);
+        self.is_replaced(files, disk.effect_on(member, self.id), replaced)
+            && !disk.has_traces_of(member, self.id)
+    }
+
+    /// Whether a member has replaced all that the fault may have affected.
+    fn is_replaced(self, files: FileClass, effect: DiskEffect, replaced: Replaced) -> bool {
+        if self.is_by_operator {
+            return effect.disks_replaced > 0 && replaced.log;
+        }
+        // A new log without a peer's state is a first start on a disk whose loss no peer has noticed yet.
+        effect == DiskEffect::default()
+            || replaced.state && (replaced.log || !files.covers(FileClass::Wal))
+    }
+
+    fn close(self, run: &RunContext, member: Member) {
+        run.note(Kind::Fault, format_args!("{} is repaired at {member}", self.id.0));
+        run.cluster.forget_disk_fault(member, self.id);
+        if run.atlas.repaired(member) {
+            run.observer.disk_repaired(member);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAMAGE: Damage = Damage { id: FaultId(1), is_by_operator: false, since_ns: 0 };
+
+    /// The verdicts after replacing nothing, the log, the state, and both.
+    fn verdicts(damage: Damage, files: FileClass, effect: DiskEffect) -> [bool; 4] {
+        [(false, false), (true, false), (false, true), (true, true)]
+            .map(|(log, state)| damage.is_replaced(files, effect, Replaced { log, state }))
+    }
+
+    #[test]
+    fn damage_stays_until_the_struck_files_are_replaced() {
+        let rot = DiskEffect { sectors_damaged: 1, ..DiskEffect::default() };
+        assert_eq!(verdicts(DAMAGE, FileClass::State, rot), [false, false, true, true]);
+        assert_eq!(verdicts(DAMAGE, FileClass::Wal, rot), [false, false, false, true]);
+        assert_eq!(verdicts(DAMAGE, FileClass::Any, DiskEffect::default()), [true; 4]);
+    }
+
+    #[test]
+    fn a_new_log_alone_repairs_only_a_member_that_an_operator_replaced() {
+        let wiped = DiskEffect { disks_replaced: 1, ..DiskEffect::default() };
+        assert_eq!(verdicts(DAMAGE, FileClass::Any, wiped), [false, false, false, true]);
+        let replacement = Damage { is_by_operator: true, ..DAMAGE };
+        assert_eq!(verdicts(replacement, FileClass::Any, wiped), [false, true, false, true]);
+        assert_eq!(verdicts(replacement, FileClass::Any, DiskEffect::default()), [false; 4]);
+    }
+}

@@ -1,0 +1,88 @@
+//! Tracks which members have replaced their log or their state, as evidence of a repair.
+//!
+//! A replacement is dated by the start of its process: a fault that was active later may have damaged the new files.
+
+use std::collections::BTreeMap;
+
+use crate::member::Member;
+
+/// Probes that a starting member reaches once no byte of its old state is left. A defragmentation copies the old state.
+const NEW_STATE: [&str; 2] = ["member takes the state of another", "state made anew from the log"];
+
+/// What a member has replaced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Replaced {
+    pub(crate) log: bool,
+    pub(crate) state: bool,
+}
+
+/// The replacements of all members.
+#[derive(Debug, Default)]
+pub(super) struct Replacements(BTreeMap<Member, Starts>);
+
+/// Start times of one member's processes (ns).
+#[derive(Clone, Copy, Debug, Default)]
+struct Starts {
+    latest: u64,
+    /// Of the last process that began a new log.
+    new_log: Option<u64>,
+    /// Of the last process that replaced the state.
+    new_state: Option<u64>,
+}
+
+impl Replacements {
+    /// A member is about to start.
+    pub(super) fn starts(&mut self, member: Member, now_ns: u64) {
+        self.0.entry(member).or_default().latest = now_ns;
+    }
+
+    /// A fault is about to damage a member's log, so an earlier new log proves nothing.
+    pub(super) fn log_damaged(&mut self, member: Member) {
+        self.0.entry(member).or_default().new_log = None;
+    }
+
+    /// A member begins a new log.
+    pub(super) fn begins_new_log(&mut self, member: Member) {
+        let starts = self.0.entry(member).or_default();
+        starts.new_log = Some(starts.latest);
+    }
+
+    /// A member has reached a probe.
+    pub(super) fn reached(&mut self, member: Member, probe: &str) {
+        if NEW_STATE.contains(&probe) {
+            let starts = self.0.entry(member).or_default();
+            starts.new_state = Some(starts.latest);
+        }
+    }
+
+    /// What was replaced by processes that started at `since_ns` or later.
+    pub(super) fn since(&self, member: Member, since_ns: u64) -> Replaced {
+        let Starts { new_log, new_state, .. } = self.0.get(&member).copied().unwrap_or_default();
+        Replaced { log: new_log >= Some(since_ns), state: new_state >= Some(since_ns) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_server_has_these_probes() {
+        assert!(NEW_STATE.iter().all(|probe| mettle_server::probe::NAMES.contains(probe)));
+    }
+
+    #[test]
+    fn only_a_process_that_started_after_the_fault_counts() {
+        let (mut replacements, m1) = (Replacements::default(), Member::new(1));
+        replacements.starts(m1, 10);
+        replacements.reached(m1, "state defragmented");
+        assert_eq!(replacements.since(m1, 0), Replaced::default());
+        replacements.reached(m1, NEW_STATE[0]);
+        replacements.begins_new_log(m1);
+        replacements.starts(m1, 20);
+        assert_eq!(replacements.since(m1, 10), Replaced { log: true, state: true });
+        assert_eq!(replacements.since(m1, 11), Replaced::default());
+        replacements.log_damaged(m1);
+        assert_eq!(replacements.since(m1, 10), Replaced { log: false, state: true });
+    }
+}
