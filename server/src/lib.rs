@@ -20,6 +20,8 @@ pub mod discovery;
 mod encoding;
 pub mod etcd_file;
 pub mod flags;
+#[cfg(not(madsim))]
+pub mod format1;
 pub mod identity;
 pub mod limits;
 pub mod mvcc;

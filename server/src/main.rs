@@ -31,7 +31,7 @@ mod real {
     use mettle_server::process::stop::Stop;
     use mettle_server::process::{descriptors, log, memory, runtime};
     use mettle_server::server::Listening;
-    use mettle_server::{discovery, server, snapshot_command, wal_dir};
+    use mettle_server::{discovery, format1, server, snapshot_command, wal_dir};
 
     /// A put takes a fifth less of the processor than with glibc's.
     #[global_allocator]
@@ -87,6 +87,7 @@ mod real {
             return Err(format!("{}: {why}", data_dir.display()));
         }
         let _log_lock = wal_dir::place(&data_dir, flags.wal_dir.as_deref())?;
+        format1::convert(flags)?.inspect(|converted| tracing::warn!("{converted}"));
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
         let listening =
             Listening { tell: Arc::new(tell_systemd), patience: flags.wait_cluster_ready_timeout };

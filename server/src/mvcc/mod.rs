@@ -85,6 +85,8 @@ pub use portion::Portion;
 pub use proposals::WINDOW;
 pub use record::Revision;
 pub use snapshot::{Build, Export, Import};
+#[cfg(not(madsim))]
+pub(crate) use storage::guarded;
 pub use storage::panics_are_caught;
 pub use store::Store;
 pub(crate) use store::{Damage, Shrinking};

@@ -38,6 +38,16 @@ struct Window {
 }
 
 impl Proposals {
+    /// The result of applying the proposals from sequence 1 up to `last`, and no others.
+    pub(crate) fn up_to(last: ProposalId) -> Proposals {
+        let mut windows = BTreeMap::new();
+        if last.sequence > 0 {
+            let window = Window { boot: last.boot, low: last.sequence, ranges: BTreeMap::new() };
+            windows.insert(last.member, window);
+        }
+        Proposals(windows)
+    }
+
     /// Notes a proposal as applied; false when it must not be applied (again).
     pub(crate) fn admit(&mut self, id: ProposalId) -> bool {
         let window = self.0.entry(id.member).or_default();

@@ -13,7 +13,7 @@ use crate::flags::Flags;
 use crate::node::snapshot::STATE_FILE;
 use crate::platform::real;
 use crate::server::{self, Stopped};
-use crate::{wal, wal_dir};
+use crate::{format1, wal, wal_dir};
 
 /// Writes what the member of these flags holds into a file; says how far the file goes.
 ///
@@ -29,6 +29,7 @@ pub(super) fn save(file: &str, flags: &Flags) -> Result<String, String> {
     let user = rustix::process::geteuid().as_raw();
     check_user(&directory, user).map_err(|why| told(&why))?;
     let config = flags.config().map_err(|error| error.to_string())?;
+    format1::convert(flags)?;
     let platform = real::platform(&directory).map_err(|error| error.to_string())?;
     let runtime = runtime()?;
     runtime.block_on(platform.disk.lock()).map_err(|error| match error.kind() {

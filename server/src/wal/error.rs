@@ -49,8 +49,7 @@ pub enum WalError {
     /// Written by another version of the format.
     #[error(
         "log: {path} has format version {found}, this server reads {expected} to {newest}; \
-         start the server that wrote it, or give this one an empty data directory in a new cluster \
-         and copy the keys over"
+         start the server that wrote it (mettled converts version 1 at start-up)"
     )]
     WrongVersion {
         /// The segment.

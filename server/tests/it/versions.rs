@@ -118,3 +118,48 @@ async fn a_state_in_a_journal_is_refused_by_name_and_left_as_it_is() {
     assert!(text.contains("was written with --state-journal"), "{text}");
     assert!(state(&dir) == before, "the earlier program must find its state again");
 }
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn format_1_is_converted_by_snapshot_save_and_at_start_up() {
+    let mettled = |dir: &Path, words: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mettled"));
+        command.env_clear().current_dir(dir).args(words).arg("--data-dir=m1");
+        command
+    };
+    let dir = unpacked("057aa02-one");
+    let saved = mettled(&dir, &["snapshot", "save", "saved.db"]).output().unwrap();
+    let printed = String::from_utf8_lossy(&saved.stdout);
+    assert_eq!(printed, "saved.db has the store of revision 33\n", "{saved:?}");
+
+    let dir = unpacked("057aa02-one");
+    let client = free_addr();
+    // The peer URL determines the member id. A single member never connects to it.
+    let mut member =
+        mettled(&dir, &["--name=m1", "--initial-advertise-peer-urls=http://127.0.0.1:25402"])
+            .arg(format!("--listen-client-urls=http://{client}"))
+            .arg(format!("--listen-peer-urls=http://{}", free_addr()))
+            .args(["--heartbeat-interval=10", "--election-timeout=50"])
+            .stderr(std::fs::File::create(dir.join("m1.log")).unwrap())
+            .spawn()
+            .unwrap();
+    let platform = real::platform(&dir).unwrap();
+    let clock = platform.clock.clone();
+    let channel = Channel::new(platform.net.clone(), clock.clone(), client, Settings::client_api());
+    for _ in 0..1000 {
+        if all(&channel, 0).await.is_ok() || member.try_wait().unwrap().is_some() {
+            break;
+        }
+        clock.sleep(Duration::from_millis(20)).await;
+    }
+    let (last, earlier) = (all(&channel, 0).await, all(&channel, 15).await);
+    let compacted = all(&channel, 9).await;
+    member.kill().unwrap();
+    member.wait().unwrap();
+
+    let log = std::fs::read_to_string(dir.join("m1.log")).unwrap();
+    let last = last.expect(&log);
+    assert_eq!((last.len(), earlier.unwrap().len()), (11, 12));
+    assert_eq!((&last[1].value[..], last[1].mod_revision), (TAIL, 33));
+    assert!(compacted.unwrap_err().message().contains("has been compacted"));
+}

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::export::Cutter;
 use super::{Frame, SNAPSHOT_VERSION, Section, SnapshotHead};
-use crate::command::KeyValue;
+use crate::command::{KeyValue, ProposalId};
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
 use crate::mvcc::record::{Record, Revision};
@@ -23,16 +23,29 @@ impl Build {
         standing: Standing,
         leases: impl IntoIterator<Item = (i64, Lease)>,
     ) -> Build {
+        let no_proposal = ProposalId::default();
+        let mut build = Build::resume(cluster_id, standing, &Cluster::default(), no_proposal);
+        for lease in leases {
+            build.0.frame(Section::Lease, &lease);
+        }
+        build
+    }
+
+    /// For a cluster without leases that continues its log. It has applied the proposals from sequence 1 up to
+    /// `last_proposal`, and no others.
+    pub fn resume(
+        cluster_id: u64,
+        standing: Standing,
+        cluster: &Cluster,
+        last_proposal: ProposalId,
+    ) -> Build {
         let Standing { applied, revision, compact_revision } = standing;
         let mut cutter = Cutter::new(CHUNK_BYTES);
         cutter.head(&SnapshotHead { format: SNAPSHOT_VERSION, cluster_id });
         let installed = applied.index;
         cutter.frame(Section::State, &State { applied, revision, compact_revision, installed });
-        cutter.frame(Section::Cluster, &Cluster::default());
-        cutter.frame(Section::Proposals, &Proposals::default());
-        for lease in leases {
-            cutter.frame(Section::Lease, &lease);
-        }
+        cutter.frame(Section::Cluster, cluster);
+        cutter.frame(Section::Proposals, &Proposals::up_to(last_proposal));
         Build(cutter)
     }
 

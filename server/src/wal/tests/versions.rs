@@ -32,7 +32,7 @@ fn the_layout_is_pinned() {
 }
 
 #[test]
-fn a_log_of_version_1_is_refused_by_name() {
+fn an_unconverted_log_of_version_1_is_refused_by_name() {
     // The head of a segment as commit 057aa02 wrote it.
     let old = "4d455454 4c454c47 01000000 c1000000 00000000 3e000000 00000000 01000000 00000000 \
                01000000 00000000 01000000 00000000 00000000 90be952d";
@@ -43,8 +43,7 @@ fn a_log_of_version_1_is_refused_by_name() {
     disk.set_bytes(FIRST, bytes.collect::<Result<_, _>>().unwrap());
     let text = open(&disk).map(|_| ()).unwrap_err().to_string();
     let expected = "log: wal/0000000000000001.wal has format version 1, this server reads 2 to 3; \
-                    start the server that wrote it, or give this one an empty data directory in a \
-                    new cluster and copy the keys over";
+                    start the server that wrote it (mettled converts version 1 at start-up)";
     assert_eq!(text, expected);
 }
 
@@ -73,8 +72,7 @@ fn a_segment_of_another_version_is_refused() {
     disk.set_bytes(FIRST, bytes);
     let expected = expect![
         "log: wal/0000000000000001.wal has format version 4, this server reads 2 to 3; start the \
-         server that wrote it, or give this one an empty data directory in a new cluster and copy \
-         the keys over"
+         server that wrote it (mettled converts version 1 at start-up)"
     ];
     expected.assert_eq(&open(&disk).err().unwrap().to_string());
 }
