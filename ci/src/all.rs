@@ -6,7 +6,7 @@ use std::path::Path;
 use anstream::eprintln;
 use clap::ValueEnum;
 
-use crate::{cargo, determinism, fresh, install, python, tidy, tools};
+use crate::{cargo, determinism, fresh, install, python, tidy, tools, upgrade};
 
 /// A part of `cargo ci all`. They run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -23,6 +23,8 @@ pub(crate) enum Part {
     Slow,
     /// The comparisons with etcd again, with etcd 3.5
     Etcd,
+    /// A rolling upgrade from the last release under load, and a rollback
+    Upgrade,
     /// Unit tests in the simulated build
     UnitSim,
     /// Every shipped scenario with all its seeds
@@ -71,6 +73,7 @@ impl Part {
                 GROUPS.map(|it| ["--skip", it]).as_flattened(),
             ),
             Part::Etcd => tools::with_etcd_3_5(root),
+            Part::Upgrade => upgrade::check(root),
             Part::UnitSim => cargo::simulated_unit_tests(root),
             Part::Scenarios => group(scenarios),
             Part::Same => determinism::same(root),

@@ -13,6 +13,7 @@ mod python;
 mod tidy;
 mod tools;
 mod tune;
+mod upgrade;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

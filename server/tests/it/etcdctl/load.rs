@@ -64,7 +64,11 @@ async fn more_writes(progress: &Progress, count: usize, platform: &Platform) {
     }
 }
 
-async fn all_keys(cluster: &Cluster, n: usize, platform: &Platform) -> BTreeMap<String, String> {
+pub(super) async fn all_keys(
+    cluster: &Cluster,
+    n: usize,
+    platform: &Platform,
+) -> BTreeMap<String, String> {
     let channel = cluster.channel(n, &platform.net, &platform.clock);
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     let everything =

@@ -8,7 +8,7 @@ use super::downgrade::{downgrade, wait_for_version, write_until_recycled};
 /// Members compare their states every hundred heartbeats.
 const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
 
-fn at(cluster: &Cluster, n: usize, words: &[&str]) -> String {
+pub(super) fn at(cluster: &Cluster, n: usize, words: &[&str]) -> String {
     let endpoint = format!("endpoints={}", cluster.client_addr(n));
     cluster.etcdctl(&[&[endpoint.as_str()], words].concat(), "")
 }

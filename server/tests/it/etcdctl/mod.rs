@@ -34,6 +34,7 @@ mod sockets;
 mod tls;
 mod tls_origins;
 mod tls_setups;
+mod upgrade;
 
 pub(crate) use cluster::wait_until;
 use cluster::{Cluster, Program};

@@ -1,0 +1,67 @@
+//! The rolling upgrade from the last release, whose `mettled` is built once and cached.
+#![allow(clippy::print_stderr, reason = "a command for people")]
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::cargo::cargo;
+use crate::tools::{directory, succeeds};
+
+/// The commit that a cluster upgrades from.
+const COMMIT: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
+
+/// The test in `server/tests/it`.
+const TEST: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
+
+/// Runs the test against the cached program. Returns whether the test ran and passed.
+pub(crate) fn check(root: &Path) -> bool {
+    let cache = directory(root, &format!("mettled-{COMMIT}"));
+    let program = cache.join("mettled");
+    if !program.is_file() && !build(root, &cache.join("build"), &program) {
+        anstream::eprintln!("ci: cannot build commit {COMMIT}; a shallow clone does not have it");
+        return false;
+    }
+    // Without `-p`, so that the features are those of `cargo test` and nothing is compiled again.
+    let mut test = cargo(root);
+    test.args(["test", "--test", "it", "--", "--ignored", "--exact", TEST]);
+    let output = match test.env("METTLE_EARLIER", &program).stderr(Stdio::inherit()).output() {
+        Ok(output) => output,
+        Err(error) => {
+            anstream::eprintln!("ci: cannot run cargo: {error}");
+            return false;
+        }
+    };
+    let report = String::from_utf8_lossy(&output.stdout);
+    anstream::eprint!("{report}");
+    // Cargo also succeeds if the test is ignored, or if no test has this name.
+    let passed = output.status.success() && report.contains(" 1 passed;");
+    if !passed {
+        anstream::eprintln!("ci: upgrade FAILED: {TEST} failed or did not run");
+    }
+    passed
+}
+
+/// Builds the commit in `scratch`, moves its `mettled` to `program`, and removes `scratch`.
+///
+/// The build has its own target directory. In a shared directory Cargo would give the old crates the file names of the
+/// current crates, and overwrite `debug/mettled`.
+fn build(root: &Path, scratch: &Path, program: &Path) -> bool {
+    anstream::eprintln!("ci: building mettled of commit {COMMIT}");
+    let (archive, target) = (scratch.join("source.tar"), scratch.join("target"));
+    let mut export = Command::new("git");
+    export.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(COMMIT);
+    let mut unpack = Command::new("tar");
+    unpack.arg("-xf").arg(&archive).arg("-C").arg(scratch);
+    let mut compile = cargo(root);
+    compile.args(["build", "--locked", "--package", "mettle-server", "--bin", "mettled"]);
+    compile.arg("--manifest-path").arg(scratch.join("Cargo.toml")).arg("--target-dir").arg(&target);
+    compile.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    compile.env_remove("RUSTC_WORKSPACE_WRAPPER");
+    let is_built = std::fs::create_dir_all(scratch).is_ok()
+        && succeeds(&mut export)
+        && succeeds(&mut unpack)
+        && succeeds(&mut compile)
+        && std::fs::rename(target.join("debug/mettled"), program).is_ok();
+    let _ = std::fs::remove_dir_all(scratch);
+    is_built
+}

@@ -1,0 +1,203 @@
+//! A cluster of the last release is upgraded member by member under load, and then one member is rolled back.
+//!
+//! `cargo ci all upgrade` builds the old program and names it in `METTLE_EARLIER`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use mettle_api::etcdserverpb::PutRequest;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_server::platform::{Clock, Platform, real};
+use mettle_server::transport::Channel;
+use tokio::task::JoinHandle;
+use tonic::Request;
+
+use super::cluster::{Cluster, EARLIER_BUILD, Program, wait_until};
+use super::load::all_keys;
+use super::mixed::at;
+use crate::boot::folder;
+
+const MEMBERS: usize = 3;
+const WRITERS: usize = 4;
+const PUT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A leader audits the states every hundred heartbeats.
+const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
+/// Long enough for one audit.
+const TIME_AS_LEADER: Duration = Duration::from_millis(2500);
+
+#[derive(Default)]
+struct Progress {
+    acknowledged: AtomicUsize,
+    stop: AtomicBool,
+}
+
+/// Concurrent clients that write to all members.
+struct Load {
+    progress: Arc<Progress>,
+    writers: Vec<JoinHandle<Vec<String>>>,
+}
+
+impl Load {
+    fn start(cluster: &Cluster, platform: &Platform, phase: &str) -> Load {
+        let progress = Arc::new(Progress::default());
+        let spawn = |writer: usize| {
+            let channel = |n| cluster.channel(n, &platform.net, &platform.clock);
+            let channels = (0..MEMBERS).map(channel).collect();
+            let prefix = format!("{phase}/{writer}");
+            tokio::spawn(write(prefix, channels, platform.clock.clone(), progress.clone()))
+        };
+        let writers = (0..WRITERS).map(spawn).collect();
+        Load { progress, writers }
+    }
+
+    /// Waits until the cluster has acknowledged a hundred more writes.
+    fn advance(&self) {
+        let acknowledged = || self.progress.acknowledged.load(Ordering::Relaxed);
+        let goal = acknowledged() + 100;
+        assert_eq!(wait_until(|| acknowledged() >= goal), Ok(()), "the cluster takes no writes");
+    }
+
+    /// Returns the keys whose put was acknowledged.
+    async fn stop(self) -> Vec<String> {
+        self.progress.stop.store(true, Ordering::Relaxed);
+        let mut keys = Vec::new();
+        for writer in self.writers {
+            keys.extend(writer.await.unwrap());
+        }
+        keys
+    }
+}
+
+/// Puts each key once, with itself as the value, through the members in turn.
+async fn write(
+    prefix: String,
+    channels: Vec<Channel>,
+    clock: Arc<dyn Clock>,
+    progress: Arc<Progress>,
+) -> Vec<String> {
+    let mut acknowledged = Vec::new();
+    let mut number = 0;
+    while !progress.stop.load(Ordering::Relaxed) {
+        number += 1;
+        let key = format!("{prefix}/{number}");
+        let put =
+            PutRequest { key: key.clone().into(), value: key.clone().into(), ..Default::default() };
+        let mut request = Request::new(put);
+        request.set_timeout(PUT_TIMEOUT);
+        let mut client = KvClient::new(channels[number % MEMBERS].clone());
+        if client.put(request).await.is_ok() {
+            acknowledged.push(key);
+            progress.acknowledged.fetch_add(1, Ordering::Relaxed);
+        }
+        clock.sleep(Duration::from_millis(5)).await;
+    }
+    acknowledged
+}
+
+fn make_leader(cluster: &Cluster, n: usize) {
+    let leads = wait_until(|| {
+        let status = at(cluster, n, &["endpoint", "status"]);
+        let Some(id) = status.split(", ").nth(1) else { return false };
+        at(cluster, cluster.leader(), &["move-leader", id]);
+        cluster.leader() == n
+    });
+    assert_eq!(leads, Ok(()), "m{} does not become the leader", n + 1);
+}
+
+/// Asserts that a member runs, started `starts` times, repaired nothing, and saw no differing digest.
+fn assert_healthy(cluster: &Cluster, n: usize, starts: usize) {
+    let log = cluster.log(n);
+    assert_eq!(log.matches(r#""msg":"starting""#).count(), starts, "starts of m{}: {log}", n + 1);
+    let metrics = cluster.metrics(n);
+    for name in ["mettle_damage_found_total", "mettle_digests_differed_total"] {
+        let samples: Vec<&str> = metrics.lines().filter(|line| line.starts_with(name)).collect();
+        assert!(!samples.is_empty(), "m{} has no metric {name}", n + 1);
+        assert!(samples.iter().all(|line| line.ends_with(" 0")), "m{}: {samples:?}", n + 1);
+    }
+}
+
+/// The cluster under test, and how often the test has started each member.
+struct Upgrade {
+    cluster: Cluster,
+    platform: Platform,
+    starts: [usize; MEMBERS],
+}
+
+impl Upgrade {
+    fn start_member(&mut self, n: usize, program: Program) {
+        self.cluster.becomes(program);
+        self.cluster.start_member_with(n, &FLAGS);
+        self.starts[n] += 1;
+    }
+
+    /// Restarts member `n` with `program` while member `leader` leads. Then the old and the new program each lead.
+    async fn replace(&mut self, n: usize, program: Program, leader: usize, load: &Load) {
+        make_leader(&self.cluster, leader);
+        load.advance();
+        assert_healthy(&self.cluster, n, self.starts[n]);
+        self.cluster.stop(n);
+        load.advance();
+        self.start_member(n, program);
+        self.cluster.wait_until_serving();
+        // The first member is upgraded first and the last member last, so their programs differ in a mixed cluster.
+        for next in [0, MEMBERS - 1] {
+            make_leader(&self.cluster, next);
+            self.platform.clock.sleep(TIME_AS_LEADER).await;
+            load.advance();
+        }
+    }
+
+    async fn verify(&self, acknowledged: &[String]) {
+        let cluster = &self.cluster;
+        for n in 0..MEMBERS {
+            let stored = all_keys(cluster, n, &self.platform).await;
+            for key in acknowledged {
+                assert_eq!(stored.get(key), Some(key), "m{} lost an acknowledged write", n + 1);
+            }
+            assert_eq!(at(cluster, n, &["alarm", "list"]), "");
+        }
+        // A put that timed out may still be in flight.
+        let mut hashes: Vec<Option<u32>> = Vec::new();
+        let agree = wait_until(|| {
+            let hash = |n| {
+                let printed = at(cluster, n, &["endpoint", "hashkv"]);
+                printed.trim_end().split(", ").nth(1).and_then(|hash| hash.parse::<u32>().ok())
+            };
+            hashes = (0..MEMBERS).map(hash).collect();
+            hashes.iter().all(|hash| hash.is_some() && *hash == hashes[0])
+        });
+        assert_eq!(agree, Ok(()), "the hashes differ: {hashes:?}");
+        for (n, starts) in self.starts.into_iter().enumerate() {
+            assert_healthy(cluster, n, starts);
+        }
+    }
+}
+
+// The writers run on worker threads, because the test blocks while it waits for processes.
+#[test(needs(ETCDCTL, EARLIER_BUILD), slow)]
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_and_a_rollback_under_load_lose_no_write() {
+    let mut upgrade = Upgrade {
+        cluster: Cluster::start_some(Program::Earlier, MEMBERS, 0),
+        platform: real::platform(&folder("upgrade-clients")).unwrap(),
+        starts: [0; MEMBERS],
+    };
+    for n in 0..MEMBERS {
+        upgrade.start_member(n, Program::Earlier);
+    }
+    upgrade.cluster.wait_until_serving();
+
+    let load = Load::start(&upgrade.cluster, &upgrade.platform, "upgrade");
+    // The leader, a follower of an upgraded leader, and the last old member as the leader.
+    for (n, leader) in [(0, 0), (1, 0), (2, 2)] {
+        upgrade.replace(n, Program::Mettled, leader, &load).await;
+    }
+    let mut acknowledged = load.stop().await;
+    upgrade.verify(&acknowledged).await;
+
+    let load = Load::start(&upgrade.cluster, &upgrade.platform, "rollback");
+    upgrade.replace(2, Program::Earlier, 2, &load).await;
+    acknowledged.extend(load.stop().await);
+    upgrade.verify(&acknowledged).await;
+}
