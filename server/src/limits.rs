@@ -41,6 +41,9 @@ pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;
 /// Bytes of events after which one scan of history ends.
 pub const SCAN_BYTES_MAX: usize = 8 << 20;
 
+/// How long a stopping member waits for client calls in flight. The wait counts toward the 9 s limit of a stop.
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
 ///
 /// # Source

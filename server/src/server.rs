@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use crate::config::Config;
 use crate::consensus;
 use crate::identity::Identity;
+use crate::limits::DRAIN_TIMEOUT;
 use crate::node::ballast::Ballast;
 use crate::node::ballasted::Ballasted;
 use crate::node::event::Event;
@@ -128,7 +129,7 @@ async fn run_until(
     if let Some(listening) = listening {
         member.tell_when_it_serves(listening);
     }
-    let Running { event_loop, handle, .. } = member;
+    let Running { event_loop, handle, drain, .. } = member;
     let mut running = Box::pin(event_loop.run(inbox));
     tokio::select! {
         biased;
@@ -141,6 +142,8 @@ async fn run_until(
     let stopped = async {
         // The loop makes room in its inbox meanwhile.
         let asked = async {
+            // Calls in flight need consensus, so the event loop stops after the drain.
+            drain.run(&*shared.platform.clock, DRAIN_TIMEOUT).await;
             let _ = shared.inbox.send(Event::Stop).await;
             std::future::pending::<()>().await;
         };

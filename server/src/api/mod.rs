@@ -92,6 +92,11 @@ pub(crate) const STREAMS: &[&str] = &[
     "/v3beta/watch",
 ];
 
+/// Whether a call at this path runs until the client ends it. A stopping member does not wait for such a call.
+pub(crate) fn is_endless(path: &str) -> bool {
+    STREAMS.contains(&path) || path == "/grpc.health.v1.Health/Watch"
+}
+
 /// The names of the gRPC services in [`routes`].
 const SERVICES: [&str; 9] = [
     auth_server::SERVICE_NAME,

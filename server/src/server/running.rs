@@ -9,12 +9,12 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::listeners::{ForClients, client_settings};
 use super::opened::Storage;
 use super::{Listening, ok};
-use crate::api::{Only, Pages};
+use crate::api::{Only, Pages, is_endless};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
-use crate::limits::LEASES_ASKED_MAX;
+use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
 use crate::node::ballast::Ballast;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
@@ -27,7 +27,7 @@ use crate::node::{
 };
 use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
-use crate::transport::serve;
+use crate::transport::{Drain, Settings, serve_with_drain};
 use crate::watch::Hub;
 
 /// What every part of a member is given.
@@ -51,6 +51,7 @@ pub(super) struct Running {
     tasks: Tasks,
     pub(super) event_loop: EventLoop,
     pub(super) handle: Handle,
+    pub(super) drain: Drain,
 }
 
 impl Running {
@@ -121,7 +122,7 @@ impl Running {
         // It returns at a stop, before the loop has heard of that.
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
         let event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
-        Running { tasks, event_loop, handle }
+        Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
     }
 
     /// Has `peers` note this member, if it is a newcomer.
@@ -134,12 +135,14 @@ impl Running {
 
     pub(super) fn serve_clients(&self, listeners: Vec<ForClients>, metrics: Vec<Pages>) {
         let clock = &self.handle.platform().clock;
-        let settings = client_settings(self.handle.config());
+        let settings =
+            Settings { drain_timeout: DRAIN_TIMEOUT, ..client_settings(self.handle.config()) };
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
         for (listener, protocol) in listeners {
             let routes = Only::new(protocol, crate::api::routes(&self.handle, &calls));
-            let served = serve(listener, routes, clock.clone(), settings.clone());
-            self.tasks.spawn_lasting("listener for clients", ok(served));
+            let drain = self.drain.clone();
+            let served = serve_with_drain(listener, routes, clock.clone(), settings.clone(), drain);
+            self.tasks.spawn("listener for clients", ok(served));
         }
         for pages in metrics {
             pages.open(&self.handle, &calls);

@@ -22,6 +22,7 @@ mod ranges;
 mod reflection;
 mod rot;
 mod rpcs;
+mod stop;
 mod strangers;
 mod tasks;
 mod trio;

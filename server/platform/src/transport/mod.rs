@@ -6,6 +6,7 @@
 //! - [`Executor`] and [`Timer`] give hyper the runtime and the member's [`Clock`](crate::Clock).
 //! - [`serve`] accepts connections and serves a tower service on them. A broken connection ends
 //!   alone; a failing `accept` is tried again.
+//! - [`Drain`] shuts down gracefully: GOAWAY first, then a wait for the calls in flight.
 //! - [`Channel`] is what a generated client calls: it connects when first asked, connects again
 //!   when the connection is gone, and makes one connection at a time.
 //! - [`DeadlineLayer`] holds a whole RPC, response body included, to its `grpc-timeout`.
@@ -25,6 +26,7 @@ mod channel;
 mod cork;
 mod deadline;
 mod dial;
+mod drain;
 mod error;
 mod gather;
 mod limit;
@@ -36,10 +38,11 @@ mod taken;
 
 pub use channel::{Channel, Dial};
 pub use deadline::{Deadline, DeadlineLayer, grpc_timeout, is_grpc};
+pub use drain::Drain;
 pub use error::{NeverSent, never_sent};
 pub use limit::{Limit, LimitLayer};
 pub use rt::{Executor, Timer};
-pub use serve::serve;
+pub use serve::{serve, serve_with_drain};
 pub use settings::Settings;
 pub use slow::SlowClients;
 pub use taken::Patience;

@@ -1,4 +1,4 @@
-//! The accept loop: HTTP/2 or HTTP/1.1 on every connection, until whoever serves lets go of the future.
+//! The accept loop: HTTP/2 or HTTP/1.1 on every connection, until the future is dropped or a drain starts.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -20,7 +20,8 @@ use tower_service::Service;
 
 use super::authority::AnyAuthority;
 use super::cork::Corked;
-use super::gather::Calls;
+use super::drain::{Drain, InFlight};
+use super::gather::{Arrived, Calls};
 use super::slow::{SlowClients, awaited};
 use super::taken::Takes;
 use super::{Settings, Timer, error};
@@ -47,7 +48,7 @@ const GIVEN_UP_MAX: usize = 10_000;
 /// Drop the future to stop: nothing more is accepted, connections are told to go away, and calls
 /// that still run have [`Settings::drain_timeout`] to finish.
 pub async fn serve<S>(
-    mut listener: Box<dyn Listener>,
+    listener: Box<dyn Listener>,
     service: S,
     clock: Arc<dyn Clock>,
     settings: Settings,
@@ -56,10 +57,49 @@ pub async fn serve<S>(
     S: Clone + Send + 'static,
     S::Future: Send + 'static,
 {
+    serve_with_drain(listener, service, clock, settings, Drain::new(|_| false)).await;
+}
+
+/// Like [`serve`], but also stops, and returns, when [`Drain::run`] is called.
+pub async fn serve_with_drain<S>(
+    listener: Box<dyn Listener>,
+    service: S,
+    clock: Arc<dyn Clock>,
+    settings: Settings,
+    drain: Drain,
+) where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
     let (_open, stopped) = oneshot::channel::<()>();
-    let stopped = stopped.shared();
+    let server = Server { clock, settings, stopped: stopped.shared(), drain: drain.clone() };
+    tokio::select! {
+        biased;
+        () = drain.started() => {}
+        () = accept(listener, service, server) => {}
+    }
+}
+
+/// What the connections of one listener share.
+#[derive(Clone)]
+struct Server {
+    clock: Arc<dyn Clock>,
+    settings: Settings,
+    /// Completes when the listener has stopped.
+    stopped: Shared<oneshot::Receiver<()>>,
+    drain: Drain,
+}
+
+async fn accept<S>(mut listener: Box<dyn Listener>, service: S, server: Server)
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
     let mut pause = ACCEPT_PAUSE_MIN;
-    let places = Arc::new(Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)));
+    let places = server.settings.max_connections.min(Semaphore::MAX_PERMITS);
+    let places = Arc::new(Semaphore::new(places));
     loop {
         let place = places.clone().acquire_owned().await.expect("nobody closes it");
         match listener.accept().await {
@@ -67,38 +107,27 @@ pub async fn serve<S>(
                 pause = ACCEPT_PAUSE_MIN;
                 let service = FromWire {
                     inner: service.clone(),
-                    clock: clock.clone(),
-                    slow: settings.slow_clients,
+                    clock: server.clock.clone(),
+                    slow: server.settings.slow_clients,
                 };
-                let (clock, settings, stopped) = (clock.clone(), settings.clone(), stopped.clone());
+                let (server, open) = (server.clone(), server.drain.track_connection());
                 tokio::spawn(async move {
                     let mut calls = Calls::default();
-                    one(stream, service, &mut calls, clock, settings, stopped).await;
-                    drop(place);
+                    one(stream, service, &mut calls, server).await;
+                    drop((place, open));
                     calls.finish().await;
                 });
             }
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
-                clock.sleep(pause).await;
+                server.clock.sleep(pause).await;
                 pause = (pause * 2).min(ACCEPT_PAUSE_MAX);
             }
         }
     }
 }
 
-async fn one<S>(
-    stream: Box<dyn Stream>,
-    service: S,
-    calls: &mut Calls,
-    clock: Arc<dyn Clock>,
-    settings: Settings,
-    stopped: Shared<oneshot::Receiver<()>>,
-) where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
-    S: Clone + Send + 'static,
-    S::Future: Send + 'static,
-{
+fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::Builder<Arrived> {
     let mut builder = auto::Builder::new(calls.executor());
     builder.http1().timer(Timer::new(clock.clone())).header_read_timeout(HEADER_TIMEOUT);
     builder
@@ -112,6 +141,17 @@ async fn one<S>(
         .max_header_list_size(HEADERS_MAX)
         .initial_stream_window_size(settings.stream_window_bytes)
         .initial_connection_window_size(settings.connection_window_bytes);
+    builder
+}
+
+async fn one<S>(stream: Box<dyn Stream>, service: S, calls: &mut Calls, server: Server)
+where
+    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
+    let Server { clock, settings, stopped, drain } = server;
+    let builder = builder(calls, &clock, &settings);
     let takes = Takes::new(clock.clone());
     let corked = Corked::new(stream);
     let stream = AnyAuthority::new(Box::new(corked.clone()));
@@ -119,11 +159,14 @@ async fn one<S>(
     let service = {
         let service = Mutex::new(service);
         let (takes, opening) = (takes.clone(), opening.clone());
-        service_fn(move |request| {
+        service_fn(move |request: Request<Incoming>| {
             opening.finish();
-            let takes = takes.clone();
+            let (takes, in_flight) = (takes.clone(), drain.track_call(request.uri().path()));
             let called = call(&mut *service.lock().expect("no holder panics"), request);
-            called.map(move |answer| answer.map(|answer| takes.watched(answer)))
+            called.map(move |answer| {
+                answer
+                    .map(|answer| takes.watched(answer).map(|body| InFlight::new(body, in_flight)))
+            })
         })
     };
     let connection = builder.serve_connection(TokioIo::new(stream), service);

@@ -1,6 +1,7 @@
 //! The transport over in-memory streams and a clock that moves only when told.
 
 mod cut_messages;
+mod drains;
 mod redials;
 mod slow_clients;
 mod strange_clients;

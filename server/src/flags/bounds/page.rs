@@ -10,8 +10,9 @@ use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
 use crate::limits::{
-    CHANGES_BYTES_MAX, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX, LOG_BYTES_MAX,
-    PILE_MAX, PILED_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
+    CHANGES_BYTES_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX,
+    LOG_BYTES_MAX, PILE_MAX, PILED_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX,
+    SNAPSHOT_KEPT_BYTES_MAX,
 };
 
 const HEAD: &str = "# How much `mettled` takes at a time
@@ -151,13 +152,22 @@ fn constants() -> [Row; 11] {
     ]
 }
 
+fn constants_of_connections() -> [Row; 1] {
+    [(
+        "seconds that a stopping member waits for client calls in flight; watches and keep-alive streams are not waited for",
+        DRAIN_TIMEOUT.as_secs().to_string(),
+        String::new(),
+        "the connection is closed",
+    )]
+}
+
 #[test]
 fn the_page_has_every_bound() {
     let config = Flags::parse_from(["mettled"]).config().expect("defaults are valid");
     let own = BOUNDS.iter().map(with_own_flag);
     let rows = with_flags_of_etcd(&config).into_iter().chain(own).chain(constants());
     let mut page = HEAD.to_owned();
-    for (what, default, flag, beyond) in rows {
+    for (what, default, flag, beyond) in rows.chain(constants_of_connections()) {
         writeln!(page, "| {what} | {default} | {flag} | {beyond} |").expect("a text takes all");
     }
     page += UNBOUNDED;
