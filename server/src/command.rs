@@ -15,6 +15,7 @@ mod draft;
 mod golden;
 mod image;
 mod lease;
+mod lineage;
 mod member;
 mod proposable;
 mod rejected;
@@ -28,6 +29,7 @@ pub use downgrade::Downgrade;
 pub use draft::Draft;
 pub use image::{ImageError, VERSION};
 pub use lease::{Granted, LeaseExpire, LeaseGrant, LeaseMark, LeaseNote, LeaseRevoke};
+pub use lineage::{Lineage, Tenure};
 pub use member::{MemberChange, MemberChangeKind, MemberRecord};
 pub use proposable::Proposable;
 pub use rejected::Rejected;
@@ -70,7 +72,7 @@ pub struct ProposalId {
     pub member: u64,
     /// Which start of that member.
     pub boot: u64,
-    /// Counts the proposals of that start, from 1.
+    /// Counts the proposals of that start from a random number, which names the process.
     pub sequence: u64,
 }
 

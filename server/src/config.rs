@@ -187,8 +187,13 @@ impl Config {
     /// # Source
     /// etcd `server/etcdserver/api/membership/member.go`, `computeMemberID`.
     pub fn member_id(&self, member: &InitialMember) -> u64 {
-        let mut urls = member.peer_urls.clone();
-        urls.sort();
+        self.founder_id(&member.peer_urls)
+    }
+
+    /// The id of a founder with these peer URLs. A slash at the end of a URL does not count.
+    pub(crate) fn founder_id(&self, peer_urls: &[String]) -> u64 {
+        let mut urls: Vec<_> = peer_urls.iter().map(|url| url.trim_end_matches('/')).collect();
+        urls.sort_unstable();
         first_8(Sha1::new().chain_update(urls.concat()).chain_update(&self.initial_cluster_token))
     }
 

@@ -1,17 +1,19 @@
 //! Puts a member together and runs it until it is stopped or cannot go on.
 //!
-//! Order matters: the data directory is locked and the ports are bound before anything is written,
-//! what the last process found damaged is mended, log and state are read and checked, a member without a log asks its peers whether it may begin, the
-//! core is built from log and state, and only then is anybody served. Probes on the addresses for metrics are
-//! answered from the first.
+//! The data directory is locked and the ports are bound before anything is written. Then `startup` opens log and
+//! state, asks the peers where that is needed, and repairs. Only then are clients served. The peer port and the
+//! addresses for metrics respond from the first.
 
+mod data_dir;
+mod decision;
 mod listeners;
 mod opened;
 mod repair;
 mod restore;
+mod rival;
 mod roster;
 mod running;
-mod start_over;
+mod startup;
 mod stopped;
 
 use std::future::Future;
@@ -21,25 +23,27 @@ use std::time::Duration;
 use futures_util::future::maybe_done;
 use tokio::sync::mpsc;
 
+use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus;
 use crate::identity::Identity;
 use crate::limits::DRAIN_TIMEOUT;
 use crate::node::ballast::Ballast;
 use crate::node::ballasted::Ballasted;
+use crate::node::declared::others;
 use crate::node::event::Event;
 use crate::node::event_loop::election_ticks;
 use crate::node::metrics::Metrics;
-use crate::node::{Entrance, Fatal, Tasks, bootstrap, met_file};
+use crate::node::waiting::Reminder;
+use crate::node::{Entrance, Fatal, Tasks, met_file};
 use crate::peer::{Allowance, PeerService, Register};
 use crate::platform::{Platform, timeout};
-use crate::probe::{Fact, fact};
-use listeners::{Listeners, serve_peers};
+use data_dir::{DataDir, End};
+use listeners::{Listeners, PeerPort, serve_peers};
 use opened::Opened;
 pub use restore::restore;
-use roster::Known;
 use running::{Equipment, Running};
-use start_over::start_over;
+use startup::Startup;
 pub use stopped::{Stopped, open_stopped};
 
 /// A member that is asked to stop ends within this, whatever its disk does.
@@ -85,10 +89,11 @@ pub async fn run_and_tell(
         stop.await;
         clock.now()
     }));
-    let Err(fatal) = run_until(config, platform, &mut stop, listening).await else {
+    let Err(end) = run_until(config, platform, &mut stop, listening).await else {
         tracing::info!("stopped");
         return Ok(());
     };
+    let (End::Starting(fatal) | End::Running(fatal)) = &end;
     let reason = fatal.to_string();
     let overdue = async {
         stop.as_mut().await;
@@ -98,7 +103,7 @@ pub async fn run_and_tell(
     };
     tokio::select! {
         biased;
-        fatal = repair::leave_word(fatal, members, &disk) => Err(fatal),
+        fatal = data_dir::leave_word(end, members, &disk) => Err(fatal),
         () = overdue => Err(Fatal::NotStopped(STOP_TIMEOUT)),
     }
 }
@@ -108,7 +113,7 @@ async fn run_until(
     platform: Platform,
     stop: impl Future<Output = ()>,
     listening: Option<Listening>,
-) -> Result<(), Fatal> {
+) -> Result<(), End> {
     let (tasks, mut lost) = Tasks::new();
     if let Some(Listening { tell, patience }) = listening.clone() {
         let clock = platform.clock.clone();
@@ -122,8 +127,8 @@ async fn run_until(
     // Whatever the start waits for, a disk or other members: a member that is asked to stop ends.
     let (member, inbox) = tokio::select! {
         biased;
-        begun = begin(config, platform, tasks) => begun?,
-        Some(fatal) = lost.recv() => return Err(fatal),
+        begun = begin(config, platform, tasks) => begun.map_err(End::Starting)?,
+        Some(fatal) = lost.recv() => return Err(End::Starting(fatal)),
         () = &mut stop => return Ok(()),
     };
     if let Some(listening) = listening {
@@ -133,8 +138,8 @@ async fn run_until(
     let mut running = Box::pin(event_loop.run(inbox));
     tokio::select! {
         biased;
-        ended = &mut running => return ended,
-        Some(fatal) = lost.recv() => return Err(fatal),
+        ended = &mut running => return ended.map_err(End::Running),
+        Some(fatal) = lost.recv() => return Err(End::Running(fatal)),
         () = &mut stop => {}
     }
     tracing::info!("stopping");
@@ -155,7 +160,7 @@ async fn run_until(
         }
     };
     let ended = timeout(&*shared.platform.clock, STOP_TIMEOUT, stopped).await;
-    ended.unwrap_or(Err(Fatal::NotStopped(STOP_TIMEOUT)))
+    ended.unwrap_or(Err(Fatal::NotStopped(STOP_TIMEOUT))).map_err(End::Running)
 }
 
 /// Starts a member, up to where it serves clients. Nothing that it waits for is owed to anybody yet.
@@ -170,21 +175,25 @@ async fn begin(
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast"))?);
     platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));
-    let mut known = Known::find(&config, &platform).await?;
-    let identity = known.identity;
-    tell_ids(identity);
+    let port = Arc::new(PeerPort::new(platform.clock.clone()));
+    serve_peers(listeners.peer, port.clone(), &platform, &tasks);
     let metrics = Arc::new(Metrics::default());
-    let may_join = std::mem::replace(&mut config.joins, known.joins);
-    if let Err(fatal) = repair::mend(&config, &platform, &mut known, &metrics.repairs).await {
-        return Err(start_over(fatal, may_join, &platform.disk).await);
-    }
-    let founders = known.clone();
-    let mut opened = Opened::open(&config, &platform, &mut known).await?;
-    if config.stands_alone {
-        stand_alone(&mut opened, &mut known).await?;
-    }
+    let (dir, reminder) = (DataDir::read(&platform.disk).await?, Reminder::default());
+    let startup = Startup {
+        config: &config,
+        platform: &platform,
+        port: &port,
+        repairs: &metrics.repairs,
+        dir,
+        reminder,
+    };
+    let (mut known, opened) = Box::pin(startup.run()).await?;
+    let identity = known.identity;
+    config.joins = known.joins;
+    let members = known.members(&config, &platform, None).await?.to_vec();
+    let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
-    let register = keep_register(&opened, &platform, identity, &tasks).await;
+    let register = keep_register(&opened, &platform, identity, &members, &tasks).await;
     let allowance = Allowance::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
@@ -195,21 +204,12 @@ async fn begin(
         Entrance::new(sender.clone(), config.limits.inbox_bytes),
     );
     let traffic = service.traffic().clone();
-    serve_peers(listeners.peer, service, &platform, &tasks);
-    let others = known.others(&config, &platform).await?;
-    if opened.is_fresh() {
-        if let Err(fatal) = bootstrap::ask(&platform, identity, &others).await {
-            return Err(start_over(fatal, may_join, &platform.disk).await);
-        }
-        if config.joins {
-            fact(Fact::BeginsNewLog);
-        }
-    }
-    founders.keep(&*platform.disk, opened.is_fresh()).await?;
-    let members = known.members(&config, &platform).await?.to_vec();
+    port.open(service);
     let storage = opened.begin(core_config(&config, &platform, identity), &platform).await?;
     ballast.hold(&platform.disk).await;
-    let peers = others.keys().copied().collect();
+    let witnesses =
+        members.iter().filter(|member| !member.is_learner && member.id != identity.member_id);
+    let witnesses = witnesses.map(|member| member.id).collect();
     let equipment = Equipment {
         config,
         platform,
@@ -225,20 +225,10 @@ async fn begin(
         others,
     };
     let member = Running::start(equipment, storage);
-    member.introduce(peers);
+    member.introduce(witnesses);
+    member.watch_callers(port.callers().clone());
     member.serve_clients(listeners.client, listeners.metrics);
     Ok((member, inbox))
-}
-
-/// Removes all other members of a cluster that has begun.
-async fn stand_alone(opened: &mut Opened, known: &mut Known) -> Result<(), Fatal> {
-    if !opened.is_fresh()
-        && let Some(change) = known.stand_alone()
-    {
-        tracing::warn!("all other members are removed: this one goes on alone");
-        opened.decide(change, known.identity.member_id).await?;
-    }
-    Ok(())
 }
 
 /// What the disk knows of the peers. A task writes down each further peer.
@@ -246,21 +236,15 @@ async fn keep_register(
     opened: &Opened,
     platform: &Platform,
     identity: Identity,
+    members: &[MemberRecord],
     tasks: &Tasks,
 ) -> Arc<Register> {
     let met = met_file::read(&*platform.disk, identity).await;
-    let register = Arc::new(opened.register(identity.member_id, met));
+    let register =
+        Arc::new(opened.register(identity.member_id, met, members, platform.entropy.next_u64()));
     let writes = met_file::keep(platform.clone(), identity, register.clone());
     tasks.spawn_lasting("writer of the peers met", ok(writes));
     register
-}
-
-fn tell_ids(identity: Identity) {
-    tracing::info!(
-        member = format_args!("{:x}", identity.member_id),
-        cluster = format_args!("{:x}", identity.cluster_id),
-        "this member knows its ids"
-    );
 }
 
 fn core_config(

@@ -5,10 +5,8 @@ use std::path::Path;
 use super::{Finding, Source};
 
 /// Words that no file and no type may have in its name: each fits anything.
-const FORBIDDEN: [&str; 10] = [
-    "manager", "helper", "helpers", "util", "utils", "common", "chaos", "mutant", "epoch",
-    "prelude",
-];
+const FORBIDDEN: [&str; 9] =
+    ["manager", "helper", "helpers", "util", "utils", "common", "chaos", "mutant", "prelude"];
 
 pub(super) fn check(source: &Source) -> Vec<Finding> {
     let mut findings = Vec::new();

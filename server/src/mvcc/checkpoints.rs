@@ -6,8 +6,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::Store;
 use super::memory::Memory;
 use super::mix::mixed;
+use crate::command::Lineage;
 
 /// Every so many entries there is one. The numbers between them tell the kinds of statements apart.
 pub(crate) const DIGEST_EVERY: u64 = 64;
@@ -34,6 +36,13 @@ impl Memory {
         remembered.push_back((index, digest));
     }
 
+    fn origin(&self) -> u64 {
+        if self.state.revision == 1 && self.leases.granted().is_empty() {
+            return Lineage::EMPTY;
+        }
+        mixed([self.index.digest(), self.state.revision as u64, self.leases.digest()]) | 2
+    }
+
     /// Visits no record and no lease: their sums are kept while they change.
     fn digest(&self) -> u64 {
         let rest = postcard::to_stdvec(&(&*self.cluster, &*self.proposals))
@@ -45,6 +54,18 @@ impl Memory {
             self.leases.digest(),
             u64::from(crc32c::crc32c(&rest)),
         ])
+    }
+}
+
+impl Store {
+    /// The lineage of the entries that were applied.
+    pub fn lineage(&self) -> Lineage {
+        let cluster = self.cluster();
+        Lineage::among(&cluster.published).unwrap_or_else(|| {
+            // Each member publishes itself at its start. Until then, the store is the one that the log began with.
+            let memory = self.memory().ok().filter(|_| cluster.published.is_empty());
+            Lineage { origin: memory.map_or(0, |memory| memory.origin()), ..Lineage::default() }
+        })
     }
 }
 

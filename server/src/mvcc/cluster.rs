@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Members;
-use crate::command::{Attributes, Downgrade, Rejoin};
+use crate::command::{Attributes, Downgrade, Lineage, Rejoin};
 use crate::consensus::types::Membership;
 use crate::identity::Life;
 
@@ -14,7 +14,7 @@ use crate::identity::Life;
 pub struct Cluster {
     /// The membership last applied; empty while it never changed.
     pub membership: Membership,
-    /// What members published, by id. The id 0 holds the [`Downgrade`].
+    /// What members published, by id. The id 0 holds the [`Downgrade`], and the highest id the [`Lineage`].
     pub published: BTreeMap<u64, Attributes>,
     /// Members that have no space.
     pub alarms: BTreeSet<u64>,
@@ -32,7 +32,7 @@ impl Cluster {
 
     /// The life that each member published last.
     pub fn lives(&self) -> impl Iterator<Item = (u64, Life)> {
-        self.published.range(1..).map(|(&member, said)| (member, said.life))
+        self.published.range(1..Lineage::SLOT).map(|(&member, said)| (member, said.life))
     }
 
     /// Notes what a member says of itself, unless it has begun another life since.

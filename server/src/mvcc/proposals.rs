@@ -4,7 +4,7 @@
 //! become entries. What decides is part of the state, so all members agree, and a member that got
 //! the state as a snapshot agrees too.
 //!
-//! A member counts its proposals from 1 at each start, and counts its starts. For each member the
+//! A member counts its starts, and its proposals from a random number at each start. For each member the
 //! state keeps the start that proposed last and the proposals of that start that were applied:
 //! everything up to `low`, and ranges above it. What a start before proposed is refused, since its
 //! process is gone and nobody waits. What falls [`WINDOW`] behind the newest is refused too: the
@@ -70,6 +70,14 @@ impl Proposals {
     pub(crate) fn is_past(&self, id: ProposalId) -> bool {
         let Some(window) = self.0.get(&id.member) else { return false };
         id.boot < window.boot || id.boot == window.boot && window.has(id.sequence)
+    }
+
+    /// The latest proposal of each member.
+    pub(crate) fn latest(&self) -> impl Iterator<Item = ProposalId> {
+        self.0.iter().map(|(&member, window)| {
+            let sequence = window.ranges.last_key_value().map_or(window.low, |(_, last)| *last);
+            ProposalId { member, boot: window.boot, sequence }
+        })
     }
 
     /// Asserts the invariants of what was read from a file.

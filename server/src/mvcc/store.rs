@@ -144,6 +144,11 @@ impl Store {
         self.shown.fact(|facts| facts.proposals.is_past(id))
     }
 
+    /// The latest proposal of each member that was applied.
+    pub fn latest_proposals(&self) -> Vec<ProposalId> {
+        self.shown.fact(|facts| facts.proposals.latest().collect())
+    }
+
     /// A lease, if it is there.
     pub fn lease(&self, id: i64) -> Option<Lease> {
         self.shown.leases().get(&id).copied()

@@ -145,6 +145,7 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
         |answer: &Answer| matches!(answer.1, Ok(Applied::Publish(()) | Applied::Rejoin(_)));
     if outcome.answers.iter().any(speaks_of_lives) {
         shared.register.publish(shared.store().cluster().lives());
+        shared.register.note_proposals(shared.store().latest_proposals());
     }
     for answer in outcome.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()) {
         shared.metrics.answered(answer);
@@ -276,6 +277,7 @@ async fn install(shared: &Arc<Shared>, written: Written) -> Result<(), Fatal> {
     }
     tracing::info!(index = state.applied().index, "snapshot installed");
     shared.register.publish(state.cluster().lives());
+    shared.register.note_proposals(state.latest_proposals());
     shared.hub.lock().expect("no holder panics").restore(&state);
     shared.hub_work.notify_one();
     let _ = shared.inbox.send(Event::SnapshotInstalled { message, reply }).await;

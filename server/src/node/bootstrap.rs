@@ -33,7 +33,7 @@ const ROUNDS_BETWEEN_WORDS: u32 = 50;
 
 /// What the answers come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+pub(crate) enum Verdict {
     Begin,
     Wait,
     /// This peer knows the member.
@@ -43,7 +43,7 @@ enum Verdict {
 }
 
 /// Judges the answers to a member of a cluster of `members`.
-fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
+pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
     if let Some((&peer, _)) = answers.iter().find(|(_, said)| said.is_removed) {
         return Verdict::Removed(peer);
     }
@@ -59,7 +59,7 @@ fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
     Verdict::Wait
 }
 
-/// Returns when the member may begin.
+/// Returns when the member may begin. [`server::run`](crate::server::run) applies the same rule, among others.
 ///
 /// # Errors
 /// [`Fatal::DiskLost`] when a peer knows it.

@@ -3,11 +3,13 @@
 mod applied;
 mod comparing;
 mod downgrading;
+mod lineage;
 mod members;
 mod mending;
 mod proposed;
 mod ready;
 mod received;
+mod refused;
 mod snapshots;
 mod standing;
 
@@ -38,8 +40,12 @@ use crate::peer::{Allowance, Peers};
 use crate::{planted, probe};
 use comparing::AUDIT_TICKS;
 use downgrading::Downgrading;
+use lineage::Markers;
 use members::Changes;
+use refused::Quorum;
 use snapshots::Beside;
+
+pub(crate) use lineage::markers_in;
 
 /// The loop's own state.
 pub struct EventLoop {
@@ -71,6 +77,8 @@ pub struct EventLoop {
     stopping: Stopping,
     changes: Changes,
     promoter: Promoter,
+    markers: Markers,
+    quorum: Quorum,
     /// Why the member stops, though nobody asked it to.
     leaving: Option<Fatal>,
     /// The repair with which the process began, and the entry that is to be applied for its end.
@@ -92,7 +100,7 @@ impl EventLoop {
         let limits = &shared.config.limits;
         let backlog = Backlog::new(limits.unapplied_bytes);
         let (member, boot) = (shared.identity.member_id, shared.beginning.life.boot);
-        let first = ProposalId { member, boot, sequence: 1 };
+        let first = ProposalId { member, boot, sequence: shared.register.own().process };
         let proposals = Proposals::new(limits.waiting_proposals, first);
         let reads = Reads::new(shared.identity.member_id, start, retry_ticks, limits.waiting_reads);
         let cutting = Cutting::new(&shared.config, applied);
@@ -100,6 +108,7 @@ impl EventLoop {
         let checks = Checks::new(limits.checks, shared.config.heartbeat_interval, 2 * retry_ticks);
         let commit = core.status().commit;
         let first_repair = shared.metrics.repairs.under_way().map(|means| (means, commit));
+        let markers = Markers::new(&shared.store());
         EventLoop {
             core,
             shared,
@@ -124,6 +133,8 @@ impl EventLoop {
             stopping: Stopping::default(),
             changes: Changes::default(),
             promoter: Promoter::default(),
+            markers,
+            quorum: Quorum::default(),
             leaving: None,
             first_repair,
         }
@@ -142,6 +153,7 @@ impl EventLoop {
             // Nobody else could lead.
             self.core.campaign();
         }
+        self.mark_term();
         self.follow_members();
         self.follow_downgrade();
         self.process_all()?;
@@ -189,6 +201,8 @@ impl EventLoop {
             self.shared.metrics.late_heartbeats.add(1);
         }
         self.core.tick();
+        self.mark_term();
+        self.watch_quorum();
         self.stopping.tick();
         self.reads.tick();
         self.proposals.tick();
@@ -209,6 +223,7 @@ impl EventLoop {
             Event::Persisted(token) => {
                 self.backlog.wrote(token);
                 self.core.persisted(token);
+                self.mark_term();
             }
             Event::Applied { index, answers } => self.on_applied(index, answers),
             Event::Flushed(index) => self.on_flushed(index),

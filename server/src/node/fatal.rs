@@ -80,8 +80,7 @@ pub enum Fatal {
     },
     /// The cluster has taken this member in anew, with another disk than this one.
     #[error(
-        "member {by:x} knows this member with another disk, which has taken the place of this one: {why}; \
-         a member runs once, remove this data directory"
+        "member {by:x} knows this member with another disk, which has taken the place of this one: {why}"
     )]
     Replaced {
         /// The peer.
@@ -91,9 +90,9 @@ pub enum Fatal {
     },
     /// The member was removed.
     #[error(
-        "the member has been permanently removed from the cluster, as member {by:x} says: remove the data \
-         directory, and add a new member if one is wanted; a new member starts with \
-         --initial-cluster-state existing"
+        "the member has been permanently removed from the cluster, as member {by:x} says. If that was by \
+         --force-new-cluster, this data directory may hold writes that the cluster lacks, so keep it. To use this \
+         machine again, move the directory away, add a new member, and start it with --initial-cluster-state existing"
     )]
     Removed {
         /// Who said so.
@@ -108,6 +107,18 @@ pub enum Fatal {
         /// This member's peer URLs.
         urls: String,
     },
+    /// Peers of another history leave this member no quorum.
+    #[error("too many voters belong to another history of this cluster")]
+    Forked,
+    /// This member is alone, and another cluster lists it.
+    #[error("this member serves alone, but the cluster of member {by:x} lists it")]
+    Superseded {
+        /// A member of that cluster.
+        by: u64,
+    },
+    /// `--force-new-cluster` cannot act.
+    #[error("--force-new-cluster is refused: {0}")]
+    NotForced(&'static str),
     /// The members disagree on the state, and this one is alone with its own.
     #[error("after entry {index} the state of a quorum is another than this member's")]
     Differs {
@@ -117,7 +128,7 @@ pub enum Fatal {
     /// The state cannot be had from anywhere.
     #[error(
         "the state is damaged, the log begins after entry {start}, and there is no other member to take \
-         the state from: restore a backup"
+         the state from: restore a backup, or save what is intact with `mettled snapshot save --salvage`"
     )]
     StateLost {
         /// After which the log begins.
@@ -130,7 +141,10 @@ pub enum Fatal {
     )]
     LogLost,
     /// The log is lost, and the other members are no quorum that could take this one in anew.
-    #[error("{0}; the other members are no quorum and cannot help: put the right files back")]
+    #[error(
+        "{0}; the other members are no quorum and cannot help: put the right files back, or save what is \
+         intact with `mettled snapshot save --salvage`"
+    )]
     BeyondHelp(Box<Fatal>),
     /// Something is damaged or lost, and a member that starts again mends it.
     #[error("{0}; the member starts again, and takes what it lacks from the others")]
@@ -180,6 +194,9 @@ impl Fatal {
             | Fatal::StateLost { .. } => true,
             Fatal::Config(_)
             | Fatal::NotAMember { .. }
+            | Fatal::Forked
+            | Fatal::Superseded { .. }
+            | Fatal::NotForced(_)
             | Fatal::Io { .. }
             | Fatal::StartsAnew(_)
             | Fatal::TaskLost { .. }

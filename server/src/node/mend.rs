@@ -15,7 +15,7 @@ use super::Fatal;
 use super::handle::Shared;
 use super::repairs::Means;
 use crate::consensus::types::NodeId;
-use crate::mvcc::{Damage, Revision};
+use crate::mvcc::{Damage, Revision, Store, StoreError};
 use crate::peer::{Lent, RECORDS_MAX, RecordName};
 use crate::platform::{reading, storing};
 use crate::probe;
@@ -123,10 +123,14 @@ pub(super) async fn lend(
     names: Vec<RecordName>,
     reply: oneshot::Sender<Lent>,
 ) -> Result<(), Fatal> {
-    let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
     let store = shared.store();
-    let lent = reading(&shared.platform.disk, move || store.lend(&wanted, LENT_BYTES)).await?;
-    let named = lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed));
-    let _ = reply.send(named.collect());
+    let _ = reply.send(reading(&shared.platform.disk, move || read_for_peer(&store, names)).await?);
     Ok(())
+}
+
+/// Those of the named records that are intact.
+pub(crate) fn read_for_peer(store: &Store, names: Vec<RecordName>) -> Result<Lent, StoreError> {
+    let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
+    let lent = store.lend(&wanted, LENT_BYTES)?;
+    Ok(lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed)).collect())
 }

@@ -67,6 +67,7 @@ mod stopping;
 mod storing;
 mod sweeper;
 mod tasks;
+pub(crate) mod waiting;
 pub mod watchers;
 mod whole_file;
 pub mod writer;

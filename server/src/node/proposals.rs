@@ -70,6 +70,11 @@ impl Proposals {
         }
     }
 
+    /// The name of the next proposal.
+    pub fn next_id(&self) -> ProposalId {
+        self.next
+    }
+
     /// Takes a proposal, or refuses it when too much waits.
     pub fn join(&mut self, proposal: Proposal) {
         let Proposal { draft, reply } = proposal;

@@ -93,8 +93,11 @@ mod tests {
     use crate::consensus::types::{MessageBody, SnapshotMark};
 
     fn take(coming: &Coming, numbers: std::ops::RangeInclusive<u8>) -> Result<bool, Status> {
-        let frame =
-            |number: u8| Frame { number: number.into(), payload: vec![number].into(), head: None };
+        let frame = |number: u8| Frame {
+            number: number.into(),
+            payload: vec![number].into(),
+            ..Frame::default()
+        };
         numbers
             .map(|number| coming.take(frame(number)).now_or_never().expect("there is room"))
             .collect::<Result<Vec<_>, _>>()

@@ -60,15 +60,21 @@ pub(super) fn check_version(format_version: u32) -> Result<(), Status> {
 
 /// Takes the head of a stream and returns who speaks; refuses a stream meant for another member.
 pub(super) fn accept(head: Head, own: Identity) -> Result<Speaker, Status> {
-    let Head { format_version, cluster_id, from, to, incarnation, boot, term, last_index, crc } =
+    let speaker = speaker(head)?;
+    let meant = Identity { cluster_id: head.cluster_id, member_id: head.to };
+    if meant != own {
+        return Err(Status::failed_precondition(format!("meant for {meant}, but this is {own}")));
+    }
+    Ok(speaker)
+}
+
+/// Checks a head, whichever member it is meant for.
+pub(super) fn speaker(head: Head) -> Result<Speaker, Status> {
+    let Head { format_version, cluster_id, from, to: _, incarnation, boot, term, last_index, crc } =
         head;
     check_version(format_version)?;
     if crc != crc_of_head(&head) {
         return Err(damaged("head"));
-    }
-    let meant = Identity { cluster_id, member_id: to };
-    if meant != own {
-        return Err(Status::failed_precondition(format!("meant for {meant}, but this is {own}")));
     }
     let identity = Identity { cluster_id, member_id: from };
     let life = Life { incarnation, boot };

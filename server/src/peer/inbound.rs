@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use mettle_api::peer::{
     Frame, Head, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
-    MembersResponse, RecordsRequest, RecordsResponse, SnapshotEnd, StandingRequest,
+    MembersResponse, RecordsRequest, RecordsResponse, ReportResponse, SnapshotEnd, StandingRequest,
     StandingResponse, StateRequest, StreamEnd, peer_server::Peer,
 };
 use tokio::sync::oneshot;
@@ -16,14 +16,16 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::allowance::Allowance;
+use super::callers::{Callers, Greeting, url_in};
 use super::coming::Arrivals;
 use super::head::{Speaker, accept};
 use super::received::{Closed, Inbox, Received};
 use super::refusal::refuse;
-use super::register::Register;
-use super::seal::{crc_of_standing, open};
+use super::register::{Register, Stranger};
+use super::report::{self, Condition};
+use super::seal::open;
 use super::traffic::Traffic;
-use super::{lease, members, records};
+use super::{lease, members, records, standing};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{Identity, Life};
@@ -35,9 +37,6 @@ const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
 /// A stream on which nothing whole came for so many times the patience is ended: the sender says that it
 /// is there after each, and the bytes may be out of step.
 const SILENT_TIMES: u32 = 3;
-/// A longer URL beside a head is not looked at.
-const SAID_BYTES_MAX: usize = 1 << 10;
-
 /// What comes on a stream, and who notices that nothing comes.
 struct Frames<'a> {
     stream: Streaming<Frame>,
@@ -76,6 +75,7 @@ pub struct PeerService<I> {
     patience: Duration,
     traffic: Traffic,
     snapshots: Arrivals,
+    callers: Callers,
     inbox: I,
 }
 
@@ -91,7 +91,22 @@ impl<I: Inbox> PeerService<I> {
         inbox: I,
     ) -> PeerService<I> {
         let (traffic, snapshots) = (Traffic::default(), Arrivals::default());
-        PeerService { identity, register, clock, allowance, patience, traffic, snapshots, inbox }
+        let callers = Callers::default();
+        PeerService {
+            identity,
+            register,
+            clock,
+            allowance,
+            patience,
+            traffic,
+            snapshots,
+            callers,
+            inbox,
+        }
+    }
+
+    pub(super) fn with_callers(self, callers: Callers) -> PeerService<I> {
+        PeerService { callers, ..self }
     }
 
     /// Where is counted what peers send.
@@ -104,20 +119,60 @@ impl<I: Inbox> PeerService<I> {
     }
 
     /// Reads the head of a stream and refuses whoever does not mean this member, or is not who it was. Gives back
-    /// the guest, and the payload beside the head.
-    async fn welcome(&self, frames: &mut Frames<'_>) -> Result<(Guest, Bytes), Status> {
-        let Some(Frame { head: Some(head), payload, .. }) = frames.next(self.patience).await?
-        else {
+    /// the guest, and the first frame.
+    async fn welcome(&self, frames: &mut Frames<'_>) -> Result<(Guest, Frame), Status> {
+        let Some(first @ Frame { head: Some(head), .. }) = frames.next(self.patience).await? else {
             return Err(Status::invalid_argument("the first frame of a stream has a head"));
         };
-        Ok((self.meet(accept(head, self.identity)?)?, payload))
+        self.callers.note(&first);
+        let guest =
+            self.meet(accept(head, self.identity)?, Greeting::in_frame(&first)?.as_ref())?;
+        Ok((guest, first))
     }
 
-    fn meet(&self, speaker: Speaker) -> Result<Guest, Status> {
+    fn meet(&self, speaker: Speaker, greeting: Option<&Greeting>) -> Result<Guest, Status> {
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
-        let met = self.register.meet(member, speaker.beginning);
-        met.map_err(|stranger| refuse(self.identity, speaker, &stranger))?;
+        let met = self.register.greet(member, speaker.beginning, greeting);
+        met.map_err(|stranger| self.refuse(speaker, &stranger))?;
         Ok(Guest { member, life })
+    }
+
+    fn refuse(&self, speaker: Speaker, why: &Stranger) -> Status {
+        refuse(self.identity, speaker, why, &self.register.own().report().history)
+    }
+
+    /// Whether a message of a peer with this history may reach the core. A fork ends the stream.
+    fn admits(&self, message: &Message, greeting: Option<&Greeting>) -> Result<bool, Status> {
+        let Some(Greeting { history, .. }) = greeting.filter(|_| !planted!("S2", "S12")) else {
+            return Ok(true);
+        };
+        let own = &self.register.own().report().history;
+        if own.is_forked_from(history) {
+            return Err(Status::failed_precondition(Stranger::Forked(message.from).to_string()));
+        }
+        // Responses pass, so that a leader can replace the peer's uncommitted entries.
+        let asserts_log = matches!(
+            message.body,
+            MessageBody::PreVote { .. }
+                | MessageBody::Vote { .. }
+                | MessageBody::Append { .. }
+                | MessageBody::Committed { .. }
+                | MessageBody::Heartbeat { .. }
+                | MessageBody::TimeoutNow
+        );
+        Ok(!(asserts_log && own.overrules(history)))
+    }
+
+    /// The incarnation in which the sender of a request is known. The sender may ask to begin another one.
+    async fn life_of(&self, head: Option<Head>) -> Result<Life, Status> {
+        let speaker = self.asks(head)?;
+        let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
+        let life = self.register.life_of(member);
+        if wanted.incarnation != 0 && wanted != life {
+            probe!("peer asks to be taken in anew");
+            self.give(Received::Rejoins { member, life: wanted }).await?;
+        }
+        Ok(life)
     }
 
     /// Who asks a question; refuses one that is meant for another member, and a member that was removed.
@@ -125,7 +180,7 @@ impl<I: Inbox> PeerService<I> {
         let head = head.ok_or_else(|| Status::invalid_argument("a question has a head"))?;
         let speaker = accept(head, self.identity)?;
         let admitted = self.register.admits(speaker.identity.member_id);
-        admitted.map_err(|stranger| refuse(self.identity, speaker, &stranger))?;
+        admitted.map_err(|stranger| self.refuse(speaker, &stranger))?;
         Ok(speaker)
     }
 
@@ -177,22 +232,30 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<StreamEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
-        let (from, said) = self.welcome(&mut frames).await?;
-        let own_url =
-            if said.is_empty() || said.len() > SAID_BYTES_MAX { None } else { open(&said)? };
+        let (from, first) = self.welcome(&mut frames).await?;
         let counts = self.traffic.with(from.member);
-        let _connected = counts.connects(self.clock.now(), own_url);
+        let _connected = counts.connects(self.clock.now(), url_in(&first)?);
+        let mut greeting = Greeting::in_frame(&first)?;
+        if let Some(Greeting { history, .. }) = &greeting {
+            self.give(Received::Committed { member: from.member, position: history.committed })
+                .await?;
+        }
         self.register.acquaintances().until_introduced().await;
         loop {
             let frame = frames.next(self.patience * SILENT_TIMES).await?;
             counts.hears(self.clock.now());
             match frame {
                 None => return Ok(Response::new(StreamEnd {})),
-                // The sender says that it is there.
-                Some(frame) if frame.payload.is_empty() => {}
+                // The sender says that it is there, or that its history has changed.
+                Some(frame) if frame.payload.is_empty() => {
+                    greeting = Greeting::in_frame(&frame)?.or(greeting)
+                }
                 Some(frame) => {
                     let message = self.decode(&frame.payload, from)?;
                     counts.receives(frame.payload.len());
+                    if !self.admits(&message, greeting.as_ref())? {
+                        continue;
+                    }
                     let received = match &message.body {
                         MessageBody::Propose { command } => {
                             let share = self.allowance.wait(command.len()).await;
@@ -245,28 +308,27 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
-        let speaker = self.asks(request.into_inner().head)?;
-        let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
-        let life = self.register.life_of(member);
-        if wanted.incarnation != 0 && wanted != life {
-            probe!("peer asks to be taken in anew");
-            self.give(Received::Rejoins { member, life: wanted }).await?;
+        let known = self.life_of(request.into_inner().head).await?;
+        Ok(Response::new(standing::response(self.register.is_empty(), known)))
+    }
+
+    async fn report(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        let known = self.life_of(request.into_inner().head).await?;
+        let mut own = self.register.own().report().clone();
+        if self.register.own().vote_floor().is_some() {
+            own.condition = Condition::OldCopy;
         }
-        let answer = StandingResponse {
-            empty: self.register.is_empty(),
-            known_incarnation: life.incarnation,
-            known_boot: life.boot,
-            crc: 0,
-            takes_introductions: true,
-        };
-        Ok(Response::new(StandingResponse { crc: crc_of_standing(&answer), ..answer }))
+        Ok(Response::new(report::response(known, &own)))
     }
 
     async fn introduce(
         &self,
         request: Request<IntroduceRequest>,
     ) -> Result<Response<Introduced>, Status> {
-        let guest = self.meet(self.asks(request.into_inner().head)?)?;
+        let guest = self.meet(self.asks(request.into_inner().head)?, None)?;
         let durable = self.register.acquaintances().until_durable(guest.member);
         let late = |Elapsed| Status::unavailable("the disk has not taken the new member yet");
         timeout(&*self.clock, self.patience, durable).await.map_err(late)?;

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, RwLock};
 use bytes::Bytes;
 
 use super::head::Speaker;
-use super::outbound::{self, To, Way};
+use super::outbound::{self, Sender, To, Way};
 use super::outbox::{self, Outbox};
 use super::seal::seal;
 use super::traffic::Counts;
 use super::whereabouts::Whereabouts;
-use super::{Inbox, WaySettings};
+use super::{Inbox, Own, WaySettings};
 use crate::consensus::types::NodeId;
 use crate::platform::{BoxFuture, Platform};
 use crate::transport::Channel;
@@ -53,6 +53,7 @@ impl Links {
     /// Links of `own`, whose tasks `spawn` starts; none yet.
     pub(super) fn new(
         own: Speaker,
+        shown: Arc<Own>,
         platform: Platform,
         settings: WaySettings,
         inbox: impl Inbox,
@@ -66,7 +67,8 @@ impl Links {
             let place = Arc::new(Whereabouts::new(addr, Arc::clone(&counts)));
             let way = || {
                 let to = To { id, place: Arc::clone(&place), counts: Arc::clone(&counts) };
-                Way::new(&platform, own, own_url.clone(), to, silence_max, inbox.clone())
+                let from = Sender { speaker: own, url: own_url.clone(), shown: Arc::clone(&shown) };
+                Way::new(&platform, from, to, silence_max, inbox.clone())
             };
             let (rest, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run(way(), emptier)));

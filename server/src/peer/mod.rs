@@ -13,6 +13,8 @@
 //! disk than it had is refused ([`Register`]). A peer that is refused so is told, and ends; it believes
 //! nobody but the peer that it asked. Beside the head stands where the sender is reached (`whereabouts`).
 //!
+//! A stream also carries the sender's [`History`]. Members of different histories refuse each other.
+//!
 //! A new member has its peers write down that it is there (`introduce`, `acquaintances`).
 //! A member that has lost its log asks its peers to be taken in anew (`standing`), and one that has lost
 //! its state asks for theirs (`state`); what they do then is `server/repair`'s. One with damaged records asks for
@@ -30,10 +32,12 @@
 
 mod acquaintances;
 mod allowance;
+mod callers;
 mod coming;
 #[cfg(test)]
 mod golden;
 mod head;
+pub(crate) mod history;
 mod inbound;
 mod introduce;
 mod lease;
@@ -41,10 +45,13 @@ mod links;
 mod members;
 mod outbound;
 mod outbox;
+mod own;
+mod port;
 mod received;
 mod records;
 mod refusal;
 mod register;
+mod report;
 mod retries;
 mod seal;
 mod sending;
@@ -55,15 +62,20 @@ mod whereabouts;
 
 pub use acquaintances::{Acquaintances, FirstLives};
 pub use allowance::{Allowance, Share};
+pub use callers::{Caller, Callers};
 pub use head::{PEER_FORMAT_VERSION, Speaker};
+pub use history::{History, Position};
 pub use inbound::PeerService;
 pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuestion, LeaseTime};
 pub use links::Spawn;
 pub use members::{Roster, ask as ask_members};
+pub use own::Own;
+pub use port::{Lender, Port};
 pub use received::{Closed, Inbox, Received, Snapshot};
 pub use records::{Lent, RECORDS_MAX, RecordName, ask as ask_records};
 pub use refusal::Disowned;
 pub use register::{Beginning, Register, Stranger};
+pub use report::{Condition, Report, ask as ask_report};
 pub use standing::{Standing, ask as ask_standing};
 pub use state::ask as ask_state;
 pub use traffic::{Counts, Traffic};
@@ -81,6 +93,11 @@ use crate::consensus::types::{Message, MessageBody, NodeId, SnapshotMark, Term};
 use crate::platform::Platform;
 use links::Links;
 use retries::Retries;
+
+/// Each running member has dialled each of its peers within this time, unless the network is at fault.
+pub fn dial_period(election_timeout: Duration) -> Duration {
+    2 * Retries::new(election_timeout).pause
+}
 
 /// How ways to peers are kept.
 #[derive(Clone, Debug)]
@@ -118,8 +135,20 @@ impl Peers {
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
+        Peers::greeting((own, Arc::default()), platform, peers, settings, inbox, spawn)
+    }
+
+    /// The same, with streams that tell the peers this member's history.
+    pub fn greeting(
+        (own, shown): (Speaker, Arc<Own>),
+        platform: &Platform,
+        peers: &BTreeMap<NodeId, SocketAddr>,
+        settings: WaySettings,
+        inbox: &impl Inbox,
+        spawn: Spawn,
+    ) -> Peers {
         let retries = Retries::new(settings.silence_max);
-        let links = Links::new(own, platform.clone(), settings, inbox.clone(), spawn);
+        let links = Links::new(own, shown, platform.clone(), settings, inbox.clone(), spawn);
         links.follow(peers);
         Peers(Arc::new(Inner { own, platform: platform.clone(), links, retries }))
     }

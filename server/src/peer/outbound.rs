@@ -13,8 +13,9 @@ use tonic::Status;
 
 use super::head::{Speaker, head};
 use super::outbox::Emptier;
+use super::own::Own;
 use super::received::{Inbox, Received};
-use super::refusal::refused;
+use super::refusal::{history_in, refused};
 use super::retries::{CONNECT_TIMEOUT, Retries};
 use super::traffic::Counts;
 use super::whereabouts::Whereabouts;
@@ -68,9 +69,7 @@ pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier
 /// A way to a peer: one connection, made again when it is gone.
 pub(super) struct Way<I> {
     platform: Platform,
-    own: Speaker,
-    /// The URL of this member, sealed.
-    own_url: Bytes,
+    own: Sender,
     to: NodeId,
     place: Arc<Whereabouts>,
     inbox: I,
@@ -81,6 +80,14 @@ pub(super) struct Way<I> {
     /// Why the peer was not reached at each address, as it was said last; empty once a stream has held.
     told: BTreeMap<SocketAddr, String>,
     counts: Arc<Counts>,
+}
+
+/// This member, as it introduces itself.
+pub(super) struct Sender {
+    pub(super) speaker: Speaker,
+    /// Its peer URL, sealed.
+    pub(super) url: Bytes,
+    pub(super) shown: Arc<Own>,
 }
 
 /// A peer and where it is reached.
@@ -94,8 +101,7 @@ impl<I: Inbox> Way<I> {
     /// The connection is dead, and made anew, when the peer's machine is silent for about `silence_max`.
     pub(super) fn new(
         platform: &Platform,
-        own: Speaker,
-        own_url: Bytes,
+        own: Sender,
         To { id, place, counts }: To,
         silence_max: Duration,
         inbox: I,
@@ -104,7 +110,6 @@ impl<I: Inbox> Way<I> {
         Way {
             platform: platform.clone(),
             own,
-            own_url,
             to: id,
             channel: lasting(platform, place.now(), silence_max, retries),
             place,
@@ -155,7 +160,10 @@ impl<I: Inbox> Way<I> {
 
     /// Puts the head and then what comes on the wire; true when the outbox was closed.
     async fn feed(&mut self, frames: &mpsc::Sender<Frame>, outbox: &mut Emptier) -> bool {
-        let first = Frame { payload: self.own_url.clone(), ..head(self.own, self.to) };
+        let mut greeted = None;
+        let history = self.own.shown.greeting(&mut greeted).unwrap_or_default();
+        let first =
+            Frame { payload: self.own.url.clone(), history, ..head(self.own.speaker, self.to) };
         if frames.send(first).await.is_err() {
             return false;
         }
@@ -172,6 +180,11 @@ impl<I: Inbox> Way<I> {
                     let addr = self.platform.net.place_of(self.channel.to());
                     tracing::info!(to = format_args!("{:x}", self.to), %addr, "peer reached");
                 }
+            }
+            if let Some(history) = self.own.shown.greeting(&mut greeted)
+                && frames.send(Frame { history, ..Frame::default() }).await.is_err()
+            {
+                return false;
             }
             let message = match next {
                 Ok(Some(message)) => message,
@@ -196,9 +209,13 @@ impl<I: Inbox> Way<I> {
 
     /// Tried five times a second or more: the same reason is said once.
     async fn tell(&mut self, status: &Status) {
-        let peer = Identity { member_id: self.to, ..self.own.identity };
-        if let Some(disowned) = refused(status, peer, self.own) {
-            let _ = self.inbox.give(Received::Disowned(disowned)).await;
+        let peer = Identity { member_id: self.to, ..self.own.speaker.identity };
+        if let Some(disowned) = refused(status, peer, self.own.speaker) {
+            let received = match history_in(status) {
+                Some(history) => Received::Refused(disowned, Box::new(history)),
+                None => Received::Disowned(disowned),
+            };
+            let _ = self.inbox.give(received).await;
         }
         let (to, why) = (self.channel.to(), status.message());
         if self.told.insert(to, why.to_owned()).is_none_or(|told| told != why) {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::allowance::Share;
+use super::history::{History, Position};
 use super::lease::LeaseTime;
 use super::members::Roster;
 use super::records::{Lent, RecordName};
@@ -32,6 +33,15 @@ pub enum Received {
     },
     /// A peer takes this member's disk for another one, and will never listen to it.
     Disowned(Disowned),
+    /// The same from a peer of this release, with that peer's history.
+    Refused(Disowned, Box<History>),
+    /// A peer of the same history has opened a stream.
+    Committed {
+        /// The peer.
+        member: NodeId,
+        /// The last entry that it knows to be committed.
+        position: Position,
+    },
     /// A snapshot begins to come.
     Snapshot(Snapshot),
     /// A member has lost its log, and asks to be taken in anew.
@@ -89,6 +99,8 @@ impl Received {
             | Received::Snapshot(Snapshot { message, .. }) => Some(message),
             Received::ProposalsLost { .. }
             | Received::Disowned(_)
+            | Received::Refused(..)
+            | Received::Committed { .. }
             | Received::Rejoins { .. }
             | Received::AsksLessor { .. }
             | Received::AsksMembers { .. }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tonic::{Code, Status};
 
 use super::head::Speaker;
+use super::history::History;
 use super::register::Stranger;
 use super::seal::{open, seal};
 use crate::consensus::types::NodeId;
@@ -37,14 +38,15 @@ pub struct Disowned {
 }
 
 /// The answer of `by` to a stranger.
-pub(super) fn refuse(by: Identity, stranger: Speaker, why: &Stranger) -> Status {
+pub(super) fn refuse(by: Identity, stranger: Speaker, why: &Stranger, history: &History) -> Status {
     let known = match why {
         Stranger::Incarnation { known, .. } => *known,
         Stranger::Removed(_) => 0,
         _ => stranger.beginning.life.incarnation,
     };
     let why = why.to_string();
-    let details = seal(&Refusal { by, stranger, why: why.clone(), known });
+    // Earlier releases ignore what follows the refusal.
+    let details = seal(&(Refusal { by, stranger, why: why.clone(), known }, history));
     Status::with_details(CODE, why, details.into())
 }
 
@@ -56,6 +58,11 @@ pub(super) fn refused(answer: &Status, by: Identity, own: Speaker) -> Option<Dis
     let refusal: Refusal = open(answer.details()).ok()?;
     let Refusal { by: said_by, stranger, why, known } = refusal;
     (said_by == by && stranger == own).then_some(Disowned { by: by.member_id, why, known })
+}
+
+/// The history of the member that refuses, unless it runs an earlier release.
+pub(super) fn history_in(refusal: &Status) -> Option<History> {
+    open::<(Refusal, History)>(refusal.details()).ok().map(|(_, history)| history)
 }
 
 /// Whether `by` says that the cluster has removed `own`.
@@ -76,7 +83,7 @@ mod tests {
     };
 
     fn answer() -> Status {
-        refuse(PEER, OWN, &Stranger::Boot { member: 2, known: 5, found: 4 })
+        refuse(PEER, OWN, &Stranger::Boot { member: 2, known: 5, found: 4 }, &History::default())
     }
 
     #[test]

@@ -14,11 +14,14 @@
 //!   leader's term. A promise is sent only when it is durable, so a later life begins at least there.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
 use super::acquaintances::Acquaintances;
+use super::callers::Greeting;
+use super::own::{Own, has_proposed};
+use crate::command::ProposalId;
 use crate::consensus::types::{Index, Message, MessageBody, NodeId, Term};
 use crate::identity::Life;
 use crate::{planted, probe};
@@ -40,6 +43,9 @@ pub enum Stranger {
     /// The cluster has removed it.
     #[error("member {0:x} was removed from the cluster")]
     Removed(NodeId),
+    /// Its log is of another history.
+    #[error("member {0:x} belongs to another history of this cluster")]
+    Forked(NodeId),
     /// Another disk.
     #[error(
         "member {member:x} is known with incarnation {known:x} and comes with {found:x}: its disk was \
@@ -90,6 +96,7 @@ pub enum Stranger {
 pub struct Register {
     known: Mutex<Known>,
     acquaintances: Acquaintances,
+    own: Arc<Own>,
 }
 
 #[derive(Debug, Default)]
@@ -97,6 +104,8 @@ struct Known {
     /// This member's log has no entry.
     is_empty: bool,
     published: BTreeMap<NodeId, Life>,
+    /// The latest proposal of each member in the state.
+    proposed: BTreeMap<NodeId, ProposalId>,
     met: BTreeMap<NodeId, Met>,
     removed: BTreeSet<NodeId>,
 }
@@ -104,6 +113,8 @@ struct Known {
 #[derive(Clone, Copy, Debug, Default)]
 struct Met {
     beginning: Beginning,
+    /// The name of the process, if it has said one.
+    process: Option<u64>,
     /// The latest promise of that life, or of one before it.
     term: Term,
     index: Index,
@@ -112,7 +123,23 @@ struct Met {
 impl Register {
     /// Knows only whom the member has met before this process.
     pub fn new(acquaintances: Acquaintances) -> Register {
-        Register { known: Mutex::default(), acquaintances }
+        Register { known: Mutex::default(), acquaintances, own: Arc::default() }
+    }
+
+    /// Compares the histories of peers with this one from now on.
+    #[must_use]
+    pub fn showing(self, own: Own) -> Register {
+        Register { own: Arc::new(own), ..self }
+    }
+
+    /// What this member shows its peers.
+    pub fn own(&self) -> &Arc<Own> {
+        &self.own
+    }
+
+    /// Notes the latest proposal of each member in the state.
+    pub fn note_proposals(&self, latest: Vec<ProposalId>) {
+        self.known().proposed = latest.into_iter().map(|id| (id.member, id)).collect();
     }
 
     /// Whom the member has ever met.
@@ -176,21 +203,50 @@ impl Register {
 
     /// A peer introduces itself.
     pub fn meet(&self, member: NodeId, beginning: Beginning) -> Result<(), Stranger> {
+        self.greet(member, beginning, None)
+    }
+
+    /// The same, with what the peer says of its process and its history.
+    pub(super) fn greet(
+        &self,
+        member: NodeId,
+        beginning: Beginning,
+        greeting: Option<&Greeting>,
+    ) -> Result<(), Stranger> {
         self.admits(member)?;
+        let (is_forked, is_ahead) =
+            greeting.map_or((false, false), |Greeting { history, .. }| {
+                let own = &self.own.report().history;
+                (history.is_forked_from(own), history.is_ahead_of(own))
+            });
+        if is_forked && !planted!("S2", "S12") {
+            probe!("peer of another history refused");
+            return Err(Stranger::Forked(member));
+        }
+        let process = greeting.map(|greeting| greeting.process);
         let mut known = self.known();
         let published = known.published.get(&member).copied().unwrap_or_default();
         // What an older disk promised is forgotten.
         let disks_lost = beginning.life.disks_lost();
         let counts = |met: &&Met| met.beginning.life.disks_lost() >= disks_lost;
-        let met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
+        let mut met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
+        let is_same =
+            met.beginning == beginning && met.process.zip(process).is_none_or(|(a, b)| a == b);
         let checked = check(member, published, beginning.life)
             .and_then(|()| check(member, met.beginning.life, beginning.life))
-            .and_then(|()| met.check(member, beginning));
+            .and_then(|()| check_process(known.proposed.get(&member), beginning.life, process))
+            .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
         if checked.is_err() && !planted!("S2", "S12") {
-            probe!("peer with another disk refused");
-            return checked;
+            if !is_ahead {
+                probe!("peer with another disk refused");
+                return checked;
+            }
+            // A quorum has accepted the peer since, and one member cannot stop a quorum.
+            known.published.remove(&member);
+            met = Met::default();
         }
-        known.met.insert(member, Met { beginning, ..met });
+        let process = process.or(met.process.filter(|_| is_same));
+        known.met.insert(member, Met { beginning, process, ..met });
         self.acquaintances.meet(member, beginning.life);
         Ok(())
     }
@@ -227,13 +283,25 @@ fn check(member: NodeId, known: Life, found: Life) -> Result<(), Stranger> {
     Ok(())
 }
 
+/// Refuses a process if the state has a proposal of another process with the same start number.
+fn check_process(
+    latest: Option<&ProposalId>,
+    life: Life,
+    process: Option<u64>,
+) -> Result<(), Stranger> {
+    match latest.zip(process) {
+        Some((id, process)) if id.boot == life.boot && !has_proposed(process, id.sequence) => {
+            Err(Stranger::Boot { member: id.member, known: life.starts(), found: life.starts() })
+        }
+        _ => Ok(()),
+    }
+}
+
 impl Met {
+    /// Checks another process than the one that was met.
     fn check(&self, member: NodeId, beginning: Beginning) -> Result<(), Stranger> {
         let Beginning { life, term: found_term, last_index: found_index } = beginning;
         if life == self.beginning.life {
-            if beginning == self.beginning {
-                return Ok(());
-            }
             return Err(Stranger::Boot { member, known: life.starts(), found: life.starts() });
         }
         let Met { term, index, .. } = *self;
@@ -335,6 +403,25 @@ mod tests {
         assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: true }), life(3)));
         assert!(register.meet(PEER, beginning(4, 5, 50)).is_err(), "it forgot its vote");
         register.meet(PEER, beginning(4, 6, 5)).expect("it has the term it voted in");
+    }
+
+    #[test]
+    fn a_cold_copy_is_refused_though_it_repeats_start_term_and_index() {
+        let greeting = |process| Greeting { process, history: crate::peer::History::default() };
+        let (first, copy) = (greeting(1 << 50), greeting(1 << 60));
+        let twin = Err(Stranger::Boot { member: PEER, known: 2, found: 2 });
+        let running = Register::default();
+        running.greet(PEER, beginning(2, 3, 10), Some(&first)).expect("nobody knew it");
+        running.meet(PEER, beginning(2, 3, 10)).expect("a snapshot stream has no greeting");
+        assert_eq!(running.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
+        let restarted = Register::default();
+        restarted.note_proposals(vec![ProposalId {
+            member: PEER,
+            boot: 2,
+            sequence: first.process + 5,
+        }]);
+        assert_eq!(restarted.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
+        restarted.greet(PEER, beginning(2, 3, 10), Some(&first)).expect("it made the proposal");
     }
 
     #[test]

@@ -102,7 +102,7 @@ impl Sending {
         message: &Message,
     ) -> Result<(), Status> {
         let silent = |Elapsed| Status::deadline_exceeded("the peer takes nothing of a snapshot");
-        let first = Frame { number: self.id, payload: seal(message).into(), head: None };
+        let first = Frame { number: self.id, payload: seal(message).into(), ..Frame::default() };
         let mut client = PeerClient::new(channel);
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut call = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
@@ -145,7 +145,7 @@ impl Sending {
         self.bytes += payload.len();
         self.kept_bytes += payload.len();
         self.broken = None;
-        let frame = Frame { number: self.last, payload, head: None };
+        let frame = Frame { number: self.last, payload, ..Frame::default() };
         self.kept.push_back(frame.clone());
         while self.kept.len() > KEPT_CHUNKS && self.kept_bytes > SNAPSHOT_KEPT_BYTES_MAX {
             self.kept_bytes -= self.kept.pop_front().map_or(0, |frame| frame.payload.len());

@@ -59,3 +59,15 @@ pub async fn ask(
     let life = Life { incarnation: known_incarnation, boot: known_boot };
     Ok(Standing { is_removed: false, is_empty: empty, life, takes_introductions })
 }
+
+/// The response of a member that knows the one that asks in this incarnation.
+pub(super) fn response(is_empty: bool, known: Life) -> StandingResponse {
+    let response = StandingResponse {
+        empty: is_empty,
+        known_incarnation: known.incarnation,
+        known_boot: known.boot,
+        crc: 0,
+        takes_introductions: true,
+    };
+    StandingResponse { crc: crc_of_standing(&response), ..response }
+}

@@ -1,6 +1,7 @@
 //! Binds every address on which a member listens, and serves the peers and the probes.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_api::peer::peer_server::PeerServer;
@@ -10,12 +11,14 @@ use super::ok;
 use crate::api::{self, Pages, Protocol};
 use crate::config::Config;
 use crate::node::{Entrance, Fatal, Tasks};
-use crate::peer::PeerService;
+use crate::peer::Port;
 use crate::platform::{Listener, Platform};
 use crate::transport::{Settings, SlowClients, serve};
 
 /// A listener, and its one protocol if it does not serve both.
 pub(super) type ForClients = (Box<dyn Listener>, Option<Protocol>);
+
+pub(super) type PeerPort = Port<Entrance>;
 
 pub(super) struct Listeners {
     pub(super) client: Vec<ForClients>,
@@ -80,11 +83,11 @@ async fn bind_all(
 
 pub(super) fn serve_peers(
     listeners: Vec<Box<dyn Listener>>,
-    service: PeerService<Entrance>,
+    port: Arc<PeerPort>,
     platform: &Platform,
     tasks: &Tasks,
 ) {
-    let service = PeerServer::new(service).max_decoding_message_size(usize::MAX);
+    let service = PeerServer::from_arc(port).max_decoding_message_size(usize::MAX);
     for listener in listeners {
         let routes = Routes::new(service.clone()).into_axum_router().fallback(api::unserved);
         let routes = Routes::from(routes).prepare();

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::join;
 
 use super::roster::Known;
-use crate::command::{Body, Command, Header, MemberChange, ProposalId};
+use crate::command::{
+    Body, Command, Header, Lineage, MemberChange, MemberRecord, ProposalId, Tenure,
+};
 use crate::config::Config;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, Membership, NodeId, Payload, SnapshotMark, Stored,
@@ -13,8 +16,9 @@ use crate::consensus::types::{
 use crate::consensus::{self, Core};
 use crate::identity::{Identity, Life};
 use crate::mvcc::{Cluster, Store};
+use crate::node::event_loop::markers_in;
 use crate::node::{Fatal, snapshot};
-use crate::peer::{Acquaintances, Beginning, FirstLives, Register};
+use crate::peer::{Acquaintances, Beginning, FirstLives, History, Own, Position, Register, Report};
 use crate::planted;
 use crate::platform::Platform;
 use crate::probe::{self, Fact};
@@ -27,6 +31,8 @@ pub(super) struct Opened {
     pub(super) stored: Stored,
     /// The life before this one.
     before: Life,
+    /// Set if the member resumes with an old copy: the newest log among all voters.
+    vote_floor: Option<Position>,
 }
 
 /// The same in use, with the core that was made from it.
@@ -35,6 +41,8 @@ pub(super) struct Storage {
     pub(super) store: Store,
     pub(super) core: Core,
     pub(super) beginning: Beginning,
+    /// The markers in the log.
+    pub(super) markers: Vec<Lineage>,
 }
 
 impl Opened {
@@ -76,26 +84,82 @@ impl Opened {
         check_life(&store, identity, before)?;
         let membership = known.learn(config, &store.cluster(), &recovered.entries)?;
         let stored = stored(recovered, membership, &store, &mut wal).await?;
-        Ok(Opened { wal, store, stored, before })
+        Ok(Opened { wal, store, stored, before, vote_floor: None })
     }
 
-    /// Puts a change of members into the log, as committed: only for a member that asks nobody any more. Every entry
-    /// counts as committed then, since its client may have been told so.
-    pub(super) async fn decide(&mut self, change: MemberChange, own: NodeId) -> Result<(), Fatal> {
-        // Behind whatever the last process proposed.
-        let id = ProposalId { member: own, boot: self.before.boot, sequence: u64::MAX / 2 };
-        let command = Command { header: Header::of(id), body: Body::Member(change) }.encode();
-        let (index, hard_state) = (self.last_index() + 1, &mut self.stored.hard_state);
-        hard_state.commit = index;
-        let membership = Box::new(Membership { voters: vec![own], ..Membership::default() });
-        let payload = Payload::Membership { membership, command };
-        let entry = Entry { index, term: hard_state.term, payload };
-        let (hard_state, entries) = (Some(*hard_state), vec![entry.clone()]);
-        let token = AppendToken(0);
+    /// Begins a term of its own, with the change that removes the other members. Every entry counts as committed then,
+    /// since its client may have been told so.
+    pub(super) async fn force(
+        &mut self,
+        (own, change): (NodeId, Option<MemberChange>),
+        nonce: u64,
+    ) -> Result<(), Fatal> {
+        let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
+        let marker = self.history().lineage.begin(Tenure { term, index, nonce, is_forced: true });
+        let mut entries = vec![Entry { index, term, payload: Payload::Command(marker) }];
+        entries.extend(change.map(|change| {
+            let id = ProposalId { member: Lineage::SLOT, boot: term, sequence: 2 };
+            let command = Command { header: Header::of(id), body: Body::Member(change) }.encode();
+            let membership = Box::new(Membership { voters: vec![own], ..Membership::default() });
+            Entry { index: index + 1, term, payload: Payload::Membership { membership, command } }
+        }));
+        // The log of an old copy may have received proposals of later processes.
+        let ids = self
+            .stored
+            .entries
+            .iter()
+            .filter_map(command_of)
+            .filter_map(|command| Command::id(command));
+        let boots = ids
+            .chain(self.store.latest_proposals())
+            .filter(|id| id.member == own)
+            .map(|id| id.boot);
+        self.before.boot = boots.fold(self.before.boot, u64::max);
+        let commit = index - 1 + entries.len() as u64;
+        self.append(HardState { term, vote: own, commit }, entries).await
+    }
+
+    /// Lets an old copy take part again, as if the cluster had given it a new incarnation. `term` is the highest term
+    /// of the peers, and `disks_lost` the highest count that they know for this member.
+    pub(super) async fn resume(
+        &mut self,
+        floor: Position,
+        term: u64,
+        disks_lost: u64,
+        own: NodeId,
+    ) -> Result<(), Fatal> {
+        // One more, in case the member's own request for an incarnation is still on its way.
+        self.before.boot = (self.before.disks_lost().max(disks_lost) + 2) << 32;
+        self.vote_floor = Some(floor);
+        // The member may have voted in any of these terms.
+        let HardState { term: stored, commit, .. } = self.stored.hard_state;
+        self.append(HardState { term: term.max(stored) + 1, vote: own, commit }, Vec::new()).await
+    }
+
+    async fn append(&mut self, hard_state: HardState, entries: Vec<Entry>) -> Result<(), Fatal> {
+        self.stored.hard_state = hard_state;
+        self.stored.entries.extend(entries.iter().cloned());
+        let (token, hard_state) = (AppendToken(0), Some(hard_state));
         self.wal.append(&AppendBatch { token, hard_state, entries, snapshot: None }).await?;
-        self.wal.sync().await?;
-        self.stored.entries.push(entry);
-        Ok(())
+        Ok(self.wal.sync().await?)
+    }
+
+    /// The incarnation and the start of the last process.
+    pub(super) fn life(&self) -> Life {
+        self.before
+    }
+
+    /// Whether the store has been written to, or the log has a write.
+    pub(super) fn has_data(&self) -> bool {
+        let is_write =
+            |command: &Bytes| Command::decode(command).is_ok_and(|command| command.body.is_write());
+        self.store.revision() > 1 || self.stored.entries.iter().filter_map(command_of).any(is_write)
+    }
+
+    pub(super) fn history(&self) -> History {
+        let Stored { hard_state, snapshot, entries, .. } = &self.stored;
+        let lineage = markers_in(entries).last().unwrap_or_else(|| self.store.lineage());
+        history(lineage, snapshot, entries, hard_state.commit.max(self.store.applied().index))
     }
 
     /// Whether no process ever used this log.
@@ -109,8 +173,21 @@ impl Opened {
     }
 
     /// What is known of the peers from the state, and of those that were `met`.
-    pub(super) fn register(&self, own: NodeId, met: FirstLives) -> Register {
-        let register = Register::new(Acquaintances::new(met));
+    pub(super) fn register(
+        &self,
+        own: NodeId,
+        met: FirstLives,
+        members: &[MemberRecord],
+        random: u64,
+    ) -> Register {
+        let (term, members) = (self.stored.hard_state.term, members.to_vec());
+        let report = Report { term, history: self.history(), members, ..Report::default() };
+        let register = Register::new(Acquaintances::new(met)).showing(Own::new(
+            random,
+            report,
+            self.vote_floor,
+        ));
+        register.note_proposals(self.store.latest_proposals());
         let cluster = self.cluster();
         register.publish(cluster.lives());
         register.remove(&cluster.members.removed);
@@ -134,7 +211,8 @@ impl Opened {
         platform: &Platform,
     ) -> Result<Storage, Fatal> {
         let last_index = self.last_index();
-        let Opened { mut wal, store, stored, before } = self;
+        let Opened { mut wal, store, stored, before, .. } = self;
+        let markers = markers_in(&stored.entries).collect();
         let life = if before.incarnation == 0 {
             // 0 says that there is none.
             Life { incarnation: platform.entropy.next_u64().max(1), boot: 1 }
@@ -144,8 +222,28 @@ impl Opened {
         let beginning = Beginning { life, term: stored.hard_state.term, last_index };
         wal.begin_life(life).await?;
         tracing::info!(%life, term = beginning.term, last_index, "the member begins");
-        Ok(Storage { wal, store, core: Core::new(core, stored), beginning })
+        Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers })
     }
+}
+
+fn command_of(entry: &Entry) -> Option<&Bytes> {
+    match &entry.payload {
+        Payload::Command(command) | Payload::Membership { command, .. } => Some(command),
+        Payload::Empty => None,
+    }
+}
+
+/// The history of a log whose entries begin after `start`.
+pub(super) fn history(
+    lineage: Lineage,
+    start: &SnapshotMark,
+    entries: &[Entry],
+    commit: u64,
+) -> History {
+    let start = Position { term: start.term, index: start.index };
+    let position = |entry: &Entry| Position { term: entry.term, index: entry.index };
+    let committed = entries.iter().rfind(|entry| entry.index <= commit).map_or(start, position);
+    History { lineage, committed, last: entries.last().map_or(start, position) }
 }
 
 /// Opens the log, or begins one.
@@ -201,7 +299,9 @@ fn tell(recovered: &Recovered) {
 fn check_life(store: &Store, own: Identity, log: Life) -> Result<(), Fatal> {
     let published = store.cluster().lives().find(|(member, _)| *member == own.member_id);
     let Some((_, state)) = published.filter(|_| !planted!("S12")) else { return Ok(()) };
-    if state.incarnation != log.incarnation || log.boot < state.boot {
+    // The state of an old copy that has resumed may not know the new incarnation yet.
+    let is_later = log.disks_lost() > state.disks_lost();
+    if !is_later && (state.incarnation != log.incarnation || log.boot < state.boot) {
         return Err(Fatal::LogOfAnotherLife { state, log });
     }
     Ok(())

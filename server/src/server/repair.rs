@@ -14,201 +14,242 @@
 //!
 //! A cluster of two cannot commit without both: there a lost log stays lost.
 //!
+//! Data that the new state may not include is set aside.
+//!
 //! [`Rejoin`]: crate::command::Rejoin
 
 mod own_state;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::opened::{begin_log, open_log};
-use super::roster::Known;
-use super::start_over::remove_log;
+use super::data_dir::{DataDir, Marker};
+use super::decision::{Heard, is_running};
+use super::listeners::PeerPort;
+use super::opened::{begin_log, history, open_log};
+use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::{HardState, NodeId};
 use crate::identity::{Identity, Life};
 use crate::mvcc::{AppliedMark, Store};
 use crate::node::declared::others;
-use crate::node::members_file::Kept;
-use crate::node::repairs::{Means, Repairs};
-use crate::node::snapshot::{self, STATE_FILE};
-use crate::node::{Fatal, Loss};
-use crate::peer::{self, Beginning, Speaker, Standing};
-use crate::platform::{Disk, Open, Platform, blocking};
+use crate::node::event_loop::markers_in;
+use crate::node::repairs::Means;
+use crate::node::waiting::{Reminder, Wait};
+use crate::node::{Fatal, snapshot};
+use crate::peer::{self, Beginning, Condition, FirstLives, History, Position, Report, Speaker};
+use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
+use own_state::Progress;
 
-/// Says that the log is not to be trusted.
-pub(super) const LOG_LOST: &str = "log.lost";
-/// Says the same of the state.
-pub(super) const STATE_LOST: &str = "state.lost";
-/// Says that the state is whole, and another than that of a quorum.
-pub(super) const STATE_DIFFERS: &str = "state.differs";
-
-/// Pause between two questions to the others.
+/// Pause between two requests to the others.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// So many questions pass before the member says again for what it waits.
-const QUESTIONS_BETWEEN_WORDS: u32 = 50;
-/// When so many questions have brought no state, the member's own will do, if it is whole after all: it may be
-/// that every member waits for the others.
-const QUESTIONS_BEFORE_OWN: u32 = 20;
+/// After this many requests without a state, the member checks its own again: every member may be waiting for the others.
+const REQUESTS_BEFORE_OWN: u32 = 20;
 /// Chunks of a state between the wire and the disk.
 const CHUNKS_MAX: usize = 4;
 
-/// Notes what is lost, for the next process of the member, if there is hope for it. The cluster has as many voters as
-/// were `declared`, if nobody came or went.
-pub(super) async fn leave_word(fatal: Fatal, declared: usize, disk: &Arc<dyn Disk>) -> Fatal {
-    let Some(loss) = fatal.loss() else { return fatal };
-    let kept = Kept::read(&**disk).await.unwrap_or_default();
-    let word = match loss {
-        Loss::Log if kept.others_decide(declared) => LOG_LOST,
-        Loss::Log => return Fatal::BeyondHelp(Box::new(fatal)),
-        Loss::State if matches!(fatal, Fatal::Differs { .. }) => STATE_DIFFERS,
-        Loss::State => STATE_LOST,
-    };
-    let left = async {
-        disk.open(word, Open::Truncate).await?.sync_data().await?;
-        disk.sync_dir("").await
-    };
-    if let Err(error) = left.await {
-        // The next process finds out by itself.
-        tracing::warn!(%error, "no word of the damage is left in the data directory");
-    }
-    Fatal::StartsAnew(Box::new(fatal))
-}
-
-/// Mends what the last process found damaged, and notes the means. The event loop says when the member is whole.
-pub(super) async fn mend(
-    config: &Config,
-    platform: &Platform,
-    known: &mut Known,
-    repairs: &Repairs,
-) -> Result<(), Fatal> {
-    let disk = &platform.disk;
-    let (log, state) = (is_there(disk, LOG_LOST).await?, is_there(disk, STATE_LOST).await?);
-    let differs = is_there(disk, STATE_DIFFERS).await?;
-    if !log && !state && !differs {
-        return Ok(());
-    }
-    let began = platform.clock.now();
-    let kept = Kept::read(&**disk).await.unwrap_or_default().members;
-    let identity = known.identity;
-    let others = if kept.is_empty() {
-        known.others(config, platform).await?
-    } else {
-        others(&*platform.net, &kept, identity.member_id)
-    };
-    let mut repair = Repair { config, platform, identity, others };
-    let means = if log {
-        repair.log().await?;
-        Means::LogFromPeer
-    } else {
-        repair.state(!differs).await?
-    };
-    repairs.found(means, began);
-    // With a log that is lost, the state has been replaced too.
-    for word in [STATE_LOST, STATE_DIFFERS, LOG_LOST] {
-        snapshot::remove_if_there(disk, word).await?;
-    }
-    disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))
-}
-
-pub(super) async fn is_there(disk: &Arc<dyn Disk>, path: &str) -> Result<bool, Fatal> {
-    match disk.open(path, Open::Existing).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(Fatal::io(format!("open {path}"))(error)),
-    }
-}
-
-struct Repair<'a> {
+pub(super) struct Repair<'a> {
     config: &'a Config,
     platform: &'a Platform,
+    port: &'a PeerPort,
     identity: Identity,
     others: BTreeMap<NodeId, SocketAddr>,
+    /// The member's own state, if it can be opened. Peers get its intact records.
+    own: Option<Arc<Store>>,
 }
 
-impl Repair<'_> {
-    /// The log is whole, and says from where on a state is needed. The member's own `may_do` if nobody else
-    /// has one.
-    async fn state(&mut self, may_do: bool) -> Result<Means, Fatal> {
-        let disk = &self.platform.disk;
+/// The request of a member without a log for a new incarnation.
+pub(super) struct Rejoining {
+    incarnation: Option<u64>,
+    life: Life,
+    requests: usize,
+}
+
+impl Rejoining {
+    pub(super) fn new() -> Rejoining {
+        Rejoining { incarnation: None, life: Life::default(), requests: 0 }
+    }
+
+    /// Whether the cluster may have been asked.
+    pub(super) fn has_asked(&self) -> bool {
+        self.incarnation.is_some()
+    }
+
+    /// The peer to ask next, and the incarnation to ask for.
+    pub(super) fn request(&mut self, heard: &Heard) -> Option<(NodeId, Life)> {
+        let running: Vec<_> = heard.responses.iter().filter(|(_, it)| is_running(it)).collect();
+        self.requests += 1;
+        Some((*running.get(self.requests % running.len().max(1))?.0, self.life))
+    }
+}
+
+/// The history of a state by itself.
+fn history_of(store: &Store) -> History {
+    let AppliedMark { index, term } = store.applied();
+    History {
+        lineage: store.lineage(),
+        committed: Position { term, index },
+        last: Position { term, index },
+    }
+}
+
+impl<'a> Repair<'a> {
+    pub(super) fn new(
+        config: &'a Config,
+        platform: &'a Platform,
+        port: &'a PeerPort,
+        identity: Identity,
+    ) -> Repair<'a> {
+        Repair { config, platform, port, identity, others: BTreeMap::new(), own: None }
+    }
+
+    pub(super) fn set_members(&mut self, members: &[MemberRecord]) {
+        self.others = others(&*self.platform.net, members, self.identity.member_id);
+    }
+
+    /// Repairs the state beside an intact log. One that `differs` is set aside. If `is_alone`, no peer is asked.
+    pub(super) async fn state(
+        &mut self,
+        dir: &DataDir,
+        differs: bool,
+        is_alone: bool,
+    ) -> Result<Means, Fatal> {
         let (_, log) = open_log(self.config, self.platform, self.identity).await?;
         let start = log.snapshot.index;
+        if log.is_fresh() && dir.has_state() {
+            // The disk of the log may not be mounted. The state is then all that is left.
+            return Ok(Means::StateKept);
+        }
         if start == 0 {
-            snapshot::remove_if_there(disk, STATE_FILE).await?;
-            disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
+            if differs {
+                dir.set_aside(false).await?;
+            }
+            dir.remove_state().await?;
             probe!("state made anew from the log");
             tracing::warn!("the state was damaged: it is made anew from the log");
             return Ok(Means::StateFromLog);
         }
-        if self.others.is_empty() {
-            let is_whole = may_do && self.own_state_does(start).await?;
-            return if is_whole { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) };
-        }
-        if may_do && self.mends_records(start).await? {
-            probe!("damaged records mended at a start");
-            return Ok(Means::RecordsFromPeer);
-        }
-        let own = self.speaker(Life::default());
-        for question in 0.. {
-            self.say(question, "the state is damaged: waiting for another member to send its own");
-            if question == QUESTIONS_BEFORE_OWN && may_do && self.own_state_does(start).await? {
+        self.open_own(dir).await?;
+        let lineage =
+            markers_in(&log.entries).last().or_else(|| self.own.as_ref().map(|own| own.lineage()));
+        let own = history(
+            lineage.unwrap_or_default(),
+            &log.snapshot,
+            &log.entries,
+            log.hard_state.commit,
+        );
+        let report =
+            Report { condition: Condition::Waiting, history: own.clone(), ..Report::default() };
+        self.port.show(self.identity, report, FirstLives::new());
+        let means = if self.others.is_empty() || is_alone {
+            let is_whole = !differs && self.own_state_does(dir, start).await?;
+            if is_whole { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) }
+        } else {
+            self.state_from_peers(dir, differs, start, &own).await
+        };
+        self.close_own().await;
+        means
+    }
+
+    async fn state_from_peers(
+        &mut self,
+        dir: &DataDir,
+        differs: bool,
+        start: u64,
+        own: &History,
+    ) -> Result<Means, Fatal> {
+        let (mut reminder, mut progress) = (Reminder::default(), Progress::default());
+        for request in 0.. {
+            if !differs && self.mends_records(start, &mut progress).await? {
+                probe!("damaged records mended at a start");
+                return Ok(Means::RecordsFromPeer);
+            }
+            reminder.say(self.platform.clock.now(), &Wait::State);
+            let is_due = request == REQUESTS_BEFORE_OWN
+                || request % (10 * REQUESTS_BEFORE_OWN) == 2 * REQUESTS_BEFORE_OWN;
+            if is_due && !differs && self.own_state_does(dir, start).await? {
                 return Ok(Means::StateKept);
             }
-            let (to, addr) = self.other(question).await;
-            if self
-                .take_state(own, to, addr, |store| store.applied().index >= start)
-                .await?
-                .is_some()
-            {
+            let (to, addr) = self.other(request).await;
+            let will_do = |store: &Store| {
+                store.applied().index >= start && !own.is_forked_from(&history_of(store))
+            };
+            if self.fetch(Life::default(), to, addr, will_do).await?.is_some() {
+                self.close_own().await;
+                if differs {
+                    dir.set_aside(false).await?;
+                }
+                self.put_in_place().await?;
                 return Ok(Means::StateFromPeer);
             }
             self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
         }
-        unreachable!("there is always another question")
+        unreachable!("there is always another request")
     }
 
-    /// Asks to be taken in anew, until the log has done so and a state came that includes that entry.
-    async fn log(&mut self) -> Result<(), Fatal> {
-        if self.others.is_empty() {
-            return Err(Fatal::LogLost);
+    /// Fetches a state once the cluster has given this member the new incarnation, and returns its history.
+    pub(super) async fn fetch_rejoined(
+        &self,
+        rejoining: &mut Rejoining,
+        heard: &Heard,
+    ) -> Result<Option<History>, Fatal> {
+        let incarnation =
+            *rejoining.incarnation.get_or_insert_with(|| self.platform.entropy.next_u64().max(1));
+        if rejoining.life.incarnation == 0 {
+            rejoining.life = Life::default().anew(incarnation);
         }
-        let incarnation = self.platform.entropy.next_u64().max(1);
-        let mut life = Life::default().anew(incarnation);
-        for question in 0.. {
-            self.say(question, "the log is lost: waiting for a quorum of the other members");
-            let (to, addr) = self.other(question).await;
-            let own = self.speaker(life);
-            match peer::ask_standing(self.platform, own, to, addr).await {
-                Ok(Standing { is_removed: true, .. }) => return Err(Fatal::Removed { by: to }),
-                Ok(Standing { life: known, .. }) if known == life => {
-                    let includes = |store: &Store| {
-                        store
-                            .cluster()
-                            .lives()
-                            .any(|known| known == (self.identity.member_id, life))
-                    };
-                    if let Some(mark) = self.take_state(own, to, addr, includes).await? {
-                        return self.begin_log(life, mark).await;
-                    }
+        for (to, response) in heard.responses.iter().filter(|(_, it)| is_running(it)) {
+            let (known, life) = (response.0.life, rejoining.life);
+            if known == life
+                && let Some(&addr) = self.others.get(to)
+            {
+                let includes = |store: &Store| {
+                    store.cluster().lives().any(|it| it == (self.identity.member_id, life))
+                };
+                if let Some(new) = self.fetch(life, *to, addr, includes).await? {
+                    return Ok(Some(new));
                 }
-                Ok(Standing { life: known, .. }) => {
-                    // Another peer may still know an earlier life.
-                    if known.incarnation != incarnation && known.disks_lost() >= life.disks_lost() {
-                        life = known.anew(incarnation);
-                    }
-                }
-                Err(status) => tracing::debug!(%status, "member {to:x} does not answer"),
+            } else if known.incarnation != incarnation && known.disks_lost() >= life.disks_lost() {
+                rejoining.life = known.anew(incarnation);
             }
-            self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
         }
-        unreachable!("there is always another question")
+        Ok(None)
+    }
+
+    /// Replaces state and log by the fetched state. `old` is the history of the log, if the log could be opened.
+    pub(super) async fn replace_log(
+        &mut self,
+        dir: &mut DataDir,
+        new: History,
+        rejoining: &Rejoining,
+        old: Option<History>,
+    ) -> Result<(), Fatal> {
+        let old = old.or_else(|| self.own.as_deref().map(history_of));
+        self.close_own().await;
+        // Whatever a crash leaves of either log from here on must not be opened.
+        dir.mark(&[Marker::LogDamaged, Marker::LogLost]).await?;
+        let is_included = |old: History| {
+            !old.is_forked_from(&new) && !new.overrules(&old) && old.committed <= new.committed
+        };
+        if dir.has(Marker::StateDiffers) || !old.is_none_or(is_included) {
+            dir.set_aside(true).await?;
+        }
+        self.put_in_place().await?;
+        fact(Fact::BeginsNewLog);
+        dir.remove_log().await?;
+        let (Position { term, index }, life) = (new.committed, rejoining.life);
+        // In this term the old incarnation may have voted for any candidate.
+        let stands = HardState { term, vote: self.identity.member_id, commit: index };
+        begin_log(self.config, self.platform, self.identity, life, stands).await?;
+        probe!("member taken in anew");
+        tracing::warn!(%life, index, "the cluster has taken this member in anew");
+        dir.clear(&Marker::FINDINGS).await
     }
 
     fn speaker(&self, life: Life) -> Speaker {
@@ -244,22 +285,16 @@ impl Repair<'_> {
         }
     }
 
-    fn say(&self, question: u32, what: &str) {
-        if question.is_multiple_of(QUESTIONS_BETWEEN_WORDS) {
-            tracing::warn!(others = self.others.len(), "{what}");
-        }
-    }
-
-    /// Puts the state of another member in the place of this one's, if it will do. Says where it stands.
-    async fn take_state(
+    /// Writes the state of another member beside this one's. Returns its history if it will do.
+    async fn fetch(
         &self,
-        own: Speaker,
+        life: Life,
         to: NodeId,
         addr: SocketAddr,
         will_do: impl FnOnce(&Store) -> bool,
-    ) -> Result<Option<AppliedMark>, Fatal> {
+    ) -> Result<Option<History>, Fatal> {
         let Repair { config, platform, identity, .. } = self;
-        let state = match peer::ask_state(platform, own, to, addr).await {
+        let state = match peer::ask_state(platform, self.speaker(life), to, addr).await {
             Ok(state) => state,
             Err(status) => {
                 tracing::debug!(%status, "member {to:x} does not send its state");
@@ -276,34 +311,23 @@ impl Repair<'_> {
             }
             written => written?,
         };
-        let (mark, will_do) = (store.applied(), will_do(&store));
+        let (new, will_do) = (history_of(&store), will_do(&store));
         blocking(&platform.disk, move || drop(store)).await;
         if !will_do {
             probe!("state of another will not do");
             return Ok(None);
         }
-        snapshot::put_in_place(&platform.disk).await?;
-        probe!("member takes the state of another");
         tracing::warn!(
             from = format_args!("{to:x}"),
-            index = mark.index,
+            index = new.committed.index,
             "state taken from another member"
         );
-        Ok(Some(mark))
+        Ok(Some(new))
     }
 
-    /// Begins a log behind the state. Up to the end the word of the loss stands: whatever is left of a log
-    /// after a crash in between counts for nothing.
-    async fn begin_log(&self, life: Life, mark: AppliedMark) -> Result<(), Fatal> {
-        let disk = &self.platform.disk;
-        fact(Fact::BeginsNewLog);
-        remove_log(disk).await?;
-        let AppliedMark { index, term } = mark;
-        // In this term the old life may have voted for anybody.
-        let stands = HardState { term, vote: self.identity.member_id, commit: index };
-        begin_log(self.config, self.platform, self.identity, life, stands).await?;
-        probe!("member taken in anew");
-        tracing::warn!(%life, index, "the cluster has taken this member in anew");
+    async fn put_in_place(&self) -> Result<(), Fatal> {
+        snapshot::put_in_place(&self.platform.disk).await?;
+        probe!("member takes the state of another");
         Ok(())
     }
 }

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use tokio::sync::{Notify, mpsc, watch};
 
+use super::data_dir::{DataDir, Marker};
 use super::listeners::{ForClients, client_settings};
 use super::opened::Storage;
-use super::{Listening, ok};
+use super::{Listening, ok, rival};
 use crate::api::{Only, Pages, is_endless};
 use crate::command::MemberRecord;
 use crate::config::Config;
@@ -22,10 +23,10 @@ use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
 use crate::node::pace::Pace;
 use crate::node::{
-    Findings, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub, watchers,
-    writer,
+    Fatal, Findings, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub,
+    watchers, writer,
 };
-use crate::peer::{Allowance, Peers, Register, Speaker, Traffic, WaySettings};
+use crate::peer::{Allowance, Callers, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::{Drain, Settings, serve_with_drain};
 use crate::watch::Hub;
@@ -70,12 +71,13 @@ impl Running {
             members,
             others,
         } = equipment;
-        let Storage { wal, store, core, beginning } = storage;
+        let Storage { wal, store, core, beginning, markers } = storage;
         let ways = tasks.clone();
         let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
-        let own = Speaker { identity, beginning };
-        let settings = way_settings(&config, &traffic);
-        let peers = Peers::start(own, &platform, &others, settings, &inbox, Arc::new(spawn));
+        let own = (Speaker { identity, beginning }, register.own().clone());
+        let settings =
+            way_settings(&config, &traffic, members.iter().find(|it| it.id == identity.member_id));
+        let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
         let writes = writer::run(
@@ -121,8 +123,14 @@ impl Running {
         tasks.spawn_lasting("lessor", lessor::run(handle.clone(), asked, relayed));
         // It returns at a stop, before the loop has heard of that.
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
-        let event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
+        let mut event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
+        event_loop.resume_markers(markers);
         Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
+    }
+
+    /// Ends the member if it is alone and another cluster lists it.
+    pub(super) fn watch_callers(&self, callers: Callers) {
+        self.tasks.spawn_lasting("watcher of callers", rival::watch(self.handle.clone(), callers));
     }
 
     /// Has `peers` note this member, if it is a newcomer.
@@ -150,7 +158,7 @@ impl Running {
         self.tasks.spawn_lasting("compactor", compactor::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
         self.tasks.spawn_lasting("pump of the watchers", watchers::run(self.handle.clone()));
-        self.tasks.spawn("publication", ok(self.handle.clone().publish()));
+        self.tasks.spawn("publication", publish(self.handle.clone()));
     }
 
     pub(super) fn tell_when_it_serves(&self, Listening { tell, patience }: Listening) {
@@ -169,13 +177,24 @@ impl Running {
     }
 }
 
-fn way_settings(config: &Config, traffic: &Traffic) -> WaySettings {
+/// Publishes the member. An old copy has caught up by then, and counts as intact again.
+async fn publish(handle: Handle) -> Result<(), Fatal> {
+    handle.clone().publish().await;
+    let own = handle.shared().register.own();
+    if own.vote_floor().is_some() {
+        DataDir::read(&handle.platform().disk).await?.clear(&[Marker::LogLost]).await?;
+        *own.vote_floor() = None;
+    }
+    Ok(())
+}
+
+fn way_settings(config: &Config, traffic: &Traffic, listed: Option<&MemberRecord>) -> WaySettings {
     WaySettings {
         outbox_messages: config.limits.outbox_messages,
         outbox_bytes: config.limits.outbox_bytes,
         // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
         silence_max: config.election_timeout,
         traffic: traffic.clone(),
-        own_url: config.own_peer_url(),
+        own_url: config.own_peer_url().or_else(|| listed?.peer_urls.first().cloned()),
     }
 }

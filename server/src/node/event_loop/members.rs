@@ -182,6 +182,7 @@ impl EventLoop {
         let net = &*self.shared.platform.net;
         self.peers.follow(&others(net, members.known.values(), own));
         self.shared.register.remove(&members.removed);
+        self.shared.register.own().report().members = members.known.values().cloned().collect();
         if members.removed.contains(&own) && self.leaving.is_none() {
             self.leave(own);
         }

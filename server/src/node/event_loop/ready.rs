@@ -39,7 +39,11 @@ impl EventLoop {
     }
 
     fn process_ready(&mut self, ready: Ready) {
+        self.show_history();
         for message in ready.messages {
+            if self.is_unelectable(&message) {
+                continue;
+            }
             let to = message.to;
             tell(&message, true);
             if !self.peers.send(message) {

@@ -4,15 +4,18 @@ use super::EventLoop;
 use super::standing::tell;
 use crate::command::{Command, Rejoin};
 use crate::consensus::types::{Message, MessageBody, Role, Status};
-use crate::identity::Identity;
+use crate::node::applier;
 use crate::node::lessor::{Ask, Word};
-use crate::node::{Fatal, applier};
-use crate::peer::{Disowned, Received, Roster, Share};
+use crate::peer::{Received, Roster, Share};
 use crate::probe;
 
 impl EventLoop {
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
+            if self.is_unelectable(message) {
+                probe!("candidate lacks what a peer has committed");
+                return;
+            }
             tell(message, false);
             self.admissions.heard(message.from);
         }
@@ -20,15 +23,11 @@ impl EventLoop {
             // A snapshot's message counts only with its bytes.
             Received::Message(Message { body: MessageBody::Snapshot { .. }, .. }) => {}
             Received::Message(message) if self.backlog.leaves_out(&message) => {}
-            Received::Message(message) => self.core.step(message),
+            Received::Message(message) => self.step(message),
             Received::Proposal { message, share } => self.on_proposal(message, share),
-            // It knows already, and ends once its answers are out.
-            Received::Disowned(_) if self.leaving.is_some() => {}
-            Received::Disowned(disowned) if disowned.known == 0 && self.was_asked_to_leave() => {
-                probe!("removed member answers before it ends");
-                self.leave(disowned.by);
-            }
-            Received::Disowned(disowned) => self.ending = Some(self.ends_as(disowned)),
+            Received::Disowned(disowned) => self.on_refused(disowned, None),
+            Received::Refused(disowned, history) => self.on_refused(disowned, Some(&history)),
+            Received::Committed { member, position } => self.on_committed(member, position),
             Received::ProposalsLost { to } => self.proposals.link_broke(to),
             Received::Snapshot(snapshot) => self.on_snapshot(snapshot),
             Received::Rejoins { member, life } => self.on_rejoins(Rejoin { member, life }),
@@ -51,12 +50,6 @@ impl EventLoop {
         }
     }
 
-    /// Whether a client asked this member for its own removal, and hears now that it is done. A leader hands over first,
-    /// and the next one speaks no more to whom it has removed.
-    fn was_asked_to_leave(&mut self) -> bool {
-        self.proposals.removed(self.shared.identity.member_id)
-    }
-
     /// A member that has lost its log wants to be taken in anew, and asks until it is.
     fn on_rejoins(&mut self, rejoin: Rejoin) {
         if self.admissions.silence(rejoin.member) < self.patience_ticks() {
@@ -69,24 +62,6 @@ impl EventLoop {
 
     fn leads(&self) -> bool {
         self.core.role() == Role::Leader
-    }
-
-    /// A peer takes this member's disk for another one, or for nobody's. If the log knows the disk as this
-    /// member's, another one has taken its place since.
-    fn ends_as(&self, Disowned { by, why, known }: Disowned) -> Fatal {
-        if known == 0 {
-            return Fatal::Removed { by };
-        }
-        let Identity { member_id, .. } = self.shared.identity;
-        let own = self.shared.beginning.life.incarnation;
-        let cluster = self.shared.store().cluster();
-        let was_known =
-            cluster.published.get(&member_id).is_some_and(|said| said.life.incarnation == own);
-        if known != own && was_known {
-            Fatal::Replaced { by, why }
-        } else {
-            Fatal::Disowned { by, why }
-        }
     }
 
     /// A peer passes a proposal on, perhaps once more.

@@ -99,6 +99,7 @@ impl EventLoop {
         let store = self.shared.store();
         self.proposals.jumped(|id| store.is_past(id));
         self.core.step(message);
+        self.reset_markers();
         let named = &store.cluster().membership;
         if self.core.last_index() == index && !named.voters.is_empty() {
             let membership = self.core.membership();

@@ -20,6 +20,7 @@ impl EventLoop {
 
     /// Shows where the member stands to the services, and says once that it serves.
     pub(super) fn publish(&mut self) {
+        self.show_history();
         let status = self.status();
         let mut shown = self.shared.status.write().expect("no holder panics");
         if shown.leader != status.leader && status.leader != 0 {

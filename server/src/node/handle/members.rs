@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::Handle;
-use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected};
+use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoin};
+use crate::identity::Life;
 use crate::node::event::NodeError;
 
 /// Pause before a member says again who it is.
@@ -61,6 +62,14 @@ impl Handle {
         self.propose(change).await
     }
 
+    /// A member that has resumed with an old copy may be known in another incarnation. Returns false to be tried again.
+    async fn rejoin(&self, life: Life) -> bool {
+        let member = self.identity().member_id;
+        let known = self.store().cluster().published.get(&member).map(|known| known.life);
+        known.is_none_or(|known| known.disks_lost() >= life.disks_lost())
+            || matches!(self.propose(Rejoin { member, life }).await, Ok(Ok(_)))
+    }
+
     /// Tells the cluster how this member is called and where clients reach it, until it has been heard.
     pub(crate) async fn publish(self) {
         let own = Attributes {
@@ -71,6 +80,7 @@ impl Handle {
         };
         loop {
             if self.read_index().await.is_ok()
+                && self.rejoin(own.life).await
                 && (self.store().cluster().published.get(&own.member) == Some(&own)
                     || matches!(self.propose(own.clone()).await, Ok(Ok(()))))
             {

@@ -6,22 +6,92 @@ use std::sync::Arc;
 
 use super::Repair;
 use crate::identity::Life;
-use crate::mvcc::{Store, StoreError};
+use crate::mvcc::{Revision, Store, StoreError};
 use crate::node::{Fatal, mend, snapshot};
+use crate::peer::Lender;
 use crate::platform::{blocking, storing};
+use crate::server::data_dir::DataDir;
 use crate::{peer, probe};
 
 /// Bytes of records that are read at a time.
 const STEP_BYTES: usize = 4 << 20;
 
+/// How far the records have been checked.
+#[derive(Default)]
+pub(super) struct Progress {
+    last: Option<Revision>,
+    /// The last record that was repaired.
+    mended: Option<Revision>,
+    /// Fetching records cannot repair this state.
+    is_over: bool,
+}
+
+fn is_damage(error: &StoreError) -> bool {
+    error.is_corruption() || error.is_unreadable()
+}
+
 impl Repair<'_> {
+    /// Opens the member's own state if possible, and lends its intact records to the peers.
+    pub(in crate::server) async fn open_own(&mut self, dir: &DataDir) -> Result<(), Fatal> {
+        if self.own.is_some() || !dir.has_state() {
+            return Ok(());
+        }
+        let store = match snapshot::open_state(
+            self.platform,
+            self.identity,
+            self.config.limits.store,
+        )
+        .await
+        {
+            Err(error) if error.is_corruption() || error.is_unreadable() => return Ok(()),
+            opened => Arc::new(opened?),
+        };
+        let (disk, lent) = (self.platform.disk.clone(), Arc::downgrade(&store));
+        let lender: Lender = Arc::new(move |names| {
+            let (disk, lent) = (disk.clone(), lent.clone());
+            // One job at a time, so no loan is still reading when the state is closed.
+            let read = move || mend::read_for_peer(&*lent.upgrade()?, names).ok();
+            Box::pin(async move { blocking(&disk, read).await.unwrap_or_default() })
+        });
+        self.port.lend(store.has_parts().then_some(lender));
+        self.own = Some(store);
+        Ok(())
+    }
+
+    pub(in crate::server) async fn close_own(&mut self) {
+        if let Some(store) = self.own.take() {
+            self.port.lend(None);
+            blocking(&self.platform.disk, move || drop(store)).await;
+        }
+    }
+
+    /// Whether the state may hold a write. One that cannot be opened may.
+    pub(in crate::server) async fn has_data(mut self, dir: &DataDir) -> bool {
+        drop(self.open_own(dir).await);
+        let has_data = self.own.as_ref().is_none_or(|own| own.revision() > 1);
+        self.close_own().await;
+        has_data
+    }
+
+    /// The member's own state, if the log goes on from it.
+    fn own_from(&self, start: u64) -> Option<Arc<Store>> {
+        self.own.clone().filter(|own| own.applied().index >= start)
+    }
+
     /// Whether the member's own state is whole after all, and the log goes on from it.
-    pub(super) async fn own_state_does(&self, start: u64) -> Result<bool, Fatal> {
-        let Some(store) = self.own_state(start).await? else { return Ok(false) };
+    pub(super) async fn own_state_does(
+        &mut self,
+        dir: &DataDir,
+        start: u64,
+    ) -> Result<bool, Fatal> {
+        // A store that has met an error stays failed.
+        self.close_own().await;
+        self.open_own(dir).await?;
+        let Some(store) = self.own_from(start) else { return Ok(false) };
         let index = store.applied().index;
         // A start from segments reads no value, and the damage may lie in one.
         match blocking(&self.platform.disk, move || store.scrub(None, usize::MAX)).await {
-            Err(error) if error.is_corruption() => return Ok(false),
+            Err(error) if is_damage(&error) => return Ok(false),
             checked => checked?,
         };
         probe!("state whole after all");
@@ -32,58 +102,51 @@ impl Repair<'_> {
     /// Whether records of the member's own state were damaged, and all of them came from the others.
     ///
     /// A state without a damaged record does not count: the last process has ended for a reason that is still there.
-    pub(super) async fn mends_records(&self, start: u64) -> Result<bool, Fatal> {
-        let Some(store) = self.own_state(start).await? else { return Ok(false) };
-        let store = Arc::new(store);
-        let is_mended = if store.has_parts() { self.walk(&store).await } else { Ok(false) };
-        blocking(&self.platform.disk, move || drop(store)).await;
-        match is_mended {
-            Err(error) if error.is_corruption() => Ok(false),
+    pub(super) async fn mends_records(
+        &self,
+        start: u64,
+        progress: &mut Progress,
+    ) -> Result<bool, Fatal> {
+        let Some(store) = self.own_from(start).filter(|own| own.has_parts() && !progress.is_over)
+        else {
+            return Ok(false);
+        };
+        progress.is_over = true;
+        match self.walk(&store, progress).await {
+            Err(error) if is_damage(&error) => Ok(false),
             is_mended => Ok(is_mended?),
         }
     }
 
-    /// The member's own state, if it can be opened and the log goes on from it.
-    async fn own_state(&self, start: u64) -> Result<Option<Store>, Fatal> {
-        let Repair { config, platform, identity, .. } = self;
-        let store = match snapshot::open_state(platform, *identity, config.limits.store).await {
-            Err(error) if error.is_corruption() => return Ok(None),
-            opened => opened?,
-        };
-        if store.applied().index >= start {
-            return Ok(Some(store));
-        }
-        blocking(&platform.disk, move || drop(store)).await;
-        Ok(None)
-    }
-
-    /// Reads all records, and each damaged stretch again after its repair.
-    async fn walk(&self, store: &Arc<Store>) -> Result<bool, StoreError> {
+    /// Reads the remaining records, and each damaged stretch again after its repair.
+    async fn walk(&self, store: &Arc<Store>, progress: &mut Progress) -> Result<bool, StoreError> {
         let (disk, own) = (&self.platform.disk, self.speaker(Life::default()));
         let peers: Vec<_> = self.others.keys().copied().collect();
         let ask = |to, names, bytes| {
             peer::ask_records(self.platform, own, to, self.others[&to], names, bytes)
         };
-        let (mut last, mut mended) = (None, None);
         loop {
-            let state = Arc::clone(store);
+            let (state, last) = (Arc::clone(store), progress.last);
             match blocking(disk, move || state.scrub(last, STEP_BYTES)).await {
-                Ok(None) => return Ok(mended.is_some()),
-                Ok(upto) => last = upto,
+                Ok(None) => return Ok(progress.mended.is_some()),
+                Ok(upto) => progress.last = upto,
                 Err(error) if error.is_corruption() => {
                     let state = Arc::clone(store);
                     let damage = blocking(disk, move || state.damage(last, STEP_BYTES)).await?;
                     // Damage that was mended before is there again: the disk does not keep what it is given.
-                    let Some(mut damage) = damage.filter(|damage| mended < Some(damage.first))
+                    let Some(mut damage) =
+                        damage.filter(|damage| progress.mended < Some(damage.first))
                     else {
                         return Ok(false);
                     };
                     mend::fetch(&mut damage, &peers, &ask).await;
-                    mended = Some(damage.last);
-                    let state = Arc::clone(store);
+                    let (state, last, has_all) = (Arc::clone(store), damage.last, damage.has_all());
                     if !storing(disk, move || state.mend(&damage)).await? {
+                        // A peer that has the records may start later.
+                        progress.is_over = has_all;
                         return Ok(false);
                     }
+                    progress.mended = Some(last);
                 }
                 Err(error) => return Err(error),
             }

@@ -140,10 +140,15 @@ fn cause(fatal: &Fatal) -> Cause {
         | Fatal::LogOfAnotherLife { .. }
         | Fatal::Disowned { .. }
         | Fatal::Replaced { .. }
+        | Fatal::Forked
+        | Fatal::Superseded { .. }
         | Fatal::Removed { .. }
         | Fatal::Broken(_) => Cause::Lost(FileClass::Wal),
         Fatal::NotStopped(_) => Cause::Hung,
-        Fatal::Config(_) | Fatal::NotAMember { .. } | Fatal::TaskLost { .. } => Cause::Own,
+        Fatal::Config(_)
+        | Fatal::NotForced(_)
+        | Fatal::NotAMember { .. }
+        | Fatal::TaskLost { .. } => Cause::Own,
     }
 }
 

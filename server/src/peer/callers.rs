@@ -1,0 +1,80 @@
+//! The members that have dialled this one. A member with an empty or old directory finds its cluster through them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use mettle_api::peer::Frame;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use tonic::Status;
+
+use super::head::speaker;
+use super::history::History;
+use super::seal::open;
+use crate::consensus::types::NodeId;
+use crate::identity::Identity;
+
+/// Further callers are ignored until the list is taken. They dial again.
+const CALLERS_MAX: usize = 16;
+/// A longer URL beside a head is ignored.
+const URL_BYTES_MAX: usize = 1 << 10;
+
+/// What a member of this release says of itself on a stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Greeting {
+    /// The first sequence number of its proposals, which names the process.
+    pub(super) process: u64,
+    pub(super) history: History,
+}
+
+impl Greeting {
+    pub(super) fn in_frame(frame: &Frame) -> Result<Option<Greeting>, Status> {
+        (!frame.history.is_empty()).then(|| open(&frame.history)).transpose()
+    }
+}
+
+/// The peer URL in the first frame of a stream.
+pub(super) fn url_in(first: &Frame) -> Result<Option<String>, Status> {
+    let is_usable = (1..=URL_BYTES_MAX).contains(&first.payload.len());
+    if is_usable { open(&first.payload) } else { Ok(None) }
+}
+
+/// A member that has opened a stream, whether or not the stream was accepted.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// Its cluster and its id.
+    pub identity: Identity,
+    /// Its peer URL.
+    pub url: String,
+    /// Its log, unless it runs an earlier release.
+    pub history: Option<History>,
+}
+
+/// The recent callers. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Callers(Arc<(Mutex<BTreeMap<NodeId, Caller>>, Notify)>);
+
+impl Callers {
+    pub(super) fn note(&self, first: &Frame) {
+        let Some(Ok(speaker)) = first.head.map(speaker) else { return };
+        let (Ok(Some(url)), Ok(greeting)) = (url_in(first), Greeting::in_frame(first)) else {
+            return;
+        };
+        let (identity, history) = (speaker.identity, greeting.map(|greeting| greeting.history));
+        let mut callers = self.0.0.lock().expect("no holder panics");
+        if callers.len() < CALLERS_MAX {
+            callers.insert(identity.member_id, Caller { identity, url, history });
+            self.0.1.notify_one();
+        }
+    }
+
+    /// The callers since the last call.
+    pub fn take(&self) -> Vec<Caller> {
+        std::mem::take(&mut *self.0.0.lock().expect("no holder panics")).into_values().collect()
+    }
+
+    /// Waits for another caller.
+    pub async fn arrival(&self) {
+        self.0.1.notified().await;
+    }
+}

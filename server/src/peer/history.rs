@@ -1,0 +1,147 @@
+//! Compares the logs of two members by their [`Lineage`], without reading the entries.
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Lineage, Tenure};
+use crate::consensus::types::{Index, Term};
+
+/// A place in a log. The order is the one by which Raft compares candidates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position {
+    /// The entry's term.
+    pub term: Term,
+    /// Its index.
+    pub index: Index,
+}
+
+/// A summary of a member's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    /// As of the last marker in the log, committed or not.
+    pub lineage: Lineage,
+    /// The last entry that is known to be committed.
+    pub committed: Position,
+    /// The last entry.
+    pub last: Position,
+}
+
+impl History {
+    pub(crate) fn committed_tenures(&self) -> impl Iterator<Item = &Tenure> {
+        self.lineage.tenures.iter().filter(|tenure| tenure.index <= self.committed.index)
+    }
+
+    /// Whether nothing needs comparing: one log is empty, or both have the same last marker.
+    fn trivially_agrees(&self, other: &History) -> bool {
+        let last = self.lineage.tenures.last();
+        self.last.index == 0
+            || other.last.index == 0
+            || last.is_some() && last == other.lineage.tenures.last()
+    }
+
+    /// Whether the two logs cannot be of one history. Neither may then replace the other.
+    pub fn is_forked_from(&self, other: &History) -> bool {
+        if self.trivially_agrees(other) {
+            return false;
+        }
+        let both = self.committed.index.min(other.committed.index);
+        let disagrees = |one: &Lineage, two: &Lineage| {
+            one.tenures.iter().any(|tenure| {
+                let has_rival = two.tenures.iter().any(|it| it.term == tenure.term && it != tenure);
+                has_rival || tenure.index <= both && two.lacks(tenure)
+            })
+        };
+        let roots = self.committed_tenures().next().zip(other.committed_tenures().next());
+        self.lineage.began_otherwise(&other.lineage)
+            || roots.is_some_and(|(own, theirs)| own != theirs)
+            || disagrees(&self.lineage, &other.lineage)
+            || disagrees(&other.lineage, &self.lineage)
+    }
+
+    /// Whether the other log has gone past an entry that is committed here, without that entry. Its member must
+    /// neither lead nor get a vote. This happens within one history too, to a leader that never committed anything.
+    pub fn overrules(&self, other: &History) -> bool {
+        if self.trivially_agrees(other) {
+            return false;
+        }
+        let theirs = &other.lineage;
+        let latest_term = theirs.tenures.last().map_or(0, |tenure| tenure.term);
+        let is_foreign =
+            |tenure: &Tenure| tenure.index <= self.committed.index && self.lineage.lacks(tenure);
+        // Raft itself rejects a log that ends in an earlier term.
+        latest_term >= self.committed.term
+            && (theirs.tenures.iter().any(is_foreign)
+                || self
+                    .committed_tenures()
+                    .any(|tenure| tenure.term < latest_term && theirs.lacks(tenure)))
+    }
+
+    /// Whether a quorum has elected a leader since the other log ended. What the other member remembers of its peers
+    /// is then out of date.
+    pub fn is_ahead_of(&self, other: &History) -> bool {
+        self.committed_tenures().any(|tenure| tenure.term > other.last.term)
+            && !self.is_forked_from(other)
+    }
+
+    /// Whether it is a restored snapshot on which no leader has committed anything yet.
+    pub fn is_fresh_restore(&self) -> bool {
+        self.lineage.is_restored() && self.committed_tenures().next().is_none()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A log with markers of (term, index, nonce), committed up to an index.
+    pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
+        let tenure = |&(term, index, nonce)| Tenure { term, index, nonce, is_forced: false };
+        let lineage = Lineage {
+            origin: Lineage::EMPTY,
+            tenures: markers.iter().map(tenure).collect(),
+            forgotten: 0,
+        };
+        let at = |index| Position {
+            term: markers.iter().rfind(|it| it.1 <= index).map_or(1, |it| it.0),
+            index,
+        };
+        let last = at(commit.max(markers.last().map_or(0, |it| it.1)));
+        History { lineage, committed: at(commit), last }
+    }
+
+    const ROOT: (Term, Index, u64) = (1, 2, 11);
+
+    #[test]
+    fn a_log_that_lags_or_has_an_uncommitted_tail_is_of_the_same_history() {
+        let ahead = history(&[ROOT, (3, 51, 33)], 90);
+        for behind in [history(&[], 0), history(&[ROOT], 40), history(&[ROOT, (2, 52, 22)], 50)] {
+            assert!(!ahead.is_forked_from(&behind) && !behind.is_forked_from(&ahead));
+            assert!(
+                ahead.is_ahead_of(&behind)
+                    && !behind.overrules(&ahead)
+                    && !ahead.overrules(&behind)
+            );
+        }
+    }
+
+    #[test]
+    fn two_restores_of_one_snapshot_are_forked_though_their_terms_are_equal() {
+        assert!(history(&[(2, 3, 7)], 9).is_forked_from(&history(&[(2, 3, 8)], 1)));
+        assert!(history(&[(2, 3, 7)], 9).is_forked_from(&history(&[(5, 20, 8)], 20)));
+    }
+
+    #[test]
+    fn other_snapshots_are_forked_before_any_election() {
+        let mut restored = history(&[], 1);
+        restored.lineage.origin = 99;
+        assert!(restored.is_fresh_restore() && restored.is_forked_from(&history(&[], 1)));
+        assert!(!restored.is_forked_from(&history(&[], 0)));
+    }
+
+    #[test]
+    fn a_leader_elected_from_old_copies_cannot_replace_committed_entries() {
+        let survivor = history(&[ROOT], 90);
+        let elected = history(&[ROOT, (2, 52, 22)], 50);
+        assert!(survivor.overrules(&elected) && !survivor.is_forked_from(&elected));
+        assert!(survivor.is_forked_from(&history(&[ROOT, (2, 52, 22)], 52)));
+    }
+}

@@ -1,0 +1,246 @@
+//! Decides whether a member starts, joins, repairs itself, waits or refuses. docs/operations.md has the same as a table.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use crate::command::MemberRecord;
+use crate::consensus::types::{NodeId, Term};
+use crate::identity::Life;
+use crate::node::bootstrap::{Verdict, judge};
+use crate::node::waiting::Wait;
+use crate::peer::{Condition, History, Position, Report, Standing};
+
+/// What the data directory holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stored {
+    /// No process has used it.
+    Empty,
+    Intact,
+    /// A readable log that is older than what the member promised.
+    OldCopy,
+    /// No log that can be trusted.
+    Lost,
+    /// An intact log, and the last process found too many peers of another history.
+    Forked,
+    /// The last process served alone, and found a cluster that lists the member.
+    Superseded,
+    /// The last process was told that the member is removed.
+    Removed,
+}
+
+/// What the member knows without its peers.
+#[derive(Clone, Debug)]
+pub(super) struct Local {
+    pub(super) stored: Stored,
+    pub(super) id: NodeId,
+    pub(super) incarnation: u64,
+    pub(super) history: History,
+    /// From the data directory if it has them, or else from the flags.
+    pub(super) members: Vec<MemberRecord>,
+    /// The store has a key or a lease, or the log has entries that may add one.
+    pub(super) has_data: bool,
+    /// `--force-new-cluster` is given, and has not acted yet.
+    pub(super) is_forced: bool,
+}
+
+/// A peer's response. A peer of an earlier release has no report.
+pub(super) type Response = (Standing, Option<Report>);
+
+/// What the peers have said.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Heard {
+    pub(super) responses: BTreeMap<NodeId, Response>,
+    /// A cluster that this member does not know has dialled it and lists it. True if that cluster has a leader.
+    pub(super) rival: Option<bool>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// The peers must be asked first.
+    Ask,
+    /// Takes part with the log as it is, which may be a new one.
+    Start,
+    /// Removes all other members, and starts.
+    Force,
+    /// Takes the identity that the rival cluster has for this member.
+    Join,
+    /// The directory is empty, and this peer knows an earlier one.
+    DiskLost(NodeId, Life),
+    /// Asks the cluster for a new incarnation and a state.
+    Repair(Wait),
+    /// Takes part with the old copy, and supports only a candidate with the newest log of all voters.
+    Resume {
+        floor: Position,
+        term: Term,
+    },
+    Wait(Wait),
+    /// This peer says that the member was removed, or none says otherwise.
+    Removed(NodeId),
+    NotForced(&'static str),
+}
+
+impl Local {
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|member| !member.is_learner).map(|member| member.id)
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.voters().eq([self.id])
+    }
+
+    fn quorum(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+}
+
+fn condition((_, report): &Response) -> Condition {
+    report.as_ref().map_or(Condition::Serving, |report| report.condition)
+}
+
+/// Whether the peer takes part in consensus with an intact log.
+pub(super) fn is_running(response: &Response) -> bool {
+    matches!(condition(response), Condition::Serving | Condition::Leaderless)
+}
+
+/// `heard` is `None` until the peers have been asked once.
+pub(super) fn decide(local: &Local, heard: Option<&Heard>) -> Decision {
+    if local.stored == Stored::Intact && !local.is_forced && !local.is_alone() {
+        return Decision::Start;
+    }
+    let Some(heard) = heard else { return Decision::Ask };
+    let responses = &heard.responses;
+    let silent =
+        || local.voters().filter(|id| *id != local.id && !responses.contains_key(id)).collect();
+    let removed_by =
+        responses.iter().find(|(_, (standing, _))| standing.is_removed).map(|(id, _)| *id);
+    match (local.stored, heard.rival) {
+        (Stored::Empty, Some(_)) => Decision::Join,
+        (Stored::Empty, None) => first_start(local, heard)
+            .unwrap_or_else(|| Decision::Wait(Wait::Witnesses { silent: silent() })),
+        _ if local.is_forced => force(local, heard),
+        (Stored::Intact, Some(true)) if local.history.lineage.is_restored() => {
+            Decision::Wait(Wait::Rival)
+        }
+        (Stored::Intact, Some(false)) if local.history.lineage.is_restored() => Decision::Start,
+        (Stored::Intact | Stored::Superseded, Some(is_serving))
+            if is_serving || !local.has_data =>
+        {
+            Decision::Join
+        }
+        (Stored::Intact, Some(_)) | (Stored::Superseded, _) => Decision::Wait(Wait::Superseded),
+        (Stored::Intact, None) => Decision::Start,
+        (Stored::Forked, _) => {
+            let peers: Vec<_> = local
+                .voters()
+                .filter(|id| responses.get(id).is_some_and(|it| is_foreign(local, it)))
+                .collect();
+            let is_blocked = local.voters().count() - peers.len() < local.quorum();
+            if is_blocked { Decision::Wait(Wait::Forked { peers }) } else { Decision::Start }
+        }
+        (Stored::Removed, _) => {
+            let accepts = |it: &Response| {
+                !it.0.is_removed && condition(it) == Condition::Serving && !is_foreign(local, it)
+            };
+            match removed_by {
+                None if responses.values().any(accepts) => Decision::Start,
+                _ => Decision::Removed(removed_by.unwrap_or(local.id)),
+            }
+        }
+        (Stored::Lost | Stored::OldCopy, _) => {
+            let is_lost = local.stored == Stored::Lost;
+            let wait = if is_lost {
+                Wait::Log { silent: silent() }
+            } else {
+                Wait::OldCopy { silent: silent() }
+            };
+            let is_served = responses
+                .values()
+                .any(|it| !it.0.is_removed && condition(it) == Condition::Serving);
+            match removed_by {
+                Some(by) => Decision::Removed(by),
+                None if is_served => Decision::Repair(wait),
+                None if is_lost => Decision::Wait(wait),
+                None => resume(local, heard).unwrap_or(Decision::Wait(wait)),
+            }
+        }
+    }
+}
+
+fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
+    let knows_another =
+        standing.is_removed || ![0, local.incarnation].contains(&standing.life.incarnation);
+    match report {
+        Some(report) if local.history.is_forked_from(&report.history) => true,
+        Some(_) => knows_another && local.history.is_fresh_restore(),
+        None => knows_another,
+    }
+}
+
+/// See [`bootstrap`](crate::node::bootstrap). Learners are no witnesses, and neither are members under repair.
+fn first_start(local: &Local, heard: &Heard) -> Option<Decision> {
+    let is_other_voter = |id: &NodeId| *id != local.id && local.voters().any(|voter| voter == *id);
+    let is_witness = |(id, it): &(&NodeId, &Response)| {
+        let knows = it.0.is_removed || it.0.life.incarnation != 0;
+        knows || is_other_voter(id) && (is_running(it) || condition(it) == Condition::Empty)
+    };
+    let witnesses = heard.responses.iter().filter(is_witness).map(|(id, it)| (*id, it.0)).collect();
+    match judge(local.voters().filter(is_other_voter).count() + 1, &witnesses) {
+        Verdict::Begin => Some(Decision::Start),
+        Verdict::Known(peer) => Some(Decision::DiskLost(peer, witnesses[&peer].life)),
+        Verdict::Removed(by) => Some(Decision::Removed(by)),
+        Verdict::Wait => None,
+    }
+}
+
+fn force(local: &Local, heard: &Heard) -> Decision {
+    let running =
+        local.voters().filter(|id| heard.responses.get(id).is_some_and(is_running)).count();
+    if local.stored == Stored::Lost {
+        Decision::NotForced(
+            "the log is missing or damaged. Force another member, or save this one's state with `mettled snapshot save \
+             --salvage` and restore that",
+        )
+    } else if running >= local.quorum() || heard.rival == Some(true) {
+        Decision::NotForced(
+            "the other members are running and have a quorum, so there would be two clusters. Stop them first, or \
+             start without the flag",
+        )
+    } else if local.members.iter().all(|member| member.id != local.id) {
+        Decision::NotForced(
+            "this member has not received the cluster's data yet. Force another member",
+        )
+    } else {
+        Decision::Force
+    }
+}
+
+/// Without a quorum of intact members, no repair can happen. If every voter is present with a readable log, nothing newer
+/// than the newest of those logs is left, so the old copies may help to elect it.
+fn resume(local: &Local, heard: &Heard) -> Option<Decision> {
+    let reports = || heard.responses.values().filter_map(|(_, report)| report.as_ref());
+    let newest = reports()
+        .filter(|it| it.history.last > local.history.last)
+        .max_by_key(|it| it.history.last);
+    let members = newest.map_or(&local.members, |report| &report.members);
+    let voters: Vec<_> =
+        members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect();
+    let (mut histories, mut intact) = (vec![&local.history], 0);
+    for id in voters.iter().filter(|id| **id != local.id) {
+        let report = heard.responses.get(id)?.1.as_ref()?;
+        match report.condition {
+            Condition::Leaderless => intact += 1,
+            Condition::OldCopy => {}
+            Condition::Serving | Condition::Empty | Condition::Waiting => return None,
+        }
+        histories.push(&report.history);
+    }
+    let floor = histories.iter().map(|history| history.last).max()?;
+    let is_one_history =
+        histories.iter().all(|one| histories.iter().all(|other| !one.is_forked_from(other)));
+    let is_safe = is_one_history && reports().all(|report| report.history.committed <= floor);
+    let term = reports().map(|report| report.term).max().unwrap_or(0);
+    (is_safe && voters.contains(&local.id) && intact <= voters.len() / 2)
+        .then_some(Decision::Resume { floor, term })
+}
