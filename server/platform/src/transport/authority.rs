@@ -22,13 +22,13 @@ mod block;
 mod tests;
 
 /// How a connection of HTTP/2 begins.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A frame begins with its length, kind, flags and stream.
-const FRAME_HEAD: usize = 9;
+pub(super) const FRAME_HEAD: usize = 9;
 /// The kind of the frames that begin a request.
-const HEADERS: u8 = 1;
+pub(super) const HEADERS: u8 = 1;
 /// The longest frame that h2 takes unless it is told otherwise.
-const FRAME_MAX_BYTES: usize = 16 << 10;
+pub(super) const FRAME_MAX_BYTES: usize = 16 << 10;
 /// Room for one read.
 const READ_BYTES: usize = 8 << 10;
 

@@ -23,6 +23,7 @@
 
 mod authority;
 mod channel;
+mod coalesce;
 mod cork;
 mod deadline;
 mod dial;

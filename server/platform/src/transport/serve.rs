@@ -19,6 +19,7 @@ use tonic::body::Body;
 use tower_service::Service;
 
 use super::authority::AnyAuthority;
+use super::coalesce::{Coalescer, RequestBody};
 use super::cork::Corked;
 use super::drain::{Drain, InFlight};
 use super::gather::{Arrived, Calls};
@@ -38,10 +39,6 @@ const HEADER_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Most bytes of a request's headers over HTTP/2: tokens and baggage of a mesh may be long.
 const HEADERS_MAX: u32 = 1 << 20;
-
-/// Calls that clients may give up before the server has looked at them. With more the connection ends, and with it the
-/// client's watches: after a pause of the server there may be thousands. h2 would take 20.
-const GIVEN_UP_MAX: usize = 10_000;
 
 /// Serves `service` on every connection that arrives. Never returns.
 ///
@@ -137,7 +134,6 @@ fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::
         .keep_alive_interval(settings.keepalive_interval)
         .keep_alive_timeout(settings.keepalive_timeout)
         .max_concurrent_streams(settings.max_concurrent_streams)
-        .max_pending_accept_reset_streams(GIVEN_UP_MAX)
         .max_header_list_size(HEADERS_MAX)
         .initial_stream_window_size(settings.stream_window_bytes)
         .initial_connection_window_size(settings.connection_window_bytes);
@@ -146,7 +142,7 @@ fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::
 
 async fn one<S>(stream: Box<dyn Stream>, service: S, calls: &mut Calls, server: Server)
 where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
+    S: Service<Request<RequestBody>, Response = Response<Body>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send + 'static,
 {
@@ -156,11 +152,14 @@ where
     let corked = Corked::new(stream);
     let stream = AnyAuthority::new(Box::new(corked.clone()));
     let opening = stream.opening();
+    let coalescer = Coalescer::new(settings.connection_window_bytes);
+    let stream = coalescer.wrap(Box::new(stream));
     let service = {
         let service = Mutex::new(service);
         let (takes, opening) = (takes.clone(), opening.clone());
         service_fn(move |request: Request<Incoming>| {
             opening.finish();
+            let request = request.map(|body| coalescer.track(body));
             let (takes, in_flight) = (takes.clone(), drain.track_call(request.uri().path()));
             let called = call(&mut *service.lock().expect("no holder panics"), request);
             called.map(move |answer| {
@@ -201,10 +200,10 @@ where
 /// Calls a service. Only one that is not ready is cloned: a clone touches a shared count in each of its layers.
 fn call<S>(
     service: &mut S,
-    request: Request<Incoming>,
+    request: Request<RequestBody>,
 ) -> Either<S::Future, BoxFuture<'static, Result<Response<Body>, Infallible>>>
 where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
+    S: Service<Request<RequestBody>, Response = Response<Body>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send + 'static,
 {
@@ -227,7 +226,7 @@ struct FromWire<S> {
     slow: Option<SlowClients>,
 }
 
-impl<S: Service<Request<Body>>> Service<Request<Incoming>> for FromWire<S> {
+impl<S: Service<Request<Body>>> Service<Request<RequestBody>> for FromWire<S> {
     type Response = S::Response;
     type Error = S::Error;
     type Future = S::Future;
@@ -236,7 +235,7 @@ impl<S: Service<Request<Body>>> Service<Request<Incoming>> for FromWire<S> {
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<Incoming>) -> S::Future {
+    fn call(&mut self, request: Request<RequestBody>) -> S::Future {
         self.inner.call(awaited(request, &self.clock, self.slow))
     }
 }

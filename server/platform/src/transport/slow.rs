@@ -12,10 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Request;
 use http_body::{Frame, SizeHint};
-use hyper::body::Incoming;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::coalesce::RequestBody;
 use super::error;
 use crate::{Clock, Sleep, hook};
 
@@ -58,7 +58,7 @@ impl Opening {
 
 /// Gives a request the body that tonic knows, with its errors as statuses.
 pub(super) fn awaited(
-    request: Request<Incoming>,
+    request: Request<RequestBody>,
     clock: &Arc<dyn Clock>,
     slow: Option<SlowClients>,
 ) -> Request<Body> {
@@ -69,7 +69,7 @@ pub(super) fn awaited(
 
 /// A body that fails when its next piece is late.
 struct Awaited {
-    body: Incoming,
+    body: RequestBody,
     patience: Option<(Arc<dyn Clock>, Duration)>,
     /// Most requests are whole when they are first read, and need none.
     timer: Option<Pin<Box<dyn Sleep>>>,

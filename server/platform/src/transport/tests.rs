@@ -4,6 +4,7 @@ mod cut_messages;
 mod drains;
 mod redials;
 mod slow_clients;
+mod small_frames;
 mod strange_clients;
 
 use std::collections::BTreeMap;

@@ -14,6 +14,7 @@ use crate::limits::{
     LOG_BYTES_MAX, PILE_MAX, PILED_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX,
     SNAPSHOT_KEPT_BYTES_MAX,
 };
+use crate::transport::Settings;
 
 const HEAD: &str = "# How much `mettled` takes at a time
 
@@ -152,13 +153,21 @@ fn constants() -> [Row; 11] {
     ]
 }
 
-fn constants_of_connections() -> [Row; 1] {
-    [(
-        "seconds that a stopping member waits for client calls in flight; watches and keep-alive streams are not waited for",
-        DRAIN_TIMEOUT.as_secs().to_string(),
-        String::new(),
-        "the connection is closed",
-    )]
+fn constants_of_connections() -> [Row; 2] {
+    [
+        (
+            "bytes of requests that the services have not read, on one connection of a client or a peer; 1 MiB for one stream. Small DATA frames are merged, so the bytes take about 12,000 frames at most",
+            size(Settings::client_api().connection_window_bytes as usize),
+            String::new(),
+            "flow control makes the sender wait",
+        ),
+        (
+            "seconds that a stopping member waits for client calls in flight; watches and keep-alive streams are not waited for",
+            DRAIN_TIMEOUT.as_secs().to_string(),
+            String::new(),
+            "the connection is closed",
+        ),
+    ]
 }
 
 #[test]
