@@ -11,7 +11,7 @@ use crate::guarantees::{GUARANTEES, named};
 use crate::header::headers;
 use crate::history::{History, Outcome};
 use crate::initial_store::{InferredStore, initial_store};
-use crate::lease::{Before, LEASE, Leases, leases};
+use crate::lease::{Before, LEASE, Leases, leases, renewed_at_revocation};
 use crate::linearizability::ops::Ops;
 use crate::linearizability::{JudgedRange, Ordered};
 use crate::minimize::minimize;
@@ -51,7 +51,7 @@ pub fn check(history: &History, options: &Options) -> Report {
         Err(verdict) => asked.without_order(verdict, store, &figures),
     };
     checks.push(found.order);
-    let verdict = found.early.unwrap_or(lease);
+    let verdict = found.lease.unwrap_or(lease);
     checks.push(Check { name: LEASE, verdict, examined: known.examined });
     checks.extend(found.above);
     checks.push(sessions(&history.records));
@@ -78,8 +78,8 @@ struct Asked<'a> {
 struct OrderResult {
     /// The verdict on linearizability.
     order: Check,
-    /// The verdict on leases, if an order exists only with an early expiry.
-    early: Option<Verdict>,
+    /// A lease violation that only the order shows: an early expiry, or a renewal at its revocation.
+    lease: Option<Verdict>,
     /// The verdicts of the guarantees along the order.
     above: Vec<Check>,
     /// The placed indeterminate writes, with their revisions.
@@ -98,10 +98,9 @@ impl Asked<'_> {
         if wrong && let Some(early) = self.early() {
             figures.steps += early.steps;
             let order = Check { name: LINEARIZABILITY, verdict: Verdict::Legal, examined };
-            let early = Some(early.verdict);
             return OrderResult {
                 order,
-                early,
+                lease: Some(early.verdict),
                 above: Vec::new(),
                 placed: Vec::new(),
                 doubted: None,
@@ -125,11 +124,15 @@ impl Asked<'_> {
         } else {
             unplaced(self.case.streams)
         };
+        let lease = ordered.placement.as_ref().and_then(|placement| {
+            let records = &self.case.history.records;
+            renewed_at_revocation(self.case.leases?, records, &placement.store, i64::MAX)
+        });
         let sure =
             |inferred: &InferredStore| ordered.stale || inferred.proves(ordered.about.as_ref());
         OrderResult {
             order: Check { name: LINEARIZABILITY, verdict, examined },
-            early: None,
+            lease,
             above,
             placed: placed(ops, &ordered),
             doubted: self.inferred.as_ref().map(sure),
@@ -143,7 +146,7 @@ impl Asked<'_> {
         }
         let order = Check { name: LINEARIZABILITY, verdict, examined: figures.ok };
         let above = unplaced(self.case.streams);
-        OrderResult { order, early: None, above, placed: Vec::new(), doubted: None }
+        OrderResult { order, lease: None, above, placed: Vec::new(), doubted: None }
     }
 
     /// Whether an order exists if a lease expired early.

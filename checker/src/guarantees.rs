@@ -45,7 +45,8 @@ const OF_OPERATIONS: [Guarantee; 7] = [
         question: "nothing is done with a lease before its grant or after its end; it does not expire \
                    before the time to live that was answered is over, counted from the last renewal \
                    (`--lease-tolerance-ms`); refusals have a reason; what is said of it is so; when \
-                   the recording says that it waited, a lease that nobody renews is gone",
+                   the recording says that it waited, a lease that nobody renews is gone; the header \
+                   of a successful renewal names no revision at which the lease was revoked already",
         needs_order: false,
         survives_inferred_start: false,
     },

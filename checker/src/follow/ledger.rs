@@ -3,8 +3,8 @@
 //! Every record called before a time T is present, so every answer that returned before T has
 //! settled: no later grant, renewal or end can affect it. The ledger checks settled records once.
 //! Of each lease it keeps only the records that a later record may contradict: the grant, the first
-//! and the last use, the renewal with the latest end, and the first answer that did not find the
-//! lease. Of a lease that is certainly over it keeps the number and the end.
+//! and the last use, the renewals with the latest end and the highest revision, and the first answer
+//! that did not find the lease. Of a lease that is certainly over it keeps the number and the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -262,6 +262,7 @@ fn witnesses(lease: &Lease<'_>, keep: &mut BTreeSet<u64>) {
         renewals().max_by_key(|(_, ttl)| *ttl),
     ];
     keep.extend(chosen.into_iter().flatten().map(|(record, _)| record.id));
+    keep.extend(lease.newest_renewal().map(|renewal| renewal.id));
     let puts = || lease.puts.iter();
     let chosen = [
         puts().max_by_key(|(at, _)| *at),

@@ -8,7 +8,7 @@ use crate::case::Case;
 use crate::check::above;
 use crate::early_expiry::expired_early;
 use crate::history::{History, Record, Request, Response, Role};
-use crate::lease::Leases;
+use crate::lease::{LEASE, Leases, renewed_at_revocation};
 use crate::linearizability::followed::ambiguity::{AmbiguousRevision, Settled, Writer};
 use crate::linearizability::{Bounds, JudgedRange, Ordered};
 use crate::model::Store;
@@ -116,8 +116,8 @@ impl Window<'_> {
         let own = narrower.as_ref().unwrap_or(&heard);
         let streams = narrower_streams.as_ref().unwrap_or(&streams);
         let mut checks = above(&ops, streams, &ordered, firm, &self.options.cluster);
-        let verdict = ordered.verdict.clone();
-        checks.push(Check { name: LINEARIZABILITY, verdict, examined: 0 });
+        checks.extend(self.renewals(&placement.store, firm));
+        checks.push(Check { name: LINEARIZABILITY, verdict: ordered.verdict.clone(), examined: 0 });
         let broken = checks.iter().rev().find(|check| matches!(check.verdict, Verdict::Broken(_)));
         if let (Some(broken), Some(_)) = (broken, judged.until) {
             return Judged::Broken(broken.verdict.clone());
@@ -150,6 +150,13 @@ impl Window<'_> {
             ambiguities: settled.ambiguities,
             dropped: dropped as u64,
         }))
+    }
+
+    /// The violation of a renewal at the revision of its revocation, up to the revision `firm`.
+    fn renewals(&self, store: &Store, firm: i64) -> Option<Check> {
+        let records = &self.history.records;
+        let verdict = renewed_at_revocation(self.leases.as_ref()?, records, store, firm)?;
+        Some(Check { name: LEASE, verdict, examined: 0 })
     }
 
     /// Whether each watch record is about revisions up to `until` alone, and follows no record

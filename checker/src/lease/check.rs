@@ -4,6 +4,7 @@ use super::before::Over;
 use super::describe::{asked, at, not_yet, too_early};
 use super::gather::{Leases, revision};
 use super::life::{Lease, promised};
+use super::renewal_header::not_after_revocation;
 use super::violation::{Checked, wrong};
 use crate::history::{Outcome, Record};
 use crate::verdict::Verdict;
@@ -69,7 +70,8 @@ impl Check<'_, '_> {
             );
             return wrong(what, &[second, first, grant]);
         }
-        self.within(id, lease)
+        self.within(id, lease)?;
+        not_after_revocation(lease)
     }
 
     /// Checks that a lease was granted before it was used.

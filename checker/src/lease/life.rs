@@ -1,6 +1,7 @@
 //! The records about one lease number, and the times at which its lives may expire.
 
 use super::before::Over;
+use super::gather::revision;
 use crate::history::{Outcome, Record, Request, Response};
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -63,6 +64,14 @@ impl<'a> Lease<'a> {
     /// The first answered revocation.
     pub(crate) fn revoked(&self) -> Option<&'a Record> {
         self.revocations.iter().copied().find(|record| record.outcome == Outcome::Ok)
+    }
+
+    /// The successful renewal with the highest revision, among the renewals that can only belong to the first grant.
+    pub(crate) fn newest_renewal(&self) -> Option<&'a Record> {
+        let renewed = self.renewals.iter().filter(|(_, ttl)| *ttl > 0).map(|(record, _)| *record);
+        renewed
+            .filter(|record| self.grant_for(record).is_some())
+            .max_by_key(|record| revision(record))
     }
 
     /// The time from which the lease may expire, and the record that this time follows from; None

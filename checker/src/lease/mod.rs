@@ -32,6 +32,7 @@ mod ends;
 mod gather;
 mod life;
 mod live;
+mod renewal_header;
 mod violation;
 
 pub(crate) use answers::{NOT_FOUND, named};
@@ -41,6 +42,7 @@ pub(crate) use describe::at;
 pub(crate) use ends::Ends;
 pub(crate) use gather::{Leases, revision};
 pub(crate) use life::{Expiry, Lease, granted};
+pub(crate) use renewal_header::renewed_at_revocation;
 
 /// The checker's name.
 pub(crate) const LEASE: &str = "lease";

@@ -86,6 +86,11 @@ impl Store {
         self.leases.once.contains(&lease)
     }
 
+    /// The revision that deleted the keys of a lease that is granted at most once.
+    pub(crate) fn lease_ended_at(&self, lease: i64) -> Option<i64> {
+        self.leases.ended.get(&lease).copied()
+    }
+
     /// Records that a revision which the store made by another request was the end of a lease.
     pub(crate) fn lease_ended(&mut self, lease: i64, revision: i64) {
         if self.leases.ended.insert(lease, revision).is_none() {

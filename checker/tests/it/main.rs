@@ -13,6 +13,7 @@ mod many_lost_puts;
 mod minimal_evidence;
 mod omitted_keys;
 mod one_wrong_watcher;
+mod renewal_headers;
 mod shown_as_previous;
 mod soak;
 mod world;

@@ -68,9 +68,11 @@ async fn renewal(
     asked: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let id = asked?.id;
+    // Read first, as in etcd: after the renewal the store may already contain the revocation.
+    let revision = node.store().revision();
     let time = node.lease_time(id, true).await.map_err(Refusal::from)?;
     let ttl = time.map_or(0, |time| time.granted);
-    let header = Some(header(&node, node.store().revision()));
+    let header = Some(header(&node, revision));
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
 }
 
@@ -135,7 +137,8 @@ impl lease_server::Lease for Lease {
         }
         let store = self.node.store();
         let header = Some(header(&self.node, store.revision()));
-        let Some(time) = time else {
+        // The lease may have ended since the leader responded, at or before the revision in the header.
+        let Some(time) = time.filter(|_| planted!("M50") || store.lease(id).is_some()) else {
             let gone = pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() };
             return Ok(Response::new(gone));
         };

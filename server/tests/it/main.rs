@@ -20,6 +20,7 @@ mod planted;
 mod ports;
 mod ranges;
 mod reflection;
+mod renewals;
 mod rot;
 mod rpcs;
 mod stop;
