@@ -41,6 +41,15 @@ pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;
 /// Bytes of events after which one scan of history ends.
 pub const SCAN_BYTES_MAX: usize = 8 << 20;
 
+/// Most values in one JSON request, unless [`JSON_VALUES_PER_OP`] allows more. Each value costs memory and time.
+pub const JSON_VALUES_MAX: usize = 100_000;
+
+/// JSON values that a request may have for each of `--max-txn-ops`: enough for a comparison and two full ranges.
+pub const JSON_VALUES_PER_OP: usize = 64;
+
+/// Most bytes that the gateway converts in a row on a thread of the runtime. Reader threads convert the rest.
+pub const JSON_INLINE_BYTES_MAX: usize = 32 << 10;
+
 /// How long a stopping member waits for client calls in flight. The wait counts toward the 9 s limit of a stop.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 

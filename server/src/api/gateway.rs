@@ -9,8 +9,10 @@
 //! names, 64-bit numbers as strings, bytes in base64, zero fields left out, unknown fields passed over.
 
 mod answers;
+mod converter;
 mod names;
 mod requests;
+mod scanner;
 
 use std::sync::{Arc, OnceLock};
 
@@ -29,6 +31,7 @@ use tower_service::Service as _;
 
 use super::RequireLeader;
 use super::http::text;
+use crate::platform::Disk;
 use crate::transport::Deadline;
 use answers::answer;
 use requests::Requests;
@@ -81,6 +84,8 @@ const CROSS_ORIGIN: [(&str, &str); 3] = [
 pub(super) struct GatewayLimits {
     /// Most bytes of a request.
     pub(super) bytes: usize,
+    /// Most JSON values in a request.
+    pub(super) values: usize,
     /// Most requests at a time; others wait. For etcd all requests are streams of one connection.
     pub(super) requests: u32,
 }
@@ -89,7 +94,7 @@ pub(super) struct GatewayLimits {
 type Services = Deadline<RequireLeader<Routes>>;
 
 /// The routes, over these gRPC services. Those of etcd 3.3 begin with `/v3beta`.
-pub(super) fn routes(services: &Services, limits: GatewayLimits) -> Router {
+pub(super) fn routes(services: &Services, limits: GatewayLimits, disk: &Arc<dyn Disk>) -> Router {
     let places = (limits.requests as usize).min(Semaphore::MAX_PERMITS);
     let places = Arc::new(Semaphore::new(places));
     let mut router = Router::new();
@@ -102,10 +107,10 @@ pub(super) fn routes(services: &Services, limits: GatewayLimits) -> Router {
             }),
         );
         for (path, service, method) in PATHS {
-            let (services, places) = (services.clone(), places.clone());
+            let (services, places, disk) = (services.clone(), places.clone(), disk.clone());
             let call = async move |request: Request<axum::body::Body>| {
                 let place = places.acquire_owned().await.expect("nobody closes it");
-                let called = called(services, Call::of(service, method), limits.bytes, request);
+                let called = called(services, Call::of(service, method), limits, disk, request);
                 called.await.map(|body| match body.size_hint().exact() {
                     Some(_) => body,
                     // A stream keeps its place until it ends.
@@ -166,12 +171,13 @@ fn page(code: StatusCode) -> Response<Body> {
 async fn called(
     mut services: Services,
     method: Call,
-    bytes_max: usize,
+    limits: GatewayLimits,
+    disk: Arc<dyn Disk>,
     request: Request<axum::body::Body>,
 ) -> Response<Body> {
     let mut response = if request.method() == Method::POST {
         let (head, body) = request.into_parts();
-        let requests = Requests::new(Body::new(body), &method.asked, bytes_max);
+        let requests = Requests::new(Body::new(body), &method.asked, limits, disk.clone());
         let mut call = Request::new(Body::new(requests));
         *call.method_mut() = Method::POST;
         *call.uri_mut() = method.path().parse().expect("names make a path");
@@ -179,7 +185,7 @@ async fn called(
         let kind = "application/grpc".parse().expect("a header");
         call.headers_mut().insert(CONTENT_TYPE, kind);
         let Ok(answered) = services.call(call).await;
-        answer(answered, &method.told).await
+        answer(answered, &method.told, disk).await
     } else {
         page(StatusCode::METHOD_NOT_ALLOWED)
     };

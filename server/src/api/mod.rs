@@ -60,6 +60,7 @@ use tonic::service::Routes;
 use tonic_reflection::pb::{v1, v1alpha};
 use tower_layer::Layer as _;
 
+use crate::limits::{JSON_VALUES_MAX, JSON_VALUES_PER_OP};
 use crate::node::Handle;
 use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
@@ -151,12 +152,13 @@ pub fn routes(
     // In base64 a value takes a third more.
     let limits = gateway::GatewayLimits {
         bytes: limit.saturating_mul(2),
+        values: JSON_VALUES_MAX.max(node.config().max_txn_ops.saturating_mul(JSON_VALUES_PER_OP)),
         requests: node.config().limits.client_streams,
     };
     let clock = &node.platform().clock;
     let called = RequireLeader::new(Routes::from(routes.clone()).prepare(), node.clone());
     let called = DeadlineLayer::new(clock.clone()).layer(called);
-    let routes = gateway::routes(&called, limits)
+    let routes = gateway::routes(&called, limits, &node.platform().disk)
         .merge(routes)
         .merge(http::routes(node, calls))
         .fallback(unserved)

@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use mettle_server::config::Config;
+use mettle_server::limits::JSON_VALUES_MAX;
 use mettle_server::platform::real;
 use mettle_server::server;
 use tokio::sync::oneshot;
@@ -156,6 +157,40 @@ async fn the_urls_of_a_new_member_are_sorted() {
 #[tokio::main(flavor = "current_thread")]
 async fn requests_of_json_are_bounded() {
     serve("crowd", |config| config.limits.client_streams = 2, crowd).await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn an_unknown_enum_name_is_refused_at_any_depth() {
+    let requests = |to| {
+        let nested =
+            r#"{"success":[{"requestTxn":{"compare":[{"key":"aw==","result":"BOGUS"}]}}]}"#;
+        for (path, body) in [
+            ("/v3/kv/range", r#"{"key":"aw==","sort_order":"BOGUS"}"#),
+            ("/v3/kv/txn", nested),
+            ("/v3/watch", r#"{"create_request":{"key":"aw==","filters":["NOPUT","BOGUS"]}}"#),
+        ] {
+            let response = ask(to, path, body);
+            assert!(response.starts_with("400") && response.contains("BOGUS"), "{response}");
+        }
+        let unknown_field = r#"{"key":"aw==","sort_order":"ASCEND","new":{"sort_order":"BOGUS"}}"#;
+        assert!(ask(to, "/v3/kv/range", unknown_field).starts_with("200"));
+    };
+    serve("unknown-enum", |_| (), requests).await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_request_with_too_many_json_values_is_refused() {
+    let requests = |to| {
+        // The message, the key and the array are three more values.
+        let range =
+            |zeros: usize| format!(r#"{{"key":"aw==","new":[{}0]}}"#, "0,".repeat(zeros - 1));
+        assert!(ask(to, "/v3/kv/range", &range(JSON_VALUES_MAX - 3)).starts_with("200"));
+        let response = ask(to, "/v3/kv/range", &range(JSON_VALUES_MAX - 2));
+        assert!(response.starts_with("400") && response.contains("JSON values"), "{response}");
+    };
+    serve("json-values", |_| (), requests).await;
 }
 
 /// Asks a member that is set up so. Whoever asks blocks.

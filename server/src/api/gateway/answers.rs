@@ -1,6 +1,7 @@
 //! gRPC answers in, JSON out.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -13,27 +14,39 @@ use serde_json::json;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use super::converter::Converter;
 use crate::api::room::written;
 use crate::api::unfit::Unfit;
+use crate::platform::Disk;
 
 /// A gRPC message begins with a byte for its compression and four for its length.
 const HEAD: usize = 5;
 
 /// Translates what a service answered: one value, or a value a line for each message of a stream.
-pub(super) async fn answer(answered: Response<Body>, method: &MethodDescriptor) -> Response<Body> {
+pub(super) async fn answer(
+    answered: Response<Body>,
+    method: &MethodDescriptor,
+    disk: Arc<dyn Disk>,
+) -> Response<Body> {
     let (head, body) = answered.into_parts();
     if let Some(status) = refusal(&head.headers) {
         return refused(&status);
     }
-    let mut answers =
-        Answers { body, output: method.output(), came: BytesMut::new(), is_over: false };
+    let mut answers = Answers {
+        body,
+        output: method.output(),
+        came: BytesMut::new(),
+        converter: Converter::new(disk),
+        is_over: false,
+    };
     // A stream that is refused before its first message is a refusal as any other.
     let first = match poll_fn(|cx| answers.poll_next(cx)).await {
         Some(Err(status)) => return refused(&status),
         first => first.transpose().unwrap_or_default(),
     };
     if !method.is_server_streaming() {
-        let mut response = told(StatusCode::OK, Body::new(json(first.as_ref())));
+        let mut response =
+            told(StatusCode::OK, Body::new(first.unwrap_or_else(|| "{}".to_owned())));
         *response.extensions_mut() = head.extensions;
         return written(response);
     }
@@ -81,37 +94,48 @@ fn http_code(code: Code) -> StatusCode {
     }
 }
 
-/// A message in JSON.
-fn json(message: Option<&DynamicMessage>) -> String {
-    let Some(message) = message else { return "{}".to_owned() };
+/// Converts a protobuf message to JSON.
+fn convert(message: BytesMut, output: MessageDescriptor) -> Result<String, Status> {
+    let message = DynamicMessage::decode(output, message)
+        .map_err(|cause| Status::from(Unfit::NoJsonAnswer(cause.to_string())))?;
     let options = SerializeOptions::new().skip_default_fields(true);
     let mut text = Vec::new();
     let mut serializer = serde_json::Serializer::new(&mut text);
     message
         .serialize_with_options(&mut serializer, &options)
         .expect("a message has a form in JSON");
-    String::from_utf8(text).expect("JSON is text")
+    Ok(String::from_utf8(text).expect("JSON is text"))
 }
 
-/// The messages of an answer.
+/// The messages of a response, in JSON.
 struct Answers {
     body: Body,
     output: MessageDescriptor,
     /// What has come of the next message.
     came: BytesMut,
+    converter: Converter<Result<String, Status>>,
     is_over: bool,
 }
 
 impl Answers {
-    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<DynamicMessage, Status>>> {
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<String, Status>>> {
         loop {
+            if let Some(json) = ready!(self.converter.poll_result(cx)) {
+                return Poll::Ready(Some(json));
+            }
             if let Some(message) = self.take() {
-                return Poll::Ready(Some(message));
+                let output = self.output.clone();
+                self.converter.start(message.len(), move || convert(message, output));
+                continue;
             }
             if self.is_over {
                 return Poll::Ready(None);
             }
-            let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(cx)) else {
+            let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
+                self.converter.pause();
+                return Poll::Pending;
+            };
+            let Some(frame) = frame else {
                 self.is_over = true;
                 continue;
             };
@@ -128,21 +152,20 @@ impl Answers {
     }
 
     /// A message, if all of it has come.
-    fn take(&mut self) -> Option<Result<DynamicMessage, Status>> {
+    fn take(&mut self) -> Option<BytesMut> {
         let length =
             self.came.get(1..HEAD)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
         if self.came.len() < HEAD + length {
             return None;
         }
         self.came.advance(HEAD);
-        let message = DynamicMessage::decode(self.output.clone(), self.came.split_to(length));
-        Some(message.map_err(|cause| Unfit::NoJsonAnswer(cause.to_string()).into()))
+        Some(self.came.split_to(length))
     }
 }
 
 /// `{"result":…}` a line, and at last perhaps `{"error":…}`.
 struct Lines {
-    first: Option<DynamicMessage>,
+    first: Option<String>,
     answers: Answers,
 }
 
@@ -160,7 +183,7 @@ impl http_body::Body for Lines {
         };
         Poll::Ready(next.map(|next| {
             let line = match next {
-                Ok(message) => format!("{{\"result\":{}}}\n", json(Some(&message))),
+                Ok(json) => format!("{{\"result\":{json}}}\n"),
                 Err(status) => format!("{}\n", broken_off(&status)),
             };
             Ok(Frame::data(Bytes::from(line)))

@@ -1,6 +1,7 @@
 //! JSON values in, gRPC messages out.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -9,10 +10,15 @@ use prost::Message as _;
 use prost_reflect::{
     DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor,
 };
+use serde_json::Value;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::GatewayLimits;
+use super::converter::Converter;
+use super::scanner::Scanner;
 use crate::api::Unfit;
+use crate::platform::Disk;
 
 /// The body of a call: each JSON value that came is a message.
 pub(super) struct Requests {
@@ -20,14 +26,12 @@ pub(super) struct Requests {
     input: MessageDescriptor,
     /// Several may come.
     is_stream: bool,
-    /// A value has no more bytes.
-    bytes_max: usize,
-    /// What has come of the next value.
+    limits: GatewayLimits,
+    /// What has come of the next message.
     json: BytesMut,
-    /// Something came that may end a value. Reading a large one again with each piece would take as long as
-    /// the square of its size.
-    may_end: bool,
-    values: usize,
+    scanner: Scanner,
+    converter: Converter<Result<Bytes, Status>>,
+    messages: usize,
     is_over: bool,
     /// What came of a request that is too large. The client hears of that once it has said all, unless it goes on for
     /// too long.
@@ -38,79 +42,107 @@ pub(super) struct Requests {
 const DISCARDED_MAX: usize = 64 << 20;
 
 impl Requests {
-    pub(super) fn new(body: Body, method: &MethodDescriptor, bytes_max: usize) -> Requests {
+    pub(super) fn new(
+        body: Body,
+        method: &MethodDescriptor,
+        limits: GatewayLimits,
+        disk: Arc<dyn Disk>,
+    ) -> Requests {
         Requests {
             body,
             input: method.input(),
             is_stream: method.is_client_streaming(),
-            bytes_max,
+            limits,
             json: BytesMut::new(),
-            may_end: false,
-            values: 0,
+            scanner: Scanner::default(),
+            converter: Converter::new(disk),
+            messages: 0,
             is_over: false,
             discarded: 0,
         }
     }
 
     fn too_large(&self) -> Status {
-        Unfit::LongJson { bytes_max: self.bytes_max }.into()
+        Unfit::LongJson { bytes_max: self.limits.bytes }.into()
     }
 
-    /// The next message, if all of it has come.
-    fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        if !self.may_end && !self.is_over {
-            return Ok(None);
-        }
-        let mut values = serde_json::Deserializer::from_slice(&self.json).into_iter();
-        let mut value: serde_json::Value = match values.next() {
-            None => return Ok(None),
-            Some(Err(cause)) if cause.is_eof() && !self.is_over => return Ok(None),
-            Some(value) => value.map_err(wrong)?,
+    /// The text of the next message, once the message or the body has ended.
+    fn next_json(&mut self) -> Result<Option<Bytes>, Status> {
+        let end = match self.scanner.find_end(&self.json) {
+            Some(end) => end,
+            None if !self.is_over => return Ok(None),
+            // The parser reports what is wrong with the rest.
+            None if self.scanner.values() > 0 => self.json.len(),
+            None => {
+                // An empty body stands for a message without fields.
+                let is_empty = !self.is_stream && self.messages == 0;
+                return Ok(is_empty.then(|| Bytes::from_static(b"{}")));
+            }
         };
-        let taken = values.byte_offset();
-        let options = DeserializeOptions::new().deny_unknown_fields(false);
-        let input = self.input.clone();
-        join_base64(&mut value, &input);
-        let message =
-            DynamicMessage::deserialize_with_options(input, value, &options).map_err(wrong)?;
-        let _ = self.json.split_to(taken);
-        Ok(Some(self.framed(&message)))
+        let json = self.json.split_to(end).freeze();
+        let values_max = self.limits.values;
+        if std::mem::take(&mut self.scanner).values() > values_max {
+            return Err(invalid(format!("the request has more than {values_max} JSON values")));
+        }
+        Ok(Some(json))
     }
 
-    /// A message as gRPC has it: not compressed, its length, its bytes.
-    fn framed(&mut self, message: &DynamicMessage) -> Bytes {
-        self.values += 1;
-        let mut framed = BytesMut::new();
-        framed.put_u8(0);
-        framed.put_u32(message.encoded_len() as u32);
-        message.encode(&mut framed).expect("a buffer grows");
-        framed.freeze()
+    fn receive(&mut self, data: &[u8]) -> Result<(), Status> {
+        if self.discarded == 0 && self.json.len() + data.len() <= self.limits.bytes {
+            self.json.extend_from_slice(data);
+            return Ok(());
+        }
+        (self.json, self.scanner) = (BytesMut::new(), Scanner::default());
+        self.discarded += data.len();
+        if self.discarded > DISCARDED_MAX { Err(self.too_large()) } else { Ok(()) }
     }
 }
 
-/// Takes the ends of lines out of bytes: `base64` writes some, and Go reads on.
-fn join_base64(value: &mut serde_json::Value, of: &MessageDescriptor) {
-    let serde_json::Value::Object(fields) = value else { return };
+/// Converts JSON to a gRPC message: not compressed, its length, its bytes.
+fn convert(json: &[u8], input: MessageDescriptor) -> Result<Bytes, Status> {
+    let mut value: Value = serde_json::from_slice(json).map_err(invalid)?;
+    prepare(&mut value, &input)?;
+    let options = DeserializeOptions::new().deny_unknown_fields(false);
+    let message =
+        DynamicMessage::deserialize_with_options(input, value, &options).map_err(invalid)?;
+    let mut framed = BytesMut::new();
+    framed.put_u8(0);
+    framed.put_u32(message.encoded_len() as u32);
+    message.encode(&mut framed).expect("a buffer grows");
+    Ok(framed.freeze())
+}
+
+/// Follows etcd where prost-reflect differs. Line breaks in base64 are removed, since Go skips them. Unknown enum names
+/// are refused, since prost-reflect would drop them along with unknown fields and leave the enum's first value.
+fn prepare(value: &mut Value, of: &MessageDescriptor) -> Result<(), Status> {
+    let Value::Object(fields) = value else { return Ok(()) };
     for (name, value) in fields {
         let field = of.get_field_by_json_name(name).or_else(|| of.get_field_by_name(name));
         let Some(field) = field else { continue };
         let values = match value {
-            serde_json::Value::Array(values) => &mut values[..],
+            Value::Array(values) => &mut values[..],
             value => std::slice::from_mut(value),
         };
         for value in values {
             match (field.kind(), value) {
-                (Kind::Message(inner), value) => join_base64(value, &inner),
-                (Kind::Bytes, serde_json::Value::String(text)) => {
+                (Kind::Message(inner), value) => prepare(value, &inner)?,
+                (Kind::Bytes, Value::String(text)) => {
                     text.retain(|char| !matches!(char, '\r' | '\n'));
+                }
+                (Kind::Enum(kind), Value::String(text))
+                    if kind.get_value_by_name(text.as_str()).is_none() =>
+                {
+                    let kind = kind.full_name();
+                    return Err(invalid(format!("unknown value \"{text:.64}\" for enum {kind}")));
                 }
                 _ => {}
             }
         }
     }
+    Ok(())
 }
 
-fn wrong(cause: serde_json::Error) -> Status {
+fn invalid(cause: impl ToString) -> Status {
     Unfit::NoJson(cause.to_string()).into()
 }
 
@@ -119,42 +151,38 @@ impl http_body::Body for Requests {
     type Error = Status;
 
     fn poll_frame(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
         loop {
-            if !self.is_stream && self.values == 1 {
+            if let Some(message) = ready!(this.converter.poll_result(cx)) {
+                return Poll::Ready(Some(message.map(Frame::data)));
+            }
+            if !this.is_stream && this.messages == 1 {
                 return Poll::Ready(None);
             }
-            match self.next() {
-                Ok(None) => self.may_end = false,
-                message => {
-                    return Poll::Ready(message.map(|bytes| bytes.map(Frame::data)).transpose());
-                }
+            if let Some(json) = this.next_json()? {
+                let input = this.input.clone();
+                this.messages += 1;
+                this.converter.start(json.len(), move || convert(&json, input));
+                continue;
             }
-            if self.is_over {
-                // Nothing at all stands for a message without a field.
-                let is_empty = !self.is_stream && self.values == 0;
-                let empty = DynamicMessage::new(self.input.clone());
-                return Poll::Ready(is_empty.then(|| Ok(Frame::data(self.framed(&empty)))));
+            if this.is_over {
+                return Poll::Ready(None);
             }
-            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+            let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) else {
+                this.converter.pause();
+                return Poll::Pending;
+            };
+            match frame {
                 Some(frame) => {
                     if let Ok(data) = frame?.into_data() {
-                        if self.discarded > 0 || self.json.len() + data.len() > self.bytes_max {
-                            self.discarded += data.len();
-                            if self.discarded > DISCARDED_MAX {
-                                return Poll::Ready(Some(Err(self.too_large())));
-                            }
-                            (self.json, self.may_end) = (BytesMut::new(), false);
-                            continue;
-                        }
-                        self.may_end |= data.contains(&b'}');
-                        self.json.extend_from_slice(&data);
+                        this.receive(&data)?;
                     }
                 }
-                None if self.discarded > 0 => return Poll::Ready(Some(Err(self.too_large()))),
-                None => self.is_over = true,
+                None if this.discarded > 0 => return Poll::Ready(Some(Err(this.too_large()))),
+                None => this.is_over = true,
             }
         }
     }

@@ -11,8 +11,8 @@ use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
 use crate::limits::{
     CHANGES_BYTES_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX,
-    LOG_BYTES_MAX, PILE_MAX, PILED_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX,
-    SNAPSHOT_KEPT_BYTES_MAX,
+    JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX, PILE_MAX, PILED_MAX,
+    PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
 };
 use crate::transport::Settings;
 
@@ -153,8 +153,20 @@ fn constants() -> [Row; 11] {
     ]
 }
 
-fn constants_of_connections() -> [Row; 2] {
+fn constants_of_connections() -> [Row; 4] {
     [
+        (
+            "values in one JSON request: fields and array elements at every depth; 64 for each of `--max-txn-ops`, if that is more",
+            JSON_VALUES_MAX.to_string(),
+            String::new(),
+            "HTTP 400",
+        ),
+        (
+            "bytes of JSON or protobuf that the gateway converts in a row on a thread that serves connections",
+            size(JSON_INLINE_BYTES_MAX),
+            String::new(),
+            "a reader thread converts the message",
+        ),
         (
             "bytes of requests that the services have not read, on one connection of a client or a peer; 1 MiB for one stream. Small DATA frames are merged, so the bytes take about 12,000 frames at most",
             size(Settings::client_api().connection_window_bytes as usize),

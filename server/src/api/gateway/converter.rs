@@ -1,0 +1,69 @@
+//! Keeps long conversions between JSON and protobuf off the runtime, whose thread also sends the heartbeats.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use crate::limits::JSON_INLINE_BYTES_MAX;
+use crate::platform::{BoxFuture, Disk, reading};
+
+/// Converts the messages of one body, one at a time.
+pub(super) struct Converter<T> {
+    /// Provides the reader threads.
+    disk: Arc<dyn Disk>,
+    /// Bytes converted on the runtime since the body last waited. Many small messages take as long as a large message.
+    inline_bytes: usize,
+    running: Option<BoxFuture<'static, T>>,
+}
+
+impl<T: Send + 'static> Converter<T> {
+    pub(super) fn new(disk: Arc<dyn Disk>) -> Self {
+        Converter { disk, inline_bytes: 0, running: None }
+    }
+
+    /// Starts to convert a message of this many bytes. [`Converter::poll_result`] returns the result.
+    pub(super) fn start(&mut self, bytes: usize, convert: impl FnOnce() -> T + Send + 'static) {
+        self.inline_bytes += bytes;
+        if self.inline_bytes <= JSON_INLINE_BYTES_MAX {
+            self.running = Some(Box::pin(ready(convert())));
+        } else {
+            let disk = self.disk.clone();
+            self.inline_bytes = 0;
+            self.running = Some(Box::pin(async move { reading(&disk, convert).await }));
+        }
+    }
+
+    /// The result of the last conversion; `None` if the result was returned already.
+    pub(super) fn poll_result(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        let Some(running) = &mut self.running else { return Poll::Ready(None) };
+        let result = std::task::ready!(running.as_mut().poll(cx));
+        self.running = None;
+        Poll::Ready(Some(result))
+    }
+
+    /// The body waits for input, so other tasks get to run.
+    pub(super) fn pause(&mut self) {
+        self.inline_bytes = 0;
+    }
+}
+
+#[cfg(test)]
+#[cfg(not(madsim))]
+mod tests {
+    use std::future::poll_fn;
+    use std::thread;
+
+    use super::*;
+    use crate::platform::real;
+
+    #[tokio::test]
+    async fn a_large_message_or_many_small_ones_leave_the_runtime() {
+        let mut converter = Converter::new(real::platform(&std::env::temp_dir()).unwrap().disk);
+        let (all, half) = (JSON_INLINE_BYTES_MAX, JSON_INLINE_BYTES_MAX / 2);
+        for (bytes, is_inline) in [(all + 1, false), (half, true), (half, true), (1, false)] {
+            converter.start(bytes, || thread::current().id());
+            let ran_on = poll_fn(|cx| converter.poll_result(cx)).await.unwrap();
+            assert_eq!(ran_on == thread::current().id(), is_inline, "{bytes} bytes");
+        }
+    }
+}
