@@ -273,6 +273,10 @@ pub fn is_socket(url: &str) -> bool {
 
 /// `HOST:PORT` in a URL, or the whole URL of a socket file; else what is wrong with it.
 pub fn place(url: &str) -> Result<&str, String> {
+    // URLs are logged, and clients choose the URLs of new members.
+    if url.trim().contains(char::is_control) {
+        return Err("contains a control character".to_owned());
+    }
     let scheme = |name: &str, found: &str| found.eq_ignore_ascii_case(name);
     match url.trim().split_once("://") {
         Some((found, place)) if scheme("http", found) || scheme("https", found) => {
@@ -299,4 +303,18 @@ pub fn host(url: &str) -> String {
 fn first_8(sha: Sha1) -> u64 {
     let digest = sha.finalize();
     u64::from_be_bytes(digest[..8].try_into().expect("a SHA-1 has 20 bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_with_a_control_character_is_refused() {
+        for url in ["unix://a\nb", "http://a\u{1b}[2Jb:1", "https://a:1/\0", "unixs://a\u{9b}b"] {
+            assert_eq!(place(url).unwrap_err(), "contains a control character", "{url:?}");
+        }
+        // etcd trims URLs too.
+        assert_eq!(place(" http://a:1\n"), Ok("a:1"));
+    }
 }

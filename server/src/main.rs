@@ -29,7 +29,7 @@ mod real {
     use mettle_server::platform::real::{self, Syncs};
     use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::stop::Stop;
-    use mettle_server::process::{descriptors, log, memory, runtime};
+    use mettle_server::process::{descriptors, file_size, log, memory, runtime};
     use mettle_server::server::Listening;
     use mettle_server::{discovery, format1, server, snapshot_command, wal_dir};
 
@@ -49,6 +49,8 @@ mod real {
 
     pub(super) fn main() -> ExitCode {
         memory::take_small_pages();
+        // A failure here leaves the default action, and is no reason to refuse to start.
+        let _ = file_size::ignore_signal();
         let code = run();
         log::end();
         code
@@ -79,7 +81,7 @@ mod real {
         // Wrong flags leave nothing on the disk.
         flags.config().map_err(|error| error.to_string())?;
         let data_dir = flags.data_dir();
-        if snapshot_command::is_of_etcd(&data_dir) {
+        if adopt::prepare(flags)? {
             return Ok(take_over(flags));
         }
         if snapshot_command::was_interrupted(&data_dir) {

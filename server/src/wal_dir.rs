@@ -3,11 +3,12 @@
 //! A member without its log has forgotten what it promised. So the link stays where it is once the log has begun:
 //! another folder, or one whose disk is not mounted, is refused.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use crate::platform::real::create_dir_durably;
 use crate::wal::DIR;
 
 /// The file that whoever uses the folder has locked.
@@ -28,9 +29,7 @@ pub fn place(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<File>, St
     let told = |why: String| format!("--wal-dir {}: {why}", wal_dir.display());
     let failed = |error: io::Error| told(error.to_string());
     if fs::symlink_metadata(&link).is_err() {
-        let own =
-            |directory: &Path| DirBuilder::new().recursive(true).mode(0o700).create(directory);
-        own(data_dir).and_then(|()| own(wal_dir)).map_err(failed)?;
+        create_dir_durably(data_dir).and_then(|()| create_dir_durably(wal_dir)).map_err(failed)?;
         // No link leads to what another member uses.
         let lock = locked(wal_dir).map_err(told)?;
         begin(data_dir, wal_dir, &link).map_err(failed)?;

@@ -1,14 +1,15 @@
 //! Files below the data directory: one thread for the log's bytes, one for names, one for who applies, one that gives the
 //! state's file what was applied, and some for readers.
 
-use std::fs::{self, DirBuilder, OpenOptions, TryLockError};
+use std::fs::{self, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
+use super::directory::{create_dir, create_dir_durably};
 use super::state_file::RealStateFile;
 use super::worker::Worker;
 use crate::{BoxFuture, Disk, File, Open, StateFile};
@@ -56,7 +57,10 @@ impl Syncs {
 
 impl RealDisk {
     pub(super) fn open(root: &Path, syncs: Syncs) -> io::Result<RealDisk> {
-        create_dir(root)?;
+        match syncs {
+            Syncs::Real => create_dir_durably(root)?,
+            Syncs::Skipped => create_dir(root)?,
+        }
         Ok(RealDisk {
             root: root.to_owned(),
             files: Worker::start("mettle-files", 1)?,
@@ -196,11 +200,6 @@ impl Disk for RealDisk {
 /// As many as the machine runs at once, and two at least: one long list delays no other reader.
 pub(super) fn readers() -> usize {
     std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2))
-}
-
-/// Nobody but the server's user reads what lies below: the values of Kubernetes' secrets do.
-fn create_dir(dir: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
 
 fn open(path: &Path, mode: Open) -> io::Result<fs::File> {

@@ -7,6 +7,7 @@
 mod clock;
 #[cfg(target_os = "linux")]
 mod direct;
+mod directory;
 mod disk;
 mod entropy;
 mod net;
@@ -21,6 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::Platform;
+pub use directory::create_dir_durably;
 pub use disk::Syncs;
 pub use tls::{Credentials, Dialect, Files, Guests, Outward, Security, Trust, Version};
 
