@@ -37,7 +37,7 @@ impl Service<http::Request<Body>> for BodySize {
 }
 
 impl World {
-    pub(super) async fn serve_body_sizes(&self) -> Drain {
+    async fn serve_body_sizes(&self) -> Drain {
         let listener = self.pipes.listen(server()).await.unwrap();
         let drain = Drain::new(|path| path == "/endless");
         let (clock, settings) = (self.clock.clone(), Settings::client_api());
