@@ -1,88 +1,95 @@
-//! Takes over the data directory of an etcd: the member begins with what that etcd has stored.
+//! Takes over the data directory of an etcd: the member starts with etcd's keys, ids, members and term.
 //!
-//! Two kinds of directories are taken: what `etcdctl snapshot restore` made, and that of a single member which has
-//! ended. In a larger cluster the members may have come to different states; their way is a snapshot.
-//! etcd's files stay, under another name, so that no etcd goes on with them by mistake.
+//! Two kinds of directories are accepted: the output of `etcdutl snapshot restore`, and that of a stopped etcd that is
+//! the only member of its cluster. Members of a larger cluster may have stopped at different states, so they need a
+//! snapshot. etcd's files are kept under another name.
 
-use std::fs::{self, File};
+mod directory;
+mod origin;
+
+use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::etcd_file::{Reader, Waived, last_request};
+use crate::etcd_file::{Reader, Waived};
 use crate::flags::Flags;
-use crate::node::members_file;
-use crate::node::snapshot::STATE_FILE;
-use crate::snapshot_command::{Disk, MEMBER, begin_with, is_segment};
+use crate::node::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
+use crate::node::{Fatal, members_file};
+use crate::snapshot_command::{Disk, MEMBER, Target};
+use crate::{server, wal};
+use directory::TAKEN;
+pub use directory::prepare;
 
-/// What the folder is called afterwards.
-const TAKEN: &str = "member.etcd";
-
-/// Begins the member of these flags with the data of the etcd in its directory; says what was taken.
+/// Converts the data of the etcd in the data directory, and describes the result. The caller has called [`prepare`].
 ///
 /// # Errors
-/// A sentence for a person, with what to do instead.
+/// A message for the operator, with what to do instead.
 pub fn adopt(flags: &Flags) -> Result<String, String> {
-    flags.refuse_discovery()?;
-    let directory = flags.data_dir();
+    let data_dir = flags.data_dir();
     let refused = |why: String| {
         format!(
             "--data-dir {} holds the data of an etcd (member/), which {why}; start that etcd again, save a \
-             snapshot with etcdctl, and begin a new directory with `mettled snapshot restore`",
-            directory.display()
+             snapshot with etcdctl, and restore it into a new directory with `mettled snapshot restore`",
+            data_dir.display()
         )
     };
-    if flags.wal_dir.is_some() {
-        return Err(refused("has its log elsewhere (--wal-dir)".to_owned()));
-    }
-    let member = directory.join(MEMBER);
-    let state = member.join("snap/db");
-    let read = |error: io::Error| refused(format!("cannot be read: {error}"));
-    let file = File::open(&state).map_err(read)?;
-    if file.try_lock_shared().is_err() {
+    let failed = |error: io::Error| format!("take over {}: {error}", data_dir.display());
+    let unreadable = |error: io::Error| refused(format!("cannot be read: {error}"));
+    let config = flags.config().map_err(|error| error.to_string())?;
+    // The lock keeps etcd from starting until its directory is renamed.
+    let database = File::open(data_dir.join(MEMBER).join("snap/db")).map_err(unreadable)?;
+    if database.try_lock_shared().is_err() {
         return Err(refused("is still running".to_owned()));
     }
-    let bytes = file.metadata().map_err(read)?.len();
+    let bytes = database.metadata().map_err(unreadable)?.len();
+    let source = Disk(database.try_clone().map_err(unreadable)?);
     let waived = Waived { hash: true, auth: false };
-    let reader =
-        Reader::open(Disk(file), bytes, waived).map_err(|error| refused(error.to_string()))?;
-    let has_lease = |id| reader.leases().contains_key(&id);
-    let last = last_of(&member.join("wal"), &has_lease).map_err(&refused)?;
-    let config = flags.config().map_err(|error| error.to_string())?;
-    if let Some(last) = last {
-        if config.initial_cluster.len() > 1 {
-            return Err(refused("was one of several members".to_owned()));
-        }
-        let stored = reader.consistent_index();
-        if last > stored {
-            return Err(refused(format!(
-                "did not end in peace: its log goes to entry {last}, its state to entry {stored} (start it \
-                 again, put any key, and end it with SIGTERM)"
-            )));
-        }
+    let reader = Reader::open(source, bytes, waived).map_err(|error| refused(error.to_string()))?;
+    let last = origin::read(flags, &reader).map_err(refused)?;
+    let (last_index, applied) = (last.last_index, reader.consistent_index());
+    let origin = origin::check(last).map_err(refused)?;
+    let (identity, revision) = (origin.identity, reader.summary().revision);
+
+    let target = Target::lock(flags)?;
+    // Another process may have finished the takeover before this one got the lock.
+    if !prepare(flags)? {
+        return Err(format!("{} was taken over by another process", data_dir.display()));
     }
-    let revision = reader.summary().revision;
-    if directory.join(members_file::FILE).exists() {
-        return Err(refused("was taken over before, and the log is missing since".to_owned()));
+    directory::begin(&data_dir).map_err(failed)?;
+    remove_own_files(&target, &data_dir)?;
+    let imported = target.import(reader, identity.cluster_id, |chunks| {
+        server::restore_as(&config, &target.platform, origin, chunks)
+    });
+    if imported != Ok(true) {
+        remove_own_files(&target, &data_dir)?;
+        directory::remove_marker(&data_dir).map_err(failed)?;
+        return Err(refused(match imported {
+            Err(why) => format!("cannot be imported: {why}"),
+            Ok(_) => format!(
+                "did not end in peace: its log goes to entry {last_index}, its state to entry {applied} (start it \
+                 again, put any key, and stop it with SIGTERM)"
+            ),
+        }));
     }
-    // An earlier attempt may have been interrupted. What it began with is still here.
-    let _ = fs::remove_file(directory.join(STATE_FILE));
-    begin_with(reader, flags).map_err(refused)?;
-    fs::rename(&member, directory.join(TAKEN)).map_err(read)?;
+    directory::commit(&data_dir).map_err(failed)?;
     Ok(format!(
-        "the data of an etcd are taken over, up to revision {revision}; its files are in {TAKEN}/"
+        "took over the data of etcd {identity} at revision {revision}; etcd's files are in {TAKEN}/"
     ))
 }
 
-/// The last request in etcd's log that the state's file has to know.
-fn last_of(folder: &Path, has_lease: &dyn Fn(i64) -> bool) -> Result<Option<u64>, String> {
-    let list = || -> io::Result<Vec<PathBuf>> {
-        let files = fs::read_dir(folder)?.map(|file| Ok(file?.path()));
-        files.filter(|path| path.as_ref().map_or(true, |path| is_segment(path))).collect()
-    };
-    let mut last = None;
-    for path in list().map_err(|error| format!("has no log: {error}"))? {
-        let segment = fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        last = last.max(last_request(&segment, has_lease).map_err(|error| error.to_string())?);
-    }
-    Ok(last)
+/// Removes the output of an unfinished takeover. Safe only while the marker file exists: no member has run since.
+fn remove_own_files(target: &Target, data_dir: &Path) -> Result<(), String> {
+    let disk = &target.platform.disk;
+    let removed: Result<(), Fatal> = target.runtime.block_on(async {
+        let segments = wal::own_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
+        let others = [STATE_FILE, STATE_FILE_NEW, members_file::FILE];
+        for path in segments.iter().map(String::as_str).chain(others) {
+            remove_if_there(disk, path).await?;
+        }
+        if !segments.is_empty() {
+            disk.sync_dir(wal::DIR).await.map_err(Fatal::io("sync the log's directory"))?;
+        }
+        disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))
+    });
+    removed.map_err(|error| format!("take over {}: {error}", data_dir.display()))
 }

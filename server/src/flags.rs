@@ -21,6 +21,8 @@ mod secrets;
 #[cfg(not(madsim))]
 mod security;
 
+#[cfg(not(madsim))]
+pub(crate) use command_line::takes_value;
 pub use command_line::{StartError, Started, read};
 use go_time::time;
 
@@ -34,6 +36,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\netcd Version: ", etc
 const COMMANDS: &str = "\
 Commands (`mettled snapshot` says more):
   mettled snapshot save FILE --data-dir DIR          Save the state of a member that does not run
+  mettled snapshot save FILE … --salvage             Save what is intact of a damaged member
   mettled snapshot restore FILE [OPTIONS]            Make a data directory of a snapshot
   mettled snapshot status FILE                       Say what a snapshot holds
   mettled export FILE --format etcd --data-dir DIR   The same as `snapshot save`";

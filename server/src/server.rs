@@ -13,6 +13,7 @@ mod restore;
 mod rival;
 mod roster;
 mod running;
+mod salvage;
 mod startup;
 mod stopped;
 
@@ -41,8 +42,9 @@ use crate::platform::{Platform, timeout};
 use data_dir::{DataDir, End};
 use listeners::{Listeners, PeerPort, serve_peers};
 use opened::Opened;
-pub use restore::restore;
+pub use restore::{Origin, restore, restore_as};
 use running::{Equipment, Running};
+pub use salvage::{Salvaged, salvage};
 use startup::Startup;
 pub use stopped::{Stopped, open_stopped};
 

@@ -6,28 +6,33 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use bytes::Bytes;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
 use crate::bolt::{ReadError, Source};
 use crate::etcd_file::{Reader, Summary, Waived};
 use crate::flags::{self, StartError, Started};
-use crate::node::ballast;
 use crate::node::snapshot::{STATE_FILE, STATE_FILE_NEW};
-use crate::platform::real;
+use crate::node::{Fatal, ballast};
+use crate::platform::{Platform, real};
 use crate::{server, wal_dir};
+use arguments::Arguments;
 
+mod arguments;
 mod save;
 
 /// What `mettled snapshot` answers to anything else.
 const USAGE: &str = "\
-mettled snapshot save FILE --data-dir DIR [--wal-dir DIR]
+mettled snapshot save FILE --data-dir DIR [--wal-dir DIR] [--salvage]
 mettled snapshot status FILE
 mettled snapshot restore FILE [--skip-hash-check] [--drop-auth] [--bump-revision N --mark-compacted] [the flags that \
 the member will be started with]
 
 Save takes what a member holds that does not run; `mettled export FILE --format etcd --data-dir DIR` does the same. \
 One that runs is asked with `etcdctl snapshot save`.
+With --salvage, save writes what is intact in a damaged directory and lists what it left out. The log and the state are
+not modified.
 
 FILE is as `etcdctl snapshot save` stores it, of this server or of etcd 3.4 to 3.6. Restore it for each member of
 the new cluster, each time with the member's own --name and --data-dir, and start the members with the same flags.
@@ -41,6 +46,9 @@ restore all members with a new --initial-cluster-token.";
 
 /// etcd's folder in its data directory.
 pub(crate) const MEMBER: &str = "member";
+
+/// Exists in the data directory while a takeover from etcd is incomplete.
+pub(crate) const TAKEOVER_MARKER: &str = "takeover.incomplete";
 
 /// Chunks between file and state.
 const CHUNKS_AHEAD: usize = 4;
@@ -61,64 +69,64 @@ impl Source for Disk {
 /// # Errors
 /// A sentence for a person.
 pub fn run(
-    mut words: Vec<String>,
+    words: Vec<String>,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<String, String> {
-    if let [word, file, flags @ ..] = &words[..]
-        && word == "save"
-        && !file.starts_with('-')
-    {
-        return save::save(file, &read(flags, environment)?);
-    }
-    let bump = bump(&mut words)?;
-    let mut has = |flag: &str| {
-        let before = words.len();
-        words.retain(|word| word != flag);
-        words.len() < before
-    };
-    if has("--mark-compacted") != bump.is_some() {
-        return Err("--bump-revision and --mark-compacted go together".to_owned());
-    }
-    let mut waived = Waived { hash: has("--skip-hash-check"), auth: has("--drop-auth") };
-    match &words[..] {
-        [word, path] if word == "status" => {
-            waived.auth = true;
+    let arguments = Arguments::parse(words)?;
+    let Arguments { positional, flags, salvage, bump_revision, .. } = &arguments;
+    let [command, path] = &positional[..] else { return Err(USAGE.to_owned()) };
+    let waived = Waived { hash: arguments.skip_hash_check, auth: arguments.drop_auth };
+    let has_restore_flags = waived.hash || waived.auth || *bump_revision > 0;
+    match command.as_str() {
+        "save" if !has_restore_flags => save::save(path, &read(flags, environment)?, *salvage),
+        "status" if flags.is_empty() && !salvage => {
             let Summary { revision, compact_revision, changes, leases } =
-                open(path, waived)?.summary();
+                open(path, Waived { auth: true, ..waived })?.summary();
             Ok(format!(
                 "revision {revision}, compacted at {compact_revision}, {changes} changes, {leases} leases"
             ))
         }
-        [word, path, flags @ ..] if word == "restore" && !path.starts_with('-') => {
+        "restore" if !salvage => {
             let mut reader = open(path, waived)?;
-            if let Some(revisions) = bump {
-                reader.bump(revisions);
+            if *bump_revision > 0 {
+                reader.bump(*bump_revision);
             }
             let flags = read(flags, environment)?;
-            if is_of_etcd(&flags.data_dir()) {
-                return Err(format!("{}: holds the data of an etcd", flags.data_dir().display()));
+            let data_dir = flags.data_dir();
+            if has_entries(&data_dir.join(MEMBER)) || data_dir.join(TAKEOVER_MARKER).exists() {
+                let shown = data_dir.display();
+                return Err(format!(
+                    "{shown}: holds the data of an etcd: restore into an empty directory"
+                ));
             }
-            let said = begin_with(reader, &flags).map_err(|error| format!("{path}: {error}"))?;
+            let said = restore(reader, &flags).map_err(|error| format!("{path}: {error}"))?;
             Ok(format!("{said}\n{SAME_IDS}"))
         }
         _ => Err(USAGE.to_owned()),
     }
 }
 
-/// Whether a directory holds the data of an etcd, and none of this server.
+/// Whether a directory holds the data of an etcd, and no log of this server.
 pub fn is_of_etcd(data_dir: &Path) -> bool {
     data_dir.join(MEMBER).is_dir() && !has_log(data_dir)
 }
 
-/// The folder of the log alone says nothing: it may be a disk of its own, or a link that `--wal-dir` made.
+/// The log's directory alone says nothing: it may be a mount point, or a link that `--wal-dir` made.
 fn has_log(data_dir: &Path) -> bool {
-    let Ok(mut files) = data_dir.join(crate::wal::DIR).read_dir() else { return false };
-    files.any(|file| file.is_ok_and(|file| is_segment(&file.path())))
+    has_segments(&data_dir.join(crate::wal::DIR))
 }
 
-/// Whether a file is a segment of a log, by its name: etcd's are called as those of this server.
-pub(crate) fn is_segment(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "wal")
+/// Whether a directory holds segments of this server's log. etcd's segments have the same extension, but longer names.
+pub(crate) fn has_segments(directory: &Path) -> bool {
+    let Ok(files) = directory.read_dir() else { return false };
+    let is_number = |stem: &str| stem.len() == 16 && u64::from_str_radix(stem, 16).is_ok();
+    let mut names = files.flatten().filter_map(|file| file.file_name().into_string().ok());
+    names.any(|name| name.strip_suffix(".wal").is_some_and(is_number))
+}
+
+/// Whether a path is a directory that is not known to be empty.
+pub(crate) fn has_entries(path: &Path) -> bool {
+    path.is_dir() && path.read_dir().ok().is_none_or(|mut files| files.next().is_some())
 }
 
 /// Whether a restore into a directory was interrupted: there is a part of a state, and no member has run.
@@ -157,13 +165,6 @@ fn take(words: &mut Vec<String>, flag: &str) -> Option<String> {
     })
 }
 
-/// Takes `--bump-revision N` out of the words.
-fn bump(words: &mut Vec<String>) -> Result<Option<i64>, String> {
-    let Some(count) = take(words, "--bump-revision") else { return Ok(None) };
-    let revisions = count.parse().ok().filter(|revisions| *revisions > 0);
-    revisions.map(Some).ok_or(format!("--bump-revision {count:?}: expected a number of revisions"))
-}
-
 /// Reads the flags of a member.
 fn read(
     flags: &[String],
@@ -188,34 +189,61 @@ fn open(path: &str, waived: Waived) -> Result<Reader<Disk>, String> {
     Reader::open(Disk(file), bytes, waived).map_err(|error| say(&error))
 }
 
-/// Begins the member of these flags with what a file holds.
-pub(crate) fn begin_with(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String> {
+/// Creates the member of these flags from a snapshot.
+fn restore(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String> {
     flags.refuse_discovery()?;
     let config = flags.config().map_err(|error| error.to_string())?;
     let identity = config.identity().map_err(|error| error.to_string())?;
-    let directory = flags.data_dir();
-    let _log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref())?;
-    let platform = real::platform(&directory).map_err(|error| error.to_string())?;
-    let runtime = runtime()?;
-    let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
-    let summary = reader.summary();
-    let read =
-        move || reader.chunks(identity.cluster_id, |chunk| sender.blocking_send(chunk).is_ok());
-    let restored = runtime.block_on(async {
-        let read = tokio::task::spawn_blocking(read);
-        let restored = server::restore(&config, &platform, chunks).await;
-        (read.await.expect("nobody panics on a file"), restored)
-    });
-    match restored {
-        // Of two errors the file's is the cause, unless nobody took what it holds.
-        (Err(error), _) if !matches!(error, ReadError::Refused(_)) => Err(error.to_string()),
-        (_, Err(error)) => Err(error.to_string()),
-        (Err(error), Ok(())) => Err(error.to_string()),
-        (Ok(()), Ok(())) => Ok(format!(
-            "member {} has the store of revision {} in {}: start it with the same flags",
-            config.name,
-            summary.revision,
-            directory.display()
-        )),
+    let (target, revision) = (Target::lock(flags)?, reader.summary().revision);
+    target.import(reader, identity.cluster_id, |chunks| {
+        server::restore(&config, &target.platform, chunks)
+    })?;
+    Ok(format!(
+        "member {} has the store of revision {revision} in {}: start it with the same flags",
+        config.name,
+        flags.data_dir().display()
+    ))
+}
+
+/// A locked data directory in which a member is being created.
+pub(crate) struct Target {
+    pub(crate) runtime: Runtime,
+    pub(crate) platform: Platform,
+    _log_lock: Option<File>,
+}
+
+impl Target {
+    /// Creates the directories of these flags if necessary, and locks them.
+    pub(crate) fn lock(flags: &flags::Flags) -> Result<Target, String> {
+        let directory = flags.data_dir();
+        let log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref())?;
+        let platform = real::platform(&directory).map_err(|error| error.to_string())?;
+        let runtime = runtime()?;
+        let locked = runtime.block_on(platform.disk.lock());
+        locked.map_err(|error| format!("lock the data directory: {error}"))?;
+        Ok(Target { runtime, platform, _log_lock: log_lock })
+    }
+
+    /// Feeds the contents of a file to `write`, as the chunks of a snapshot for a cluster.
+    pub(crate) fn import<T, F: Future<Output = Result<T, Fatal>>>(
+        &self,
+        reader: Reader<Disk>,
+        cluster_id: u64,
+        write: impl FnOnce(mpsc::Receiver<Bytes>) -> F,
+    ) -> Result<T, String> {
+        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let read = move || reader.chunks(cluster_id, |chunk| sender.blocking_send(chunk).is_ok());
+        let imported = self.runtime.block_on(async {
+            let read = tokio::task::spawn_blocking(read);
+            let written = write(chunks).await;
+            (read.await.expect("reading a file does not panic"), written)
+        });
+        match imported {
+            // Of two errors the file's is the cause, unless the writer stopped taking chunks.
+            (Err(error), _) if !matches!(error, ReadError::Refused(_)) => Err(error.to_string()),
+            (_, Err(error)) => Err(error.to_string()),
+            (Err(error), Ok(_)) => Err(error.to_string()),
+            (Ok(()), Ok(value)) => Ok(value),
+        }
     }
 }

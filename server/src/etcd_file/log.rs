@@ -1,4 +1,4 @@
-//! Reads etcd's log, as far as it says whether the state beside it holds everything.
+//! Decodes the records of etcd's log, and the requests in its entries.
 //!
 //! A segment is a row of frames: a length, whose highest byte says how many bytes of padding follow, and a record.
 //! Zeros follow the last frame.
@@ -6,33 +6,38 @@
 //! # Source
 //! etcd 3.4 and 3.5, `wal/decoder.go`, `walpb/record.proto`, `raft/raftpb/raft.proto`.
 
+use mettle_api::etcdserverpb as pb;
 use prost::Message as _;
 
 use crate::bolt::ReadError;
 
 /// Of a record that holds an entry.
-const ENTRY: i64 = 2;
+pub(super) const ENTRY: i64 = 2;
 /// Of an entry that changes members.
 const CONF_CHANGE: [i32; 2] = [1, 2];
 /// The bits of a frame's head that are its length.
 const LENGTH: u64 = (1 << 56) - 1;
+/// etcd logs a grant with a longer TTL, and then rejects it.
+const TTL_MAX: i64 = 9_000_000_000;
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Record {
+pub(super) struct Record {
     #[prost(int64, tag = "1")]
-    kind: i64,
+    pub(super) kind: i64,
+    #[prost(uint32, tag = "2")]
+    pub(super) crc: u32,
     #[prost(bytes = "bytes", tag = "3")]
-    data: bytes::Bytes,
+    pub(super) data: bytes::Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Entry {
+pub(super) struct Entry {
     #[prost(int32, tag = "1")]
-    kind: i32,
+    pub(super) kind: i32,
     #[prost(uint64, tag = "3")]
-    index: u64,
+    pub(super) index: u64,
     #[prost(bytes = "bytes", tag = "4")]
-    data: bytes::Bytes,
+    pub(super) data: bytes::Bytes,
 }
 
 /// What an entry asks for (`etcdserverpb.InternalRaftRequest`), as far as it changes keys, leases or alarms.
@@ -62,6 +67,8 @@ struct Request {
 /// `LeaseGrantRequest`
 #[derive(Clone, PartialEq, prost::Message)]
 struct Grant {
+    #[prost(int64, tag = "1")]
+    ttl: i64,
     #[prost(int64, tag = "2")]
     id: i64,
 }
@@ -71,6 +78,53 @@ struct Grant {
 struct Revocation {
     #[prost(int64, tag = "1")]
     id: i64,
+}
+
+/// A logged request that can change keys or leases.
+#[derive(Debug)]
+pub enum Pending {
+    /// A put.
+    Put(pb::PutRequest),
+    /// A deletion.
+    DeleteRange(pb::DeleteRangeRequest),
+    /// A transaction.
+    Txn(pb::TxnRequest),
+    /// A lease grant.
+    LeaseGrant {
+        /// The lease.
+        id: i64,
+        /// In seconds.
+        ttl: i64,
+    },
+    /// A lease revocation.
+    LeaseRevoke {
+        /// The lease.
+        id: i64,
+    },
+}
+
+impl Pending {
+    /// Decodes the data of a normal entry. Returns `None` for any other request: a lost compaction can be repeated,
+    /// and alarms and v2 keys are not taken over.
+    pub(super) fn decode(entry: &[u8]) -> Result<Option<Pending>, ReadError> {
+        // A bare v2 request has other field types.
+        let request = Request::decode(entry).ok().filter(|request| request.v2.is_none());
+        let Some(request) = request else { return Ok(None) };
+        Ok(if let Some(put) = request.put {
+            Some(Pending::Put(pb::PutRequest::decode(put).map_err(damaged)?))
+        } else if let Some(delete) = request.delete_range {
+            Some(Pending::DeleteRange(pb::DeleteRangeRequest::decode(delete).map_err(damaged)?))
+        } else if let Some(txn) = request.txn {
+            Some(Pending::Txn(pb::TxnRequest::decode(txn).map_err(damaged)?))
+        } else if let Some(grant) = request.lease_grant {
+            let Grant { id, ttl } = Grant::decode(grant).map_err(damaged)?;
+            (ttl <= TTL_MAX).then_some(Pending::LeaseGrant { id, ttl })
+        } else if let Some(revocation) = request.lease_revoke {
+            Some(Pending::LeaseRevoke { id: Revocation::decode(revocation).map_err(damaged)?.id })
+        } else {
+            None
+        })
+    }
 }
 
 impl Request {
@@ -99,34 +153,37 @@ pub fn last_request(
     segment: &[u8],
     has_lease: &dyn Fn(i64) -> bool,
 ) -> Result<Option<u64>, ReadError> {
-    let (mut rest, mut last) = (segment, None);
-    while let Some((head, after)) = rest.split_first_chunk::<8>() {
-        let head = u64::from_le_bytes(*head);
-        if head == 0 {
-            break;
-        }
-        let padding = if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
-        let (length, padding) = ((head & LENGTH) as usize, padding as usize);
-        let Some((frame, after)) =
-            length.checked_add(padding).and_then(|bytes| after.split_at_checked(bytes))
-        else {
-            // The write of the last frame was cut short, and nobody was told of it.
-            break;
-        };
-        let record = Record::decode(&frame[..length]).map_err(damaged)?;
+    let mut last = None;
+    for record in records(segment) {
+        let record = record?;
         if record.kind == ENTRY {
             let entry = Entry::decode(record.data).map_err(damaged)?;
             if !CONF_CHANGE.contains(&entry.kind) && Request::is_noted(&entry.data, has_lease) {
                 last = Some(entry.index);
             }
         }
-        rest = after;
     }
     Ok(last)
 }
 
-fn damaged(error: prost::DecodeError) -> ReadError {
-    ReadError::Refused(format!("the log of that etcd cannot be read: {error}"))
+/// The records of a segment. An incomplete last frame was never acknowledged, and ends the segment.
+pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Result<Record, ReadError>> {
+    std::iter::from_fn(move || {
+        let (head, after) = rest.split_first_chunk::<8>()?;
+        let head = u64::from_le_bytes(*head);
+        if head == 0 {
+            return None;
+        }
+        let padding = if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
+        let (length, padding) = ((head & LENGTH) as usize, padding as usize);
+        let (frame, after) = after.split_at_checked(length.checked_add(padding)?)?;
+        rest = after;
+        Some(Record::decode(&frame[..length]).map_err(damaged))
+    })
+}
+
+pub(super) fn damaged(error: prost::DecodeError) -> ReadError {
+    ReadError::Refused(format!("has a log that cannot be read: {error}"))
 }
 
 #[cfg(test)]
@@ -145,12 +202,12 @@ mod tests {
 
     fn entry(kind: i32, index: u64, data: &'static [u8]) -> Vec<u8> {
         let entry = Entry { kind, index, data: data.into() };
-        frame(&Record { kind: ENTRY, data: entry.encode_to_vec().into() })
+        frame(&Record { kind: ENTRY, crc: 0, data: entry.encode_to_vec().into() })
     }
 
     #[test]
     fn the_last_request_is_found_between_other_records() {
-        let crc = frame(&Record { kind: 4, data: bytes::Bytes::new() });
+        let crc = frame(&Record { kind: 4, crc: 0, data: bytes::Bytes::new() });
         // Of the v2 API: its field 5 is a truth value, where the others have a message.
         let published = entry(0, 3, b"\x12\x03PUT\x28\x00");
         let mut log = [crc, entry(1, 1, b"member"), entry(0, 2, b""), published].concat();

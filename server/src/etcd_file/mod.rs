@@ -8,11 +8,13 @@
 //! # Source
 //! etcd 3.4 and 3.5, `mvcc/kvstore.go`, `lease/lessor.go`, `server/storage/schema/bucket.go`.
 
+mod history;
 mod log;
 mod read;
 mod write;
 
-pub use log::last_request;
+pub use history::{History, LastState, Member};
+pub use log::{Pending, last_request};
 pub use read::{FileError, Reader, Summary, Waived};
 pub use write::Writer;
 
@@ -24,11 +26,13 @@ const KEY: &str = "key";
 const LEASE: &str = "lease";
 /// What stands once.
 const META: &str = "meta";
+/// The members, as JSON.
+const MEMBERS: &str = "members";
 /// Whether clients are asked who they are.
 const AUTH: &str = "auth";
 /// Buckets that etcd expects, though nothing is in them.
 const EMPTY: [&str; 7] =
-    ["alarm", AUTH, "authRoles", "authUsers", "cluster", "members", "members_removed"];
+    ["alarm", AUTH, "authRoles", "authUsers", "cluster", MEMBERS, "members_removed"];
 
 /// A lease (`leasepb.Lease`).
 #[derive(Clone, PartialEq, prost::Message)]

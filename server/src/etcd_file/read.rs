@@ -7,7 +7,8 @@ use mettle_api::mvccpb;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
-use super::{AUTH, KEY, LEASE, LeaseRecord, META};
+use super::history::{Member, stored_member};
+use super::{AUTH, KEY, LEASE, LeaseRecord, MEMBERS, META};
 use crate::bolt::{File, ReadError, Source};
 use crate::command::KeyValue;
 use crate::mvcc::{AppliedMark, Build, Lease, Revision, Standing};
@@ -126,6 +127,18 @@ impl<S: Source> Reader<S> {
     /// How far etcd's log was applied to the file.
     pub fn consistent_index(&self) -> u64 {
         self.consistent_index
+    }
+
+    /// The bucket `members`, by id. It may list members of an earlier cluster.
+    pub fn members(&self) -> Result<BTreeMap<u64, Member>, ReadError> {
+        let mut members = BTreeMap::new();
+        self.file.items(MEMBERS, &mut |_, value| {
+            if let Some((id, member)) = stored_member(value) {
+                members.insert(id, member);
+            }
+            Ok(())
+        })?;
+        Ok(members)
     }
 
     /// Lets the store begin so many revisions later, with no history before: clients that were told more than the

@@ -1,5 +1,6 @@
 //! Writes a store as etcd's file, piece by piece, while the store goes on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -25,7 +26,8 @@ pub struct Writer {
     /// The store that `whole` is of: it stays open.
     _store: Arc<Store>,
     whole: Whole,
-    walk: Walk,
+    cursor: Cursor,
+    omitted: BTreeMap<Bytes, Revision>,
     /// The tree of all changes; nothing once it is written.
     tree: Option<Tree>,
     /// What comes next.
@@ -34,9 +36,25 @@ pub struct Writer {
     left: u64,
 }
 
+/// The position of one pass over the store's changes.
+#[derive(Default)]
+struct Cursor {
+    walk: Walk,
+    /// The revision of the last change that was returned.
+    newest: i64,
+}
+
 impl Writer {
     /// Reads the store once, for the sizes alone.
     pub fn begin(store: Arc<Store>) -> Result<Writer, StoreError> {
+        Writer::omitting(store, BTreeMap::new())
+    }
+
+    /// Like [`Writer::begin`], but leaves out the changes of each key in `omitted` up to the given revision.
+    pub fn omitting(
+        store: Arc<Store>,
+        omitted: BTreeMap<Bytes, Revision>,
+    ) -> Result<Writer, StoreError> {
         let whole = store.whole()?;
         let mut buckets: Vec<Bucket> =
             EMPTY.iter().map(|name| Bucket::small(name, &[]).expect("it is empty")).collect();
@@ -61,9 +79,9 @@ impl Writer {
             behind_head.extend(tree.finish());
         }
 
-        let (mut measure, mut walk, mut is_empty) = (Measure::default(), Walk::default(), true);
+        let (mut measure, mut cursor, mut is_empty) = (Measure::default(), Cursor::default(), true);
         loop {
-            let changes = changes(&whole, &mut walk)?;
+            let changes = cursor.next_changes(&whole, &omitted)?;
             if changes.is_empty() {
                 break;
             }
@@ -85,7 +103,16 @@ impl Writer {
         ready.extend(behind_head);
         let left = page * crate::bolt::PAGE_BYTES as u64;
         let hash = Some(Sha256::new());
-        Ok(Writer { _store: store, whole, walk: Walk::default(), tree, ready, hash, left })
+        Ok(Writer {
+            _store: store,
+            whole,
+            cursor: Cursor::default(),
+            omitted,
+            tree,
+            ready,
+            hash,
+            left,
+        })
     }
 
     /// The next piece, and how many bytes of the file come behind it; nothing after the last, which is the checksum of
@@ -111,7 +138,7 @@ impl Writer {
 
     /// Reads the store another time, now for its records.
     fn read_on(&mut self) -> Result<(), StoreError> {
-        let changes = changes(&self.whole, &mut self.walk)?;
+        let changes = self.cursor.next_changes(&self.whole, &self.omitted)?;
         if changes.is_empty() {
             self.ready.extend(self.tree.take().map(Tree::finish).unwrap_or_default());
             return Ok(());
@@ -143,12 +170,36 @@ fn lease(id: i64, lease: Lease) -> (Vec<u8>, Vec<u8>) {
     (id.to_be_bytes().to_vec(), record.encode_to_vec())
 }
 
-fn changes(whole: &Whole, walk: &mut Walk) -> Result<Vec<(Revision, KeyValue)>, StoreError> {
-    let mut changes = whole.changes(walk, READ_BYTES)?;
-    if planted!("M48") {
-        changes.retain(|(_, kv)| kv.version > 0);
+impl Cursor {
+    /// Empty at the end.
+    fn next_changes(
+        &mut self,
+        whole: &Whole,
+        omitted: &BTreeMap<Bytes, Revision>,
+    ) -> Result<Vec<(Revision, KeyValue)>, StoreError> {
+        loop {
+            let mut changes = whole.changes(&mut self.walk, READ_BYTES)?;
+            if changes.is_empty() {
+                // A reader derives the store's revision from the last item. If salvage has dropped that change, an
+                // item without a key keeps the revision, as after etcdutl's --bump-revision.
+                let Standing { revision, compact_revision, .. } = whole.standing();
+                if revision > self.newest.max(compact_revision).max(1) {
+                    self.newest = revision;
+                    changes.push((Revision { main: revision, sub: 0 }, KeyValue::default()));
+                }
+                return Ok(changes);
+            }
+            changes
+                .retain(|(revision, kv)| omitted.get(&kv.key).is_none_or(|last| revision > last));
+            if planted!("M48") {
+                changes.retain(|(_, kv)| kv.version > 0);
+            }
+            if let Some((revision, _)) = changes.last() {
+                self.newest = revision.main;
+                return Ok(changes);
+            }
+        }
     }
-    Ok(changes)
 }
 
 /// A change as an item. Of a deletion etcd keeps the key alone.

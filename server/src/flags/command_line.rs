@@ -146,6 +146,13 @@ fn of_words(
     Ok(Started { flags, warnings })
 }
 
+/// Whether an argument is a flag whose value is the next argument.
+#[cfg(not(madsim))]
+pub(crate) fn takes_value(arg: &str) -> bool {
+    let Some((name, None)) = taken_apart(arg) else { return false };
+    !left_out(&name).map_or_else(|| is_switch(&Flags::command(), &name), |flag| flag.is_switch)
+}
+
 /// The flag's name, without dashes, and what follows `=`. `None` for what is no long flag.
 fn taken_apart(arg: &str) -> Option<(String, Option<String>)> {
     let long = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-'))?;

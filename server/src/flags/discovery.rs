@@ -152,7 +152,7 @@ impl Flags {
 
     /// Refuses discovery for a member that begins with data from outside: each founder would go on alone.
     pub(crate) fn refuse_discovery(&self) -> Result<(), String> {
-        let why = "discovery does not find the members for data that come from an etcd or a snapshot: name them \
+        let why = "discovery does not find the members for data that come from a snapshot: name them \
                    in --initial-cluster";
         let discovery = self.discovery().map_err(|error| error.to_string())?;
         discovery.map_or(Ok(()), |_| Err(why.to_owned()))

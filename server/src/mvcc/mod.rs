@@ -56,6 +56,7 @@ mod range;
 mod readable;
 pub(crate) mod record;
 mod records;
+pub(crate) mod salvage;
 mod scrub;
 mod snapshot;
 mod storage;

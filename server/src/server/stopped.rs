@@ -6,7 +6,6 @@
 use std::io;
 
 use super::opened::Opened;
-use super::repair::{LOG_LOST, STATE_DIFFERS, STATE_LOST, is_there};
 use super::roster::Known;
 use crate::apply::apply_batch;
 use crate::command::Command;
@@ -16,6 +15,10 @@ use crate::mvcc::{Store, StoreError};
 use crate::node::Fatal;
 use crate::platform::{Platform, blocking};
 use crate::wal;
+
+/// The files with which a member records that it needs a repair.
+const REPAIR_MARKERS: [&str; 5] =
+    ["log.lost", "log.unread", "state.lost", "state.differs", "history.differs"];
 
 /// What a member holds that does not run.
 #[derive(Debug)]
@@ -37,12 +40,9 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     if wal::owner(&**disk).await.map_err(Fatal::io("read the head of the log"))?.is_none() {
         return Err(refused("its log is missing, or the log's head is damaged"));
     }
-    for word in [LOG_LOST, STATE_LOST, STATE_DIFFERS] {
-        if is_there(disk, word).await? {
-            return Err(refused(
-                "it has found its log or state damaged, and mends that at its next start: take another member",
-            ));
-        }
+    let names = disk.list("").await.map_err(Fatal::io("list the data directory"))?;
+    if let Some(marker) = names.iter().find(|name| REPAIR_MARKERS.contains(&name.as_str())) {
+        return Err(refused(&format!("it is waiting for a repair ({marker}): use another member")));
     }
     // Addresses of other flags may be those of another member.
     let mut config = Config { initial_cluster: Vec::new(), joins: true, ..config.clone() };
@@ -78,12 +78,14 @@ fn catch_up(store: Store, stored: Stored, own: NodeId) -> Result<Stopped, StoreE
     Ok(Stopped { store, writes_left })
 }
 
-fn is_write(entry: &Entry) -> bool {
+/// Whether an entry is a client's write.
+pub(super) fn is_write(entry: &Entry) -> bool {
     let Payload::Command(command) = &entry.payload else { return false };
     Command::decode(command).is_ok_and(|command| command.body.is_write())
 }
 
-#[cfg(all(test, not(madsim)))]
+#[cfg(not(madsim))]
+#[cfg(test)]
 mod tests {
     use super::super::opened::open_log;
     use super::*;

@@ -7,51 +7,128 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
+use tokio::runtime::Runtime;
+
 use super::runtime;
 use crate::etcd_file::Writer;
 use crate::flags::Flags;
 use crate::node::snapshot::STATE_FILE;
-use crate::platform::real;
-use crate::server::{self, Stopped};
+use crate::platform::{Platform, real};
+use crate::server::{self, Salvaged, Stopped};
 use crate::{format1, wal, wal_dir};
 
-/// Writes what the member of these flags holds into a file; says how far the file goes.
+/// Most warnings, and most keys, that a salvage lists.
+const LINES_MAX: usize = 100;
+/// Most bytes of a key that are shown.
+const KEY_BYTES_MAX: usize = 256;
+
+/// Writes the data of the member of these flags to a file, and describes the result.
 ///
 /// # Errors
-/// A sentence for a person.
-pub(super) fn save(file: &str, flags: &Flags) -> Result<String, String> {
+/// A message for the operator.
+pub(super) fn save(file: &str, flags: &Flags, is_salvage: bool) -> Result<String, String> {
     let directory = flags.data_dir();
     let told = |why: &dyn Display| format!("{}: {why}", directory.display());
     // Nothing is made in a directory that was named by mistake.
-    if fs::symlink_metadata(directory.join(wal::DIR)).is_err() {
+    let exists = |name: &str| fs::symlink_metadata(directory.join(name)).is_ok();
+    if !exists(wal::DIR) && !exists(STATE_FILE) {
         return Err(told(&"holds no member of this server"));
     }
     let user = rustix::process::geteuid().as_raw();
     check_user(&directory, user).map_err(|why| told(&why))?;
+    if is_salvage {
+        return salvage(file, flags);
+    }
+    let hint = |why: String| format!("{why}; --salvage saves what is intact");
+    if !exists(wal::DIR) {
+        return Err(hint(told(&"its log is missing")));
+    }
     let config = flags.config().map_err(|error| error.to_string())?;
     format1::convert(flags)?;
-    let platform = real::platform(&directory).map_err(|error| error.to_string())?;
+    let (runtime, platform) = lock(&directory)?;
+    let _log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref()).map_err(hint)?;
+    let opened = runtime.block_on(server::open_stopped(&config, &platform));
+    let Stopped { store, writes_left } = opened.map_err(|error| hint(told(&error)))?;
+    let revision = store.revision();
+    let writer = Writer::begin(Arc::new(store)).map_err(|error| hint(told(&error)))?;
+    write(writer, file).map_err(|error| format!("{file}: {error}"))?;
+    Ok(saved(file, revision, writes_left))
+}
+
+/// Writes what is intact, and lists what was left out.
+fn salvage(file: &str, flags: &Flags) -> Result<String, String> {
+    let directory = flags.data_dir();
+    let told = |why: &dyn Display| format!("{}: {why}", directory.display());
+    let config = flags.config().map_err(|error| error.to_string())?;
+    let (runtime, platform) = lock(&directory)?;
+    // A log directory that is gone is reported as a missing log.
+    let log_dir = flags.wal_dir.as_deref().filter(|path| path.is_dir());
+    let _log_lock = log_dir.map(|path| wal_dir::place(&directory, Some(path))).transpose()?;
+    let salvaged = runtime.block_on(server::salvage(&config, &platform));
+    let salvaged = salvaged.map_err(|error| told(&error))?;
+    let losses = losses(&salvaged);
+    let Salvaged { store, damaged, writes_left, .. } = salvaged;
+    let revision = store.revision();
+    let writer = Writer::omitting(Arc::new(store), damaged).map_err(|error| told(&error))?;
+    write(writer, file).map_err(|error| format!("{file}: {error}"))?;
+    Ok(format!("{}\n{losses}", saved(file, revision, writes_left)))
+}
+
+fn lock(directory: &Path) -> Result<(Runtime, Platform), String> {
+    let platform = real::platform(directory).map_err(|error| error.to_string())?;
     let runtime = runtime()?;
+    let shown = directory.display();
     runtime.block_on(platform.disk.lock()).map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => {
-            told(&"the member runs: stop it first, or ask it with `etcdctl snapshot save`")
+            format!(
+                "{shown}: the member runs: stop it first, or ask it with `etcdctl snapshot save`"
+            )
         }
-        _ => told(&error),
+        _ => format!("{shown}: {error}"),
     })?;
-    let _log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref())?;
-    let opened = runtime.block_on(server::open_stopped(&config, &platform));
-    let Stopped { store, writes_left } = opened.map_err(|error| told(&error))?;
-    let revision = store.revision();
-    let writer = Writer::begin(Arc::new(store)).map_err(|error| told(&error))?;
-    write(writer, file).map_err(|error| format!("{file}: {error}"))?;
+    Ok((runtime, platform))
+}
+
+fn saved(file: &str, revision: i64, writes_left: usize) -> String {
     let saved = format!("{file} has the store of revision {revision}");
     if writes_left == 0 {
-        return Ok(saved);
+        return saved;
     }
-    Ok(format!(
-        "{saved}, but not the last {writes_left} writes of the log: this member does not know whether the cluster has \
-         taken them. Save the other members too, and keep the file of the highest revision"
-    ))
+    format!(
+        "{saved}, but not the last {writes_left} writes of the log, which the cluster may have committed. Save the \
+         other members too, and keep the file of the highest revision"
+    )
+}
+
+/// One line for each warning and each damaged key. Keys that lost their current value come first.
+fn losses(salvaged: &Salvaged) -> String {
+    let Salvaged { damaged, lost_keys, warnings, .. } = salvaged;
+    let mut lines: Vec<String> = warnings.iter().take(LINES_MAX).cloned().collect();
+    if warnings.len() > LINES_MAX {
+        lines.push(format!("and {} more warnings", warnings.len() - LINES_MAX));
+    }
+    let mut keys: Vec<_> = damaged.iter().collect();
+    keys.sort_by_key(|(key, _)| !lost_keys.contains(*key));
+    for (key, revision) in keys.into_iter().take(LINES_MAX) {
+        let shown = key[..key.len().min(KEY_BYTES_MAX)].escape_ascii();
+        let cut = if key.len() > KEY_BYTES_MAX { "…" } else { "" };
+        let effect = if lost_keys.contains(key) {
+            "its current value is lost, and the key is left out"
+        } else {
+            "its current value is not affected; its history up to that revision is left out"
+        };
+        lines.push(format!(
+            "key \"{shown}{cut}\" is damaged at revision {}: {effect}",
+            revision.main
+        ));
+    }
+    if damaged.len() > LINES_MAX {
+        let (more, lost) = (damaged.len() - LINES_MAX, lost_keys.len().saturating_sub(LINES_MAX));
+        lines.push(format!(
+            "and {more} more damaged keys, of which {lost} lost their current value"
+        ));
+    }
+    if lines.is_empty() { "no damage was found".to_owned() } else { lines.join("\n") }
 }
 
 /// Log and state are opened as at a start, which writes to them. Files that another user makes would be lost to the

@@ -53,6 +53,7 @@ mod layout;
 mod log;
 mod record;
 mod recover;
+pub(crate) mod salvage;
 mod scan;
 mod segment;
 #[cfg(test)]

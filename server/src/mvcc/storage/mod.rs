@@ -31,6 +31,7 @@ pub use guard::panics_are_caught;
 pub(crate) use parts::{Copied, Damaged, Parts};
 use redb::Redb;
 use segments::Segments;
+pub(crate) use segments::{Found, Remains};
 
 /// Every backend writes something here first.
 const BEGIN_BYTES: u64 = 8 << 10;

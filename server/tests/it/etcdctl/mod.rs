@@ -25,6 +25,7 @@ mod operator;
 mod pressure;
 mod protocols;
 mod quota;
+mod salvage;
 mod script;
 mod services;
 mod side_by_side;

@@ -17,6 +17,7 @@ mod blob;
 mod list;
 mod manifest;
 mod places;
+mod salvage;
 mod segment;
 mod space;
 mod state;
@@ -36,6 +37,7 @@ use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
 use manifest::Mark;
+pub(crate) use salvage::{Found, Remains};
 use state::State;
 
 /// See the head of the file.

@@ -37,6 +37,11 @@ impl Label {
         Extent::covering(self.begin, self.outlines.end())
     }
 
+    /// The outlines, which follow the last record.
+    pub(super) fn outlines(&self) -> Blob {
+        self.outlines
+    }
+
     /// Bytes of all records, removed ones too.
     pub(super) fn record_bytes(&self) -> u64 {
         self.outlines.begin - self.begin

@@ -55,7 +55,7 @@ impl Alive {
         Alive { count, bytes, removed_bytes: 0, removed: None }
     }
 
-    fn has(&self, number: usize) -> bool {
+    pub(super) fn has(&self, number: usize) -> bool {
         let byte = self.removed.as_ref().and_then(|removed| removed.get(number / 8));
         byte.is_none_or(|byte| byte & 1 << (number % 8) == 0)
     }

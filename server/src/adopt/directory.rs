@@ -1,0 +1,150 @@
+//! The files that record a takeover, and the decision whether one is due.
+//!
+//! A takeover creates a marker file, writes this server's files, renames `member/`, puts a regular file in its place,
+//! and removes the marker. The rename is the commit point: an attempt that was interrupted before it starts over.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use crate::flags::Flags;
+use crate::node::members_file;
+use crate::node::snapshot::STATE_FILE;
+use crate::snapshot_command::{MEMBER, TAKEOVER_MARKER, has_entries, has_segments};
+use crate::wal;
+
+/// The name of etcd's directory after a takeover.
+pub(super) const TAKEN: &str = "member.etcd";
+
+/// The content of the file that takes the place of etcd's directory.
+const GUARD: &str = "\
+mettled has taken over this data directory. etcd's files are in member.etcd/.
+This file makes etcd fail to start here. Without it, etcd would serve an empty store.
+
+To go back to etcd with the current data, stop mettled, run
+  mettled snapshot save FILE --data-dir DIR
+and restore FILE into a new directory with `etcdutl snapshot restore`.
+
+To go back to the data as of the takeover, without any later write, stop mettled and run in this directory
+  rm member && mv member.etcd member
+";
+
+/// Checks the data directory for etcd's files at start-up, and completes an interrupted takeover that was committed.
+/// Returns whether [`adopt`](super::adopt) has to run.
+///
+/// # Errors
+/// A message for the operator, when starting would ignore data.
+pub fn prepare(flags: &Flags) -> Result<bool, String> {
+    let data_dir = flags.data_dir();
+    let (member, shown) = (data_dir.join(MEMBER), data_dir.display());
+    let was_taken = data_dir.join(TAKEN).is_dir();
+    if data_dir.join(TAKEOVER_MARKER).exists() {
+        if !was_taken && member.is_dir() {
+            return Ok(true);
+        }
+        if !was_taken {
+            return Err(format!(
+                "{shown}: a takeover from etcd was interrupted, and etcd's member/ is gone: put it back, or use a \
+                 new data directory"
+            ));
+        }
+        remove_marker(&data_dir).map_err(|error| format!("{shown}: {error}"))?;
+    }
+    let wal_dir = wal_dir(flags);
+    let has_own_data = has_segments(&wal_dir)
+        || has_segments(&data_dir.join(wal::DIR))
+        || [STATE_FILE, members_file::FILE].iter().any(|name| data_dir.join(name).exists());
+    if !has_own_data && member.is_dir() {
+        return Ok(true);
+    }
+    if has_entries(&member) {
+        return Err(format!(
+            "{shown} holds data of this server and of an etcd (member/), and only one can be served. To keep this \
+             server's data, move member/ out of the directory. To serve etcd's data, rename the directory, create it \
+             again, and move member/ into it; with --wal-dir, also move this server's segments (16 digits and .wal) \
+             out of that directory"
+        ));
+    }
+    if !has_own_data && !etcd_segments(&wal_dir).is_empty() {
+        return Err(format!(
+            "{} holds the log of an etcd, but {shown} has no member/: put member/ back, or move the log away to start \
+             an empty member",
+            wal_dir.display()
+        ));
+    }
+    // A full disk must not keep the member from starting.
+    if was_taken && let Err(error) = guard(&data_dir) {
+        tracing::warn!(%error, "cannot create the file that keeps etcd from starting in the data directory");
+    }
+    Ok(false)
+}
+
+/// Where this server keeps its log.
+pub(super) fn wal_dir(flags: &Flags) -> PathBuf {
+    flags.wal_dir.clone().unwrap_or_else(|| flags.data_dir().join(wal::DIR))
+}
+
+/// etcd's WAL segments in a directory, in order. Their names are `SEQUENCE-INDEX.wal`.
+pub(super) fn etcd_segments(directory: &Path) -> Vec<PathBuf> {
+    let mut paths = with_extension(directory, "wal");
+    paths.retain(|path| path.file_stem().is_some_and(|stem| stem.to_string_lossy().contains('-')));
+    paths
+}
+
+/// The files with an extension, sorted by name. A directory that cannot be listed has none.
+pub(super) fn with_extension(directory: &Path, extension: &str) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory).into_iter().flatten().flatten().map(|file| file.path());
+    let mut paths: Vec<PathBuf> =
+        files.filter(|path| path.extension().is_some_and(|found| found == extension)).collect();
+    paths.sort();
+    paths
+}
+
+/// Creates the marker. The files of an earlier takeover move to `member.etcd.N` first, so that `member.etcd` beside
+/// the marker proves the commit.
+pub(super) fn begin(data_dir: &Path) -> io::Result<()> {
+    let taken = data_dir.join(TAKEN);
+    if taken.exists() {
+        let mut names = (1..=u32::MAX).map(|number| data_dir.join(format!("{TAKEN}.{number}")));
+        let free = names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        fs::rename(&taken, free)?;
+        sync(data_dir)?;
+    }
+    File::create(data_dir.join(TAKEOVER_MARKER))?;
+    sync(data_dir)
+}
+
+/// Ends a takeover whose files are durable.
+pub(super) fn commit(data_dir: &Path) -> io::Result<()> {
+    fs::rename(data_dir.join(MEMBER), data_dir.join(TAKEN))?;
+    guard(data_dir)?;
+    remove_marker(data_dir)
+}
+
+/// Removes the marker durably.
+pub(super) fn remove_marker(data_dir: &Path) -> io::Result<()> {
+    // The rename must be durable before the removal is.
+    sync(data_dir)?;
+    fs::remove_file(data_dir.join(TAKEOVER_MARKER))?;
+    sync(data_dir)
+}
+
+/// Puts a regular file where etcd expects its directory.
+fn guard(data_dir: &Path) -> io::Result<()> {
+    let path = data_dir.join(MEMBER);
+    if path.is_file() {
+        return Ok(());
+    }
+    if path.is_dir() {
+        // Fails unless the directory is empty.
+        fs::remove_dir(&path)?;
+    }
+    let mut file = File::create_new(&path)?;
+    file.write_all(GUARD.as_bytes())?;
+    file.sync_all()?;
+    sync(data_dir)
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}

@@ -1,0 +1,218 @@
+//! Opens a state file that may be damaged, without writing to it.
+//!
+//! An intact file is used through an [`Overlay`]. A damaged one is copied into memory, with an empty *placeholder* for
+//! each damaged record whose outline is intact. Placeholders keep versions and revisions right while the log is
+//! applied, and the caller leaves them out of its output.
+
+mod overlay;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::file::{FORMAT_VERSION, HEAD, Head, WITHOUT_DIGEST};
+use super::record::{self, Outline, Record, Revision, crc_of};
+use super::storage::{self, Batch, Found, Remains, Storage, guarded};
+use super::{Opened, Store, StoreError, Walk};
+use crate::identity::Identity;
+use crate::limits::StoreLimits;
+use crate::platform::StateFile;
+use overlay::Overlay;
+
+/// Bytes of records that are read or copied at a time.
+const STEP_BYTES: usize = 1 << 20;
+
+/// What a salvaged store lacks.
+#[derive(Debug, Default)]
+pub(crate) struct Losses {
+    /// The newest placeholder of each key that has one.
+    pub(crate) placeholders: BTreeMap<Bytes, Revision>,
+    /// Whether leases or changes of unknown keys are missing. Applying the log could then give wrong results.
+    pub(crate) has_gaps: bool,
+    /// Empty if the file is intact.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The identity in the file's head, if that can be read.
+pub(crate) fn owner(file: &Arc<dyn StateFile>, limits: StoreLimits) -> Option<Identity> {
+    let sealed = guarded(|| {
+        if let Ok(remains) = Remains::open(overlay(file)?) {
+            return Ok(remains.meta().get(HEAD).map(|sealed| sealed.to_vec()));
+        }
+        let (storage, _) = storage::open(overlay(file)?, limits)?;
+        let view = storage.view()?;
+        view.meta(HEAD)
+    });
+    let head: Head = record::open(HEAD.as_bytes(), &sealed.ok()??).ok()?;
+    Some(head.identity)
+}
+
+/// An empty store in memory.
+pub(crate) fn empty(identity: Identity, limits: StoreLimits) -> Result<Store, StoreError> {
+    Store::open(Box::new(Overlay::default()), identity, in_segments(limits))
+}
+
+/// A store with the intact contents of a file.
+pub(crate) fn open(
+    file: &Arc<dyn StateFile>,
+    identity: Identity,
+    limits: StoreLimits,
+) -> Result<(Store, Losses), StoreError> {
+    if file.size().map_err(StoreError::Storage)? == 0 {
+        return Err(StoreError::Corrupt("it is empty".to_owned()));
+    }
+    let limits = in_segments(limits);
+    let error = match open_intact(file, identity, limits) {
+        Ok(store) => return Ok((store, Losses::default())),
+        Err(error) => error,
+    };
+    // Only the segment backend can be read past damage.
+    let Ok(remains) = Remains::open(overlay(file)?) else { return Err(error) };
+    let sealed = remains.meta().get(HEAD);
+    let head = sealed.and_then(|sealed| record::open::<Head>(HEAD.as_bytes(), sealed).ok());
+    if !head.is_some_and(|head| [FORMAT_VERSION, WITHOUT_DIGEST].contains(&head.format)) {
+        return Err(error);
+    }
+    let mut losses = Losses { warnings: vec![error.to_string()], ..Losses::default() };
+    let store = guarded(|| copy(&remains, identity, limits, &mut losses))?;
+    Ok((store, losses))
+}
+
+/// Whether a revision is the current value of a key.
+pub(crate) fn is_current(
+    store: &Store,
+    key: &[u8],
+    revision: Revision,
+) -> Result<bool, StoreError> {
+    let memory = store.memory()?;
+    let current = memory.index.get(key, memory.state.revision);
+    Ok(current.is_some_and(|entry| entry.revision == revision))
+}
+
+/// With `is_redb`, a file of zeros would open as a new store.
+fn in_segments(limits: StoreLimits) -> StoreLimits {
+    StoreLimits { is_redb: false, ..limits }
+}
+
+fn overlay(file: &Arc<dyn StateFile>) -> Result<Box<dyn StateFile>, StoreError> {
+    Ok(Box::new(Overlay::over(file).map_err(StoreError::Storage)?))
+}
+
+/// Opens the file and verifies every record.
+fn open_intact(
+    file: &Arc<dyn StateFile>,
+    identity: Identity,
+    limits: StoreLimits,
+) -> Result<Store, StoreError> {
+    let store = Store::open(overlay(file)?, identity, limits)?;
+    let (whole, mut walk) = (store.whole()?, Walk::default());
+    while !whole.changes(&mut walk, STEP_BYTES)?.is_empty() {}
+    drop(whole);
+    Ok(store)
+}
+
+/// Copies the remains into a new store in memory.
+fn copy(
+    remains: &Remains,
+    identity: Identity,
+    limits: StoreLimits,
+    losses: &mut Losses,
+) -> Result<Store, StoreError> {
+    let (storage, _) = storage::open(Box::new(Overlay::default()), limits)?;
+    let starts = survey(remains, losses)?;
+    copy_records(remains, &starts, &*storage)?;
+    let mut batch = Batch::default();
+    let meta = remains.meta().iter();
+    batch.meta.extend(meta.map(|(name, sealed)| (name.as_str(), Some(sealed.to_vec()))));
+    // The stored digest covers the damaged records. This format has the store compute a new one.
+    batch.put(HEAD, &Head { format: WITHOUT_DIGEST, identity });
+    if let Ok(leases) = remains.leases() {
+        batch.leases.extend(leases.into_iter().map(|(id, sealed)| (id, Some(sealed.to_vec()))));
+    } else {
+        losses.has_gaps = true;
+        let warning = "the leases are damaged and left out: keys that had a lease will not expire";
+        losses.warnings.push(warning.to_owned());
+    }
+    storage.write(&batch, true)?;
+    let (opened, reader, contents) = Opened::of(storage, identity, limits)?;
+    opened.read(reader, contents)
+}
+
+/// Notes the losses. Returns the revision from which a key's history is unbroken, for the keys that lack a change:
+/// the index requires consecutive versions.
+fn survey(
+    remains: &Remains,
+    losses: &mut Losses,
+) -> Result<BTreeMap<Vec<u8>, Revision>, StoreError> {
+    let mut versions: BTreeMap<Vec<u8>, (i64, i64)> = BTreeMap::new();
+    let mut starts = BTreeMap::new();
+    remains.records(&mut |found| {
+        let outline = match found {
+            Found::Intact(revision, sealed) => Outline::of_new(revision, sealed)?,
+            Found::Damaged(outline) => {
+                // The outline alone reproduces a deletion or an empty value.
+                if crc_of(&placeholder(&outline)) != outline.crc {
+                    losses.placeholders.insert(Bytes::copy_from_slice(outline.key), outline.revision);
+                }
+                outline
+            }
+            Found::Lost { first, last } => {
+                losses.has_gaps = true;
+                losses.warnings.push(format!(
+                    "changes of unknown keys in revisions {} to {} are left out, with the earlier history of keys \
+                     that changed again: any key may be missing, be outdated, or have been deleted",
+                    first.main, last.main
+                ));
+                return Ok(());
+            }
+        };
+        let Outline { revision, key, create_revision, version, .. } = outline;
+        let follows = match versions.insert(key.to_vec(), (version, create_revision)) {
+            None => true,
+            Some((0, _)) => version == 1,
+            Some((before, created)) => {
+                version == 0 || (version, create_revision) == (before + 1, created)
+            }
+        };
+        if !follows {
+            starts.insert(key.to_vec(), revision);
+        }
+        Ok(())
+    })?;
+    Ok(starts)
+}
+
+fn copy_records(
+    remains: &Remains,
+    starts: &BTreeMap<Vec<u8>, Revision>,
+    storage: &dyn Storage,
+) -> Result<(), StoreError> {
+    let (mut records, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
+    remains.records(&mut |found| {
+        let (revision, sealed) = match found {
+            Found::Intact(revision, sealed) => (revision, Bytes::copy_from_slice(sealed)),
+            Found::Damaged(outline) => (outline.revision, Bytes::from(placeholder(&outline))),
+            Found::Lost { .. } => return Ok(()),
+        };
+        let start = starts.get(Outline::of_new(revision, &sealed)?.key);
+        if start.is_none_or(|start| *start <= revision) {
+            bytes += sealed.len();
+            records.push((revision, sealed));
+        }
+        if bytes >= STEP_BYTES {
+            storage.write(&Batch { records: &records, ..Batch::default() }, false)?;
+            records.clear();
+            bytes = 0;
+        }
+        Ok(())
+    })?;
+    storage.write(&Batch { records: &records, ..Batch::default() }, false)
+}
+
+/// The sealed record of an outline, with an empty value.
+fn placeholder(outline: &Outline<'_>) -> Vec<u8> {
+    let Outline { revision, key, create_revision, version, lease, .. } = *outline;
+    let key = Bytes::copy_from_slice(key);
+    Record { key, value: Bytes::new(), create_revision, version, lease }.seal(revision)
+}

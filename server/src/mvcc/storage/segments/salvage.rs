@@ -1,0 +1,137 @@
+//! Reads the records of a damaged file. Only a mark and the manifest have to be intact.
+//!
+//! A record's revision is stored in its outline only. Where the outlines are damaged, candidate revisions are tried
+//! against the record's checksum, which covers the revision.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::manifest::{Manifest, Mark};
+use super::segment::Label;
+use super::tables::Alive;
+use crate::mvcc::StoreError;
+use crate::mvcc::record::{Outline, Record, Revision};
+use crate::platform::StateFile;
+
+/// How many revisions are tried for a record without an outline. Compaction leaves gaps between records.
+const GUESSES_MAX: usize = 1024;
+
+/// What became of a record, or of several.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Found<'a> {
+    /// A sealed record that verifies.
+    Intact(Revision, &'a [u8]),
+    /// The verified outline of a damaged record.
+    Damaged(Outline<'a>),
+    /// Records in this inclusive range of which not even the keys are known.
+    Lost { first: Revision, last: Revision },
+}
+
+type Visit<'a> = dyn FnMut(Found<'_>) -> Result<(), StoreError> + 'a;
+
+/// A file and its manifest.
+pub(crate) struct Remains {
+    file: Box<dyn StateFile>,
+    manifest: Manifest,
+}
+
+impl Remains {
+    pub(crate) fn open(file: Box<dyn StateFile>) -> Result<Remains, StoreError> {
+        let manifest = Mark::newest(&*file)?.manifest(&*file)?;
+        Ok(Remains { file, manifest })
+    }
+
+    /// The sealed values by name.
+    pub(crate) fn meta(&self) -> &BTreeMap<String, Bytes> {
+        &self.manifest.meta
+    }
+
+    /// The sealed leases by id.
+    pub(crate) fn leases(&self) -> Result<BTreeMap<i64, Bytes>, StoreError> {
+        match self.manifest.leases {
+            Some(blob) => blob.decode(&*self.file, "the leases"),
+            None => Ok(BTreeMap::new()),
+        }
+    }
+
+    /// Visits the records that are not removed, in the order of their revisions.
+    pub(crate) fn records(&self, visit: &mut Visit<'_>) -> Result<(), StoreError> {
+        let mut after = Revision { main: 1, sub: 0 };
+        for (label, last, alive) in &self.manifest.segments {
+            self.segment(label, after, *last, alive, visit)?;
+            after = *last;
+        }
+        Ok(())
+    }
+
+    fn segment(
+        &self,
+        label: &Label,
+        mut previous: Revision,
+        last: Revision,
+        alive: &Alive,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), StoreError> {
+        let blob = label.outlines();
+        let is_verified = blob.is_whole(&*self.file)?;
+        let records = self.read(blob.begin - label.record_bytes(), label.record_bytes())?;
+        let outlines = self.read(blob.begin, u64::from(blob.len))?;
+        let (mut records, mut outlines) = (&records[..], &outlines[..]);
+        let mut number = 0;
+        while previous < last {
+            let parsed = postcard::take_from_bytes::<Outline<'_>>(outlines).ok();
+            outlines = parsed.map(|(_, rest)| rest).unwrap_or_default();
+            let is_next = |revision: Revision| previous < revision && revision <= last;
+            let outline = parsed.map(|(outline, _)| outline).filter(|outline| {
+                is_next(outline.revision) && outline.len as usize <= records.len()
+            });
+            let next = Revision { sub: previous.sub.saturating_add(1), ..previous };
+            let later = (previous.main + 1..=last.main).map(|main| Revision { main, sub: 0 });
+            let guesses = std::iter::once(next).chain(later);
+            let guesses = guesses.take(if is_verified { 0 } else { GUESSES_MAX });
+            let candidates = outline.map(|outline| outline.revision).into_iter().chain(guesses);
+            let intact = identify(records, candidates.filter(|revision| is_next(*revision)));
+            let (revision, len, found) = match (intact, outline) {
+                (Some((revision, len)), _) => {
+                    (revision, len, Found::Intact(revision, &records[..len]))
+                }
+                (None, Some(outline)) if is_verified => {
+                    (outline.revision, outline.len as usize, Found::Damaged(outline))
+                }
+                (None, Some(Outline { revision, len, .. })) => {
+                    (revision, len as usize, Found::Lost { first: revision, last: revision })
+                }
+                (None, None) => return visit(Found::Lost { first: next, last }),
+            };
+            if alive.has(number) {
+                visit(found)?;
+            }
+            (previous, records) = (revision, &records[len..]);
+            number += 1;
+        }
+        Ok(())
+    }
+
+    /// Bytes of the file, with zeros beyond its end.
+    fn read(&self, begin: u64, len: u64) -> Result<Vec<u8>, StoreError> {
+        let mut bytes = vec![0; len as usize];
+        let size = self.file.size().map_err(StoreError::Storage)?;
+        let present = size.saturating_sub(begin).min(len) as usize;
+        if present > 0 {
+            self.file.read(begin, &mut bytes[..present]).map_err(StoreError::Storage)?;
+        }
+        Ok(bytes)
+    }
+}
+
+/// The revision and the length of the record at the start of `bytes`, if the record verifies for a candidate.
+fn identify(
+    bytes: &[u8],
+    mut candidates: impl Iterator<Item = Revision>,
+) -> Option<(Revision, usize)> {
+    let (_, rest) = postcard::take_from_bytes::<Record<&[u8]>>(bytes.get(4..)?).ok()?;
+    let sealed = &bytes[..bytes.len() - rest.len()];
+    let revision = candidates.find(|revision| Record::crc(*revision, sealed).is_ok())?;
+    Some((revision, sealed.len()))
+}

@@ -1,0 +1,235 @@
+//! Recovers the intact data of a stopped member whose log or state is damaged or missing.
+//!
+//! Nothing in the data directory is modified, and repair marker files are ignored. The intact part of the state is
+//! brought up to date with the committed entries that continue it. A damaged state is rebuilt from the log instead, if
+//! the log starts at entry 1 and reaches as far.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::stopped::is_write;
+use crate::apply::apply_batch;
+use crate::command::{Body, Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
+use crate::config::{self, Config};
+use crate::consensus::types::{Entry, Index, Payload};
+use crate::identity::Identity;
+use crate::limits::StoreLimits;
+use crate::mvcc::salvage::{self as state, Losses};
+use crate::mvcc::{Revision, Store, StoreError};
+use crate::node::Fatal;
+use crate::node::members_file::Kept;
+use crate::node::snapshot::STATE_FILE;
+use crate::platform::{Open, Platform, StateFile, blocking};
+use crate::wal::salvage::{Log, owner};
+
+/// What could be recovered.
+#[derive(Debug)]
+pub struct Salvaged {
+    /// The recovered state. Changes to it stay in memory. Save it with
+    /// [`Writer::omitting`](crate::etcd_file::Writer::omitting): it has empty values in place of damaged ones.
+    pub store: Store,
+    /// The newest damaged revision of each key that has one.
+    pub damaged: BTreeMap<Bytes, Revision>,
+    /// The keys of `damaged` whose current value is affected.
+    pub lost_keys: BTreeSet<Bytes>,
+    /// Intact writes in the log that were not applied.
+    pub writes_left: usize,
+    /// Messages about the remaining damage.
+    pub warnings: Vec<String>,
+}
+
+/// Reads whatever is intact in a data directory. Of `config` only the limits count.
+///
+/// # Errors
+/// When another process uses the directory, or neither the state nor the log yields a store.
+pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, Fatal> {
+    let (disk, limits) = (&platform.disk, config.limits.store);
+    let refused = |why: String| Fatal::io("nothing can be salvaged")(io::Error::other(why));
+    disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
+    // `state_file` would create a missing file.
+    let exists = disk.open(STATE_FILE, Open::Existing).await.map(drop);
+    let file: Result<Arc<dyn StateFile>, String> = match exists {
+        Ok(()) => disk.state_file(STATE_FILE).map(Arc::from).map_err(|error| error.to_string()),
+        Err(error) => Err(format!("{STATE_FILE}: {error}")),
+    };
+    let probed = file.clone();
+    let head = blocking(disk, move || state::owner(&probed.ok()?, limits)).await;
+    let kept = Kept::read(&**disk).await;
+    let identity = match head.or(kept.as_ref().and_then(|kept| kept.identity)) {
+        Some(identity) => identity,
+        None => owner(&**disk).await.ok_or_else(|| {
+            refused(
+                "the state, the log and the file `members` are missing or unreadable".to_owned(),
+            )
+        })?,
+    };
+    let own = identity.member_id;
+    let is_only_founder = match kept.filter(|kept| kept.identity.is_none_or(|id| id == identity)) {
+        Some(kept) => kept.founders.iter().map(|founder| founder.id).eq([own]),
+        None => identity.cluster_id == config::cluster_id(vec![own]),
+    };
+    let log = Log::read(&**disk, identity).await;
+    let replay = Replay { log, identity, limits, is_only_founder };
+    blocking(disk, move || replay.recover(file)).await.map_err(refused)
+}
+
+/// A log, and what is needed to apply it.
+struct Replay {
+    log: Log,
+    identity: Identity,
+    limits: StoreLimits,
+    /// Whether the cluster was founded by this member alone.
+    is_only_founder: bool,
+}
+
+/// A store after the log was applied to it.
+struct Replayed {
+    store: Store,
+    losses: Losses,
+    /// Why the replay stopped before the last committed entry.
+    stop: Option<String>,
+}
+
+/// Opens the store to which the log is applied.
+type Opener<'a> = &'a dyn Fn() -> Result<(Store, Losses), StoreError>;
+
+impl Replay {
+    fn recover(&self, file: Result<Arc<dyn StateFile>, String>) -> Result<Salvaged, String> {
+        let (identity, limits) = (self.identity, self.limits);
+        let from_state = file.and_then(|file| {
+            self.run(&|| state::open(&file, identity, limits)).map_err(|error| error.to_string())
+        });
+        let (damage, reached) = match &from_state {
+            Ok(replayed) => {
+                (replayed.losses.warnings.first().cloned(), replayed.store.applied().index)
+            }
+            Err(why) => (Some(why.clone()), 1),
+        };
+        if let Some(damage) = damage
+            && let Ok(mut rebuilt) =
+                self.run(&|| Ok((state::empty(identity, limits)?, Losses::default())))
+            && rebuilt.store.applied().index >= reached
+        {
+            rebuilt.losses.warnings.push(format!("the state was rebuilt from the log ({damage})"));
+            return self.report(rebuilt).map_err(|error| error.to_string());
+        }
+        let replayed = from_state.map_err(|why| {
+            format!("{why}, and the log has no committed entry 1 to rebuild it from")
+        })?;
+        self.report(replayed).map_err(|error| error.to_string())
+    }
+
+    fn run(&self, open: Opener<'_>) -> Result<Replayed, StoreError> {
+        let (store, losses) = open()?;
+        let error = match self.apply(&store, &losses, Index::MAX) {
+            Ok(stop) => return Ok(Replayed { store, losses, stop }),
+            Err(error) => error,
+        };
+        // An error leaves the store unusable, so start over and stop before that entry.
+        let failed = store.applied().index + 1;
+        drop(store);
+        let (store, losses) = open()?;
+        self.apply(&store, &losses, failed)?;
+        Ok(Replayed { store, losses, stop: Some(format!("the next entry fails: {error}")) })
+    }
+
+    /// Applies committed entries below `end`. Returns the reason if damage stops it.
+    fn apply(
+        &self,
+        store: &Store,
+        losses: &Losses,
+        end: Index,
+    ) -> Result<Option<String>, StoreError> {
+        let entries = &self.log.entries;
+        let reason = loop {
+            let applied = store.applied();
+            let next = applied.index + 1;
+            if next >= end || next > self.log.last_index() {
+                return Ok(None);
+            }
+            let Some(entry) = entries.get(&next) else {
+                break "the next entry is damaged or missing";
+            };
+            let differs = entries.get(&applied.index).is_some_and(|last| last.term != applied.term);
+            if differs || entry.term < applied.term {
+                break "the log does not continue the state";
+            }
+            if !self.log.is_committed(next) && !self.is_only_voter(store) {
+                return Ok(None);
+            }
+            if losses.has_gaps || reads_placeholder(store, losses, entry)? {
+                break "the result of the next entry may depend on damaged data";
+            }
+            apply_batch(store, std::slice::from_ref(entry))?;
+        };
+        Ok(Some(reason.to_owned()))
+    }
+
+    /// Every entry in the log of an only voter is committed.
+    fn is_only_voter(&self, store: &Store) -> bool {
+        let cluster = store.cluster();
+        let voters = &cluster.membership.voters;
+        if voters.is_empty() { self.is_only_founder } else { *voters == [self.identity.member_id] }
+    }
+
+    fn report(&self, replayed: Replayed) -> Result<Salvaged, StoreError> {
+        let Replayed { store, losses, stop } = replayed;
+        let (applied, last) = (store.applied().index, self.log.last_index());
+        let stop =
+            stop.map(|why| format!("the log is applied up to entry {applied} of {last}: {why}"));
+        let warnings = stop.into_iter().chain(losses.warnings).chain(self.log.warnings.clone());
+        let mut lost_keys = BTreeSet::new();
+        for (key, revision) in &losses.placeholders {
+            if state::is_current(&store, key, *revision)? {
+                lost_keys.insert(key.clone());
+            }
+        }
+        let left = self.log.entries.range(applied + 1..).filter(|(_, entry)| is_write(entry));
+        Ok(Salvaged {
+            store,
+            damaged: losses.placeholders,
+            lost_keys,
+            writes_left: left.count(),
+            warnings: warnings.collect(),
+        })
+    }
+}
+
+/// Whether an entry compares or keeps a value that is damaged.
+fn reads_placeholder(store: &Store, losses: &Losses, entry: &Entry) -> Result<bool, StoreError> {
+    if losses.placeholders.is_empty() {
+        return Ok(false);
+    }
+    let Payload::Command(command) = &entry.payload else { return Ok(false) };
+    let Ok(Command { body, .. }) = Command::decode(command) else { return Ok(false) };
+    for (key, revision) in &losses.placeholders {
+        let reads = match &body {
+            Body::Put(put) => keeps_value(put, key),
+            Body::Txn(txn) => reads_value(txn, key),
+            _ => return Ok(false),
+        };
+        if reads && state::is_current(store, key, *revision)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn keeps_value(put: &PutRequest, key: &[u8]) -> bool {
+    put.ignore_value && put.key == key
+}
+
+fn reads_value(txn: &TxnRequest, key: &[u8]) -> bool {
+    let compares = txn.compare.iter().any(|compare| {
+        matches!(compare.target, CompareTarget::Value(_)) && compare.range.contains(key)
+    });
+    compares
+        || txn.success.iter().chain(&txn.failure).any(|op| match op {
+            RequestOp::Put(put) => keeps_value(put, key),
+            RequestOp::Txn(nested) => reads_value(nested, key),
+            RequestOp::Range(_) | RequestOp::DeleteRange(_) => false,
+        })
+}
