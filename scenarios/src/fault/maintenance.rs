@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
-use super::{Fault, Group, Hinders};
+use super::{Fault, Hinders};
 use crate::settings::Value;
 use crate::time::{Draw, SECOND};
 

@@ -3,7 +3,7 @@
 use super::{
     Alarm, Applied, Attributes, Body, CompactRequest, Corruption, DeleteRangeRequest,
     DeleteRangeResponse, Granted, LeaseExpire, LeaseGrant, LeaseNote, LeaseRevoke, MemberChange,
-    PutRequest, PutResponse, RequestOp, TxnRequest, TxnResponse,
+    PutRequest, PutResponse, Rejoin, RequestOp, TxnRequest, TxnResponse,
 };
 
 /// A request that changes the store when the entry that carries it is applied.
@@ -51,7 +51,7 @@ macro_rules! proposable {
             pub fn grows(&self) -> bool {
                 match self {
                     $(Body::$kind(request) => request.grows(),)*
-                    Body::Rejoin(_) | Body::Audit(_) => false,
+                    Body::Audit(_) => false,
                 }
             }
         }
@@ -68,6 +68,7 @@ proposable! {
     LeaseRevoke => LeaseRevoke(i64), grows: |_| false;
     LeaseExpire => LeaseExpire(bool), grows: |_| false;
     LeaseNote => LeaseNote(bool), grows: |_| false;
+    Rejoin => Rejoin(u64), grows: |_| false;
     Alarm => Alarm(bool), grows: |_| false;
     Corruption => Corruption(bool), grows: |_| false;
     MemberChange => Member(()), grows: |_| false;

@@ -248,7 +248,7 @@ impl<I: Inbox> Peer for PeerService<I> {
                 None => return Ok(Response::new(StreamEnd {})),
                 // The sender says that it is there, or that its history has changed.
                 Some(frame) if frame.payload.is_empty() => {
-                    greeting = Greeting::in_frame(&frame)?.or(greeting)
+                    greeting = Greeting::in_frame(&frame)?.or(greeting);
                 }
                 Some(frame) => {
                     let message = self.decode(&frame.payload, from)?;

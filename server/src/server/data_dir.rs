@@ -50,7 +50,7 @@ impl Marker {
         Marker::LogDamaged,
     ];
 
-    fn file(self) -> &'static str {
+    pub(super) fn file(self) -> &'static str {
         match self {
             Marker::LogUnread => "log.unread",
             Marker::LogLost => "log.lost",

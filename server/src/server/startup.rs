@@ -93,22 +93,7 @@ impl<'a> Startup<'a> {
             self.repairs.found(means, began);
             self.dir.clear(&[Marker::StateLost, Marker::StateDiffers]).await?;
         }
-        let opened = match self.dir.has(Marker::LogDamaged) {
-            true => None,
-            false => match Opened::open(&config, self.platform, &mut known).await {
-                Ok(opened) if is_suspect && opened.is_fresh() => self.close(Some(opened)).await,
-                Ok(opened) => Some(opened),
-                Err(fatal) if is_suspect && fatal.loss() == Some(Loss::Log) => None,
-                Err(fatal) if self.dir.has(Marker::LogLost) && fatal.loss().is_some() => None,
-                Err(fatal) => {
-                    // The log has opened, or its error is one that no repair helps with.
-                    if fatal.loss().is_some() {
-                        self.dir.clear(&[Marker::LogUnread]).await?;
-                    }
-                    return Err(fatal);
-                }
-            },
-        };
+        let opened = self.open(&config, &mut known, is_suspect).await?;
         let stored = self.classify(opened.as_ref());
         let members = match &opened {
             Some(_) => known.members(self.config, self.platform, Some(self.port)).await?.to_vec(),
@@ -124,6 +109,35 @@ impl<'a> Startup<'a> {
             is_forced,
         };
         Ok(Found { known, founders, opened, local })
+    }
+
+    /// `is_suspect` if an earlier process has found fault with the log. The log is then repaired unless it opens.
+    async fn open(
+        &mut self,
+        config: &Config,
+        known: &mut Known,
+        is_suspect: bool,
+    ) -> Result<Option<Opened>, Fatal> {
+        if self.dir.has(Marker::LogDamaged) {
+            return Ok(None);
+        }
+        match Opened::open(config, self.platform, known).await {
+            Ok(opened) if is_suspect && opened.is_fresh() => {
+                self.close(Some(opened)).await;
+                Ok(None)
+            }
+            Ok(opened) => Ok(Some(opened)),
+            Err(fatal) => match fatal.loss() {
+                Some(Loss::Log) if is_suspect => Ok(None),
+                Some(Loss::State) if self.dir.has(Marker::LogLost) => Ok(None),
+                Some(Loss::State) => {
+                    // The log has opened.
+                    self.dir.clear(&[Marker::LogUnread]).await?;
+                    Err(fatal)
+                }
+                _ => Err(fatal),
+            },
+        }
     }
 
     fn classify(&self, opened: Option<&Opened>) -> Stored {
@@ -153,9 +167,8 @@ impl<'a> Startup<'a> {
     }
 
     /// Closing a state writes and syncs.
-    async fn close(&self, opened: Option<Opened>) -> Option<Opened> {
+    async fn close(&self, opened: Option<Opened>) {
         blocking(&self.platform.disk, move || drop(opened)).await;
-        None
     }
 
     /// Asks the peers until the decision is one to act on. Returns `None` if the directory must be examined again.
@@ -173,7 +186,6 @@ impl<'a> Startup<'a> {
         }
         for round in 0u32.. {
             match &decision {
-                Decision::Ask => {}
                 Decision::Repair(wait) => {
                     self.reminder.say(self.platform.clock.now(), wait);
                     repair.set_members(&found.local.members);
@@ -187,9 +199,9 @@ impl<'a> Startup<'a> {
                 }
                 // Founders are seldom all there in the first round.
                 Decision::Wait(wait) if round > 1 => {
-                    self.reminder.say(self.platform.clock.now(), wait)
+                    self.reminder.say(self.platform.clock.now(), wait);
                 }
-                Decision::Wait(_) => {}
+                Decision::Ask | Decision::Wait(_) => {}
                 _ => break,
             }
             if found.opened.is_none()

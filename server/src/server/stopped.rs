@@ -5,6 +5,7 @@
 
 use std::io;
 
+use super::data_dir::{DataDir, Marker};
 use super::opened::Opened;
 use super::roster::Known;
 use crate::apply::apply_batch;
@@ -15,10 +16,6 @@ use crate::mvcc::{Store, StoreError};
 use crate::node::Fatal;
 use crate::platform::{Platform, blocking};
 use crate::wal;
-
-/// The files with which a member records that it needs a repair.
-const REPAIR_MARKERS: [&str; 5] =
-    ["log.lost", "log.unread", "state.lost", "state.differs", "history.differs"];
 
 /// What a member holds that does not run.
 #[derive(Debug)]
@@ -40,9 +37,13 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     if wal::owner(&**disk).await.map_err(Fatal::io("read the head of the log"))?.is_none() {
         return Err(refused("its log is missing, or the log's head is damaged"));
     }
-    let names = disk.list("").await.map_err(Fatal::io("list the data directory"))?;
-    if let Some(marker) = names.iter().find(|name| REPAIR_MARKERS.contains(&name.as_str())) {
-        return Err(refused(&format!("it is waiting for a repair ({marker}): use another member")));
+    let dir = DataDir::read(disk).await?;
+    let markers = [Marker::LogLost, Marker::StateLost, Marker::StateDiffers];
+    if let Some(marker) = markers.into_iter().find(|marker| dir.has(*marker)) {
+        return Err(refused(&format!(
+            "it is waiting for a repair ({}): use another member",
+            marker.file()
+        )));
     }
     // Addresses of other flags may be those of another member.
     let mut config = Config { initial_cluster: Vec::new(), joins: true, ..config.clone() };

@@ -19,7 +19,8 @@ impl EventLoop {
             let is_own = id.member == self.shared.identity.member_id
                 && id.boot == self.shared.beginning.life.boot;
             match answer {
-                Ok(Applied::Rejoin(member)) => self.core.forget(member),
+                // A member that proposes its own incarnation has resumed with its log.
+                Ok(Applied::Rejoin(member)) if member != id.member => self.core.forget(member),
                 Ok(Applied::Member(())) => self.follow_members(),
                 Ok(Applied::Audit(statement)) => self.on_statement(statement, is_own),
                 _ => {}

@@ -66,8 +66,9 @@ impl Handle {
     async fn rejoin(&self, life: Life) -> bool {
         let member = self.identity().member_id;
         let known = self.store().cluster().published.get(&member).map(|known| known.life);
-        known.is_none_or(|known| known.disks_lost() >= life.disks_lost())
-            || matches!(self.propose(Rejoin { member, life }).await, Ok(Ok(_)))
+        known.is_none_or(|known| {
+            known.incarnation == life.incarnation || known.disks_lost() >= life.disks_lost()
+        }) || matches!(self.propose(Rejoin { member, life }).await, Ok(Ok(_)))
     }
 
     /// Tells the cluster how this member is called and where clients reach it, until it has been heard.

@@ -317,9 +317,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.candidacies = Some(rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         if plan.has_maintenance() {
-            // The observer's rules assume one log and fixed machines.
-            outcome.violations.clear();
-            outcome.examined.retain(|rule, _| crate::rule_names::MAINTENANCE.contains(rule));
+            maintenance::drop_log_rules(&mut outcome);
         }
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
         outcome.strikes = run.ledger.strikes();
@@ -334,13 +332,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
             at_ns,
         }));
         outcome.timeline.stops = exits;
-        let mut standings = run.observer.standings();
-        for violation in &mut outcome.violations {
-            violation.reason = standings.named(&violation.reason);
-        }
-        outcome.timeline.roles = standings.take_roles();
-        outcome.timeline.progress = standings.take_progress();
-        outcome.timeline.messages = run.observer.take_messages();
+        describe_members(run, &mut outcome);
         outcome.calls = run.recorder.calls();
         outcome.facts = run.observer.take_facts();
         outcome.records = run.recorder.take();
@@ -350,6 +342,17 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     }
     outcome.trace = trace.take_lines();
     outcome
+}
+
+/// Adds the roles, the progress and the messages of the members, and names the members in violations.
+fn describe_members(run: &RunContext, outcome: &mut Outcome) {
+    let mut standings = run.observer.standings();
+    for violation in &mut outcome.violations {
+        violation.reason = standings.named(&violation.reason);
+    }
+    outcome.timeline.roles = standings.take_roles();
+    outcome.timeline.progress = standings.take_progress();
+    outcome.timeline.messages = run.observer.take_messages();
 }
 
 fn net_config(plan: &Plan) -> NetConfig {

@@ -49,6 +49,12 @@ impl Site {
         is_saved
     }
 
+    /// Salvages the directory of a stopped member, and restores that member alone.
+    pub(super) async fn salvage(&mut self, member: Member) -> bool {
+        self.backup = self.command(member, salvage_directory).await;
+        self.backup.is_some() && self.restore(&[member], true, true).await
+    }
+
     async fn download(&self, member: Member) -> Option<Vec<u8>> {
         let mut pieces = self.client.snapshot(member, 2 * SECOND_NS).await.ok()?;
         let (mut file, clock) = (Vec::new(), self.run.sleep(COMMAND_TIMEOUT));
@@ -109,8 +115,20 @@ impl Site {
 
 async fn save_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> {
     let store = server::open_stopped(&config, platform).await.ok()?.store;
+    write(platform, move || Writer::begin(Arc::new(store)).ok()).await
+}
+
+async fn salvage_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> {
+    let server::Salvaged { store, damaged, .. } = server::salvage(&config, platform).await.ok()?;
+    write(platform, move || Writer::omitting(Arc::new(store), damaged).ok()).await
+}
+
+async fn write(
+    platform: &Platform,
+    begin: impl FnOnce() -> Option<Writer> + Send + 'static,
+) -> Option<Vec<u8>> {
     let write = move || {
-        let (mut writer, mut file) = (Writer::begin(Arc::new(store)).ok()?, Vec::new());
+        let (mut writer, mut file) = (begin()?, Vec::new());
         while let Some((piece, _)) = writer.next_piece().ok()? {
             file.extend(piece);
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use mettle_server::node::snapshot::STATE_FILE_NEW;
+
 use super::site::Site;
 use super::workload::{Ack, DIGITS, PREFIX, key};
 use crate::member::Member;
@@ -12,7 +14,7 @@ const RULE: &str = MAINTENANCE[1];
 impl Site {
     /// The writes in the files that a member would open.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
-        self.search(member, |path| path.matches('/').count() <= 1 && !path.ends_with(".new"))
+        self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW)
     }
 
     fn search(&self, member: Member, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<u32> {

@@ -118,7 +118,8 @@ impl Site {
         }
     }
 
-    /// Follows the manual: stops all members, and forces a new cluster on one, the most complete first.
+    /// Follows the manual: stops all members, and forces a new cluster on one, the most complete first. Where that is
+    /// refused, it salvages a directory.
     async fn find_way_out(&mut self) {
         let mut members = self.in_service();
         members.retain(|member| !self.held_by(*member).is_empty());
@@ -134,8 +135,16 @@ impl Site {
                 return;
             }
         }
-        if let Some(member) = members.first() {
-            self.run.broken(WAY_OUT, format!("no member serves, and {member} cannot be forced to"));
+        let Some(&member) = members.first() else { return };
+        self.kill(&self.in_service());
+        if self.salvage(member).await {
+            self.run.sleep(MEETING).await;
+        }
+        if self.probe(&[member]).await.is_empty() {
+            self.run.broken(
+                WAY_OUT,
+                format!("no member serves, and {member} can be neither forced nor salvaged"),
+            );
         }
     }
 }

@@ -22,7 +22,8 @@ use tokio::sync::Mutex;
 use crate::effects::Effect;
 use crate::fault;
 use crate::member::Member;
-use crate::outcome::Convergence;
+use crate::outcome::{Convergence, Outcome};
+use crate::rule_names::MAINTENANCE;
 use crate::run_context::RunContext;
 use crate::target::ClusterView;
 use site::Site;
@@ -51,6 +52,12 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
     let mut site = site.lock().await;
     let convergence = site.conclude().await;
     (convergence, site.resets())
+}
+
+/// Discards the findings of the observer, whose rules assume one log and fixed machines.
+pub(super) fn drop_log_rules(outcome: &mut Outcome) {
+    outcome.violations.clear();
+    outcome.examined.retain(|rule, _| MAINTENANCE.contains(rule));
 }
 
 async fn perform(
@@ -104,7 +111,7 @@ impl Site {
         match action {
             Maintenance::Found { .. } => group = self.in_service(),
             Maintenance::AddMember { .. } => {
-                group = vec![self.free_machine().ok_or("no machine is free")?]
+                group = vec![self.free_machine().ok_or("no machine is free")?];
             }
             Maintenance::PutBack => group.retain(|member| self.machines[member].copy.is_some()),
             Maintenance::RemoveMember { .. }
