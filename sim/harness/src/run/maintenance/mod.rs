@@ -12,6 +12,7 @@ mod site;
 mod workload;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
 use mettle_checker::epochs::Reset;
@@ -67,6 +68,8 @@ async fn perform(
     action: Maintenance,
 ) {
     let Some(planned) = fault::begin(&run, planned).await else { return };
+    // The steps that follow an action at time 0 must be waiting before it ends.
+    run.sleep(Duration::from_millis(1)).await;
     let mut site = site.lock().await;
     let now_ns = run.environment.now_ns();
     if run.environment.streams.has_forked(now_ns) {
