@@ -137,13 +137,11 @@ impl<'a> Repair<'a> {
         }
         self.open_own(dir).await?;
         let lineage =
-            markers_in(&log.entries).last().or_else(|| self.own.as_ref().map(|own| own.lineage()));
-        let own = history(
-            lineage.unwrap_or_default(),
-            &log.snapshot,
-            &log.entries,
-            log.hard_state.commit,
-        );
+            markers_in(&log.entries).last().or_else(|| Some(self.own_from(start)?.lineage()));
+        // Without a lineage, any history may be this member's.
+        let own = lineage
+            .map(|it| history(it, &log.snapshot, &log.entries, log.hard_state.commit))
+            .unwrap_or_default();
         let report =
             Report { condition: Condition::Waiting, history: own.clone(), ..Report::default() };
         self.port.show(self.identity, report, FirstLives::new());

@@ -107,8 +107,8 @@ impl Wal {
         self.refuse_poisoned()?;
         assert!(life.incarnation != 0, "{life} is of no disk");
         let Life { incarnation, boot } = self.life;
-        let is_next = life.incarnation == incarnation && life.boot == boot + 1;
-        assert!(incarnation == 0 || is_next, "{life} begins after {}", self.life);
+        let is_later = life.incarnation == incarnation && life.boot > boot;
+        assert!(incarnation == 0 || is_later, "{life} begins after {}", self.life);
         let body = RecordRef { life: Some(life), ..RecordRef::default() }.encode();
         self.make_room(body.len()).await?;
         self.life = life;

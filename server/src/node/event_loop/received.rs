@@ -12,6 +12,10 @@ use crate::probe;
 impl EventLoop {
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
+            // A restored member has no marker yet by which it would refuse the peer too.
+            if self.is_forked(message.from) {
+                return;
+            }
             if self.is_unelectable(message) {
                 probe!("candidate lacks what a peer has committed");
                 return;

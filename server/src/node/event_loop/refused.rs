@@ -100,7 +100,6 @@ impl EventLoop {
 
     pub(super) fn on_committed(&mut self, member: NodeId, position: Position) {
         if self.core.membership().voters.contains(&member) {
-            self.quorum.forked.remove(&member);
             self.quorum.committed.insert(member, position);
         }
     }
@@ -127,6 +126,12 @@ impl EventLoop {
         candidate.max(own.report().history.last) < floor
     }
 
+    /// Whether a peer has just refused this member as one of another history.
+    pub(super) fn is_forked(&self, peer: NodeId) -> bool {
+        let is_recent = |at: &Instant| self.shared.platform.clock.now() - *at < self.peer_timeout();
+        self.quorum.forked.get(&peer).is_some_and(is_recent)
+    }
+
     fn peer_timeout(&self) -> Duration {
         (2 * self.shared.config.election_timeout).max(Duration::from_secs(1))
     }
@@ -140,9 +145,7 @@ impl EventLoop {
             return;
         }
         let (own, voters) = (self.shared.identity.member_id, &self.core.membership().voters);
-        let is_forked =
-            |id: &&NodeId| self.quorum.forked.get(id).is_some_and(|at| now - *at < timeout);
-        let forked = voters.iter().filter(is_forked).count();
+        let forked = voters.iter().filter(|id| self.is_forked(**id)).count();
         if forked > 0 && voters.len() - forked <= voters.len() / 2 {
             self.ending = Some(Fatal::Forked);
         }

@@ -74,7 +74,7 @@ impl Repair<'_> {
     }
 
     /// The member's own state, if the log goes on from it.
-    fn own_from(&self, start: u64) -> Option<Arc<Store>> {
+    pub(super) fn own_from(&self, start: u64) -> Option<Arc<Store>> {
         self.own.clone().filter(|own| own.applied().index >= start)
     }
 
