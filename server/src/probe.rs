@@ -146,6 +146,7 @@ pub const NAMES: &[&str] = &[
     "state not defragmented",
     "state of another will not do",
     "state whole after all",
+    "unknown member called back",
     "value before a put is not read",
     "wal buffer written out early",
     "wal corruption proven",

@@ -26,6 +26,10 @@ pub(super) fn with_sequel(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) 
     let kill = || step(Fault::Process(ProcessFault::Kill), Group::Struck, soon);
     let add = || step(ADD_VOTER.into(), Group::Any, soon);
     let is_long = draw("sequel", 1) == 0;
+    if rule.fault == Maintenance::PutBack.into() {
+        // By itself it would mostly find no copy.
+        (rule.fault, rule.lasts) = (Maintenance::CopyData { hot: false }.into(), Draw::exactly(0));
+    }
     match rule.fault {
         Fault::Maintenance(Maintenance::CopyData { .. }) => {
             rule.then.extend(is_long.then(kill));

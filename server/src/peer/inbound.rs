@@ -163,6 +163,18 @@ impl<I: Inbox> PeerService<I> {
         Ok(!(asserts_log && own.overrules(history)))
     }
 
+    pub(super) async fn report(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        let known = self.life_of(request.into_inner().head).await?;
+        let mut own = self.register.own().report().clone();
+        if self.register.own().vote_floor().is_some() {
+            own.condition = Condition::OldCopy;
+        }
+        Ok(Response::new(report::response(known, &own)))
+    }
+
     /// The incarnation in which the sender of a request is known. The sender may ask to begin another one.
     async fn life_of(&self, head: Option<Head>) -> Result<Life, Status> {
         let speaker = self.asks(head)?;
@@ -310,18 +322,6 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<StandingResponse>, Status> {
         let known = self.life_of(request.into_inner().head).await?;
         Ok(Response::new(standing::response(self.register.is_empty(), known)))
-    }
-
-    async fn report(
-        &self,
-        request: Request<StandingRequest>,
-    ) -> Result<Response<ReportResponse>, Status> {
-        let known = self.life_of(request.into_inner().head).await?;
-        let mut own = self.register.own().report().clone();
-        if self.register.own().vote_floor().is_some() {
-            own.condition = Condition::OldCopy;
-        }
-        Ok(Response::new(report::response(known, &own)))
     }
 
     async fn introduce(

@@ -94,6 +94,12 @@ impl Links {
         outboxes.map(Outbox::waiting_bytes).sum()
     }
 
+    /// Adds a link, until the next [`Links::follow`].
+    pub(super) fn add(&self, id: NodeId, addr: SocketAddr) {
+        let mut links = self.links.write().expect("no holder panics");
+        links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));
+    }
+
     /// These are the peers from now on.
     pub(super) fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
         let mut links = self.links.write().expect("no holder panics");

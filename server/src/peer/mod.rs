@@ -89,6 +89,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use crate::config::is_secure;
 use crate::consensus::types::{Message, MessageBody, NodeId, SnapshotMark, Term};
 use crate::platform::Platform;
 use links::Links;
@@ -156,6 +157,18 @@ impl Peers {
     /// These are the peers from now on. Whoever stays where he was keeps his streams.
     pub fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
         self.0.links.follow(peers);
+    }
+
+    /// Connects to a member that is no peer, at the URL that its own stream has named. Such a member may have joined
+    /// while this one was away, and lead by now. With `needs_tls`, a plain URL is ignored.
+    pub fn call_back(&self, to: NodeId, traffic: &Traffic, needs_tls: bool) {
+        if self.0.links.get(to).is_none()
+            && let Some(url) = traffic.with(to).own_url().filter(|url| !needs_tls || is_secure(url))
+            && let Some(addr) = reach(&*self.0.platform.net, &[url])
+        {
+            crate::probe!("unknown member called back");
+            self.0.links.add(to, addr);
+        }
     }
 
     /// Where a peer is looked for now; nowhere if it is no peer.

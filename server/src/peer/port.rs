@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use mettle_api::peer::{
     Frame, Head, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
     MembersResponse, RecordsRequest, RecordsResponse, ReportResponse, SnapshotEnd, StandingRequest,
-    StandingResponse, StateRequest, StreamEnd, peer_server::Peer,
+    StandingResponse, StateRequest, StreamEnd, peer_server::Peer, reporter_server::Reporter,
 };
 use tonic::{Request, Response, Status, Streaming};
 
@@ -123,17 +123,6 @@ impl<I: Inbox> Peer for Port<I> {
         is_empty.then(|| Response::new(standing::response(true, known))).ok_or_else(not_started)
     }
 
-    async fn report(
-        &self,
-        request: Request<StandingRequest>,
-    ) -> Result<Response<ReportResponse>, Status> {
-        if let Some(service) = self.service.get() {
-            return service.report(request).await;
-        }
-        let (known, report) = self.shown(request.into_inner().head)?;
-        Ok(Response::new(report::response(known, &report)))
-    }
-
     async fn records(
         &self,
         request: Request<RecordsRequest>,
@@ -182,5 +171,19 @@ impl<I: Inbox> Peer for Port<I> {
         request: Request<StateRequest>,
     ) -> Result<Response<Self::StateStream>, Status> {
         self.service()?.state(request).await
+    }
+}
+
+#[tonic::async_trait]
+impl<I: Inbox> Reporter for Port<I> {
+    async fn report(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        if let Some(service) = self.service.get() {
+            return service.report(request).await;
+        }
+        let (known, report) = self.shown(request.into_inner().head)?;
+        Ok(Response::new(report::response(known, &report)))
     }
 }

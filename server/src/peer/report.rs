@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use mettle_api::peer::{ReportResponse, StandingRequest, peer_client::PeerClient};
+use mettle_api::peer::{ReportResponse, StandingRequest, reporter_client::ReporterClient};
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Request, Status};
 
@@ -63,7 +63,7 @@ pub async fn ask(
 ) -> Result<(Standing, Option<Report>), Status> {
     let mut request = Request::new(StandingRequest { head: Some(introduction(own, to)) });
     request.set_timeout(ANSWER_WITHIN);
-    let response = match PeerClient::new(channel(platform, addr)).report(request).await {
+    let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
         Err(status) if status.code() == Code::Unimplemented => {
             return Ok((standing::ask(platform, own, to, addr).await?, None));
         }

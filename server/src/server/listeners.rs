@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_api::peer::peer_server::PeerServer;
+use mettle_api::peer::reporter_server::ReporterServer;
 use tonic::service::Routes;
 
 use super::ok;
@@ -87,9 +88,12 @@ pub(super) fn serve_peers(
     platform: &Platform,
     tasks: &Tasks,
 ) {
-    let service = PeerServer::from_arc(port).max_decoding_message_size(usize::MAX);
+    let service = PeerServer::from_arc(port.clone()).max_decoding_message_size(usize::MAX);
     for listener in listeners {
-        let routes = Routes::new(service.clone()).into_axum_router().fallback(api::unserved);
+        let routes = Routes::new(service.clone())
+            .add_service(ReporterServer::from_arc(port.clone()))
+            .into_axum_router()
+            .fallback(api::unserved);
         let routes = Routes::from(routes).prepare();
         let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
         tasks.spawn_lasting("listener for peers", ok(served));

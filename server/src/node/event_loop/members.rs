@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::{EventLoop, election_ticks};
 use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId};
+use crate::config::is_secure;
 use crate::consensus::MembershipChange;
 use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::node::Fatal;
@@ -185,6 +186,14 @@ impl EventLoop {
         self.shared.register.own().report().members = members.known.values().cloned().collect();
         if members.removed.contains(&own) && self.leaving.is_none() {
             self.leave(own);
+        }
+    }
+
+    /// A message was not sent. Its receiver may be a member whose addition this one has not applied yet.
+    pub(super) fn call_back(&self, to: NodeId) {
+        if !self.shared.store().cluster().members.removed.contains(&to) && !planted!("M53") {
+            let needs_tls = self.shared.config.own_peer_url().is_some_and(|url| is_secure(&url));
+            self.peers.call_back(to, &self.shared.traffic, needs_tls);
         }
     }
 

@@ -48,6 +48,7 @@ impl EventLoop {
             tell(&message, true);
             if !self.peers.send(message) {
                 self.core.unreachable(to);
+                self.call_back(to);
             }
         }
         if let Some(batch) = ready.append {

@@ -255,7 +255,10 @@ fn limits(drawn: &LimitSettings) -> Limits {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::host::MOVED_PEER_PORT;
     use crate::planner;
 
     #[test]
@@ -280,8 +283,19 @@ mod tests {
     fn who_has_moved_listens_there_and_leaves_the_others_where_they_are() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let mut config = config(&planner::plan(&scenario, 1, &[]), Member::new(2), 1);
-        move_to(&mut config, MOVED_PEER_PORT);
+        let (plan, member) = (Arc::new(planner::plan(&scenario, 1, &[])), Member::new(2));
+        let tuned = config(&plan, member, 1);
+        let seat = Seat {
+            member,
+            plan,
+            joins: false,
+            has_moved: true,
+            is_downgraded: false,
+            quota_bytes: None,
+            life: 1,
+            command_line: None,
+        };
+        let config = CommandLine::of(&seat).config(member, 1, tuned);
         let ports = config.initial_cluster.iter().map(|member| member.peer_addr.port());
         assert_eq!(ports.collect::<Vec<_>>(), [PEER_PORT, MOVED_PEER_PORT, PEER_PORT]);
         assert_eq!(config.listen_peer, [config.initial_cluster[1].peer_addr]);
