@@ -53,11 +53,24 @@ fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
         let possible = fault::all().map(|(_, kind)| kind).filter(|kind| {
             // Bits flip between members.
             let needs_peers = kind.targets.needs_peers || kind.word == "corrupt_bytes";
-            kind.targets.needs_members <= members && (members > 1 || !needs_peers)
+            kind.targets.needs_members <= members
+                && (members > 1 || !needs_peers)
+                && !fault::Maintenance::has_word(kind.word)
         });
         let possible: BTreeSet<&str> = possible.map(|kind| kind.word).collect();
         let missing: Vec<&&str> = possible.difference(&drawn).collect();
         assert_eq!(missing, [&"kill", &"wipe"], "of {members} members");
+    }
+}
+
+#[test]
+fn maintenance_is_drawn_only_by_name_and_with_its_sequel() {
+    let swarm = swarm("faults = 1\nleft_out_permille = 0\nonly = ['found', 'put_back']").unwrap();
+    for seed in 0..50 {
+        let rules = swarm.faults(5, MINUTE, &[], &Seed(seed));
+        let words: Vec<_> = rules.iter().map(|rule| rule.fault.word()).collect();
+        assert_eq!(words, ["copy_data", "found"]);
+        assert_eq!(rules[0].then.last().unwrap().fault.word(), "put_back");
     }
 }
 

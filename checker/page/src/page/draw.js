@@ -6,7 +6,7 @@ let ink = {};
 function readColours() {
   const style = getComputedStyle(document.documentElement);
   for (const name of ["bg", "card", "ink", "quiet", "line", "faint", "ok", "read", "fail", "unknown", "bad", "inside", "doubt", "leader",
-    "leader-ink", "on-ok", "on-doubt", "on-bad", "watch", "network", "process", "disk", "clock", "client", "operator", "down",
+    "leader-ink", "on-ok", "on-doubt", "on-bad", "watch", "network", "process", "disk", "clock", "client", "operator", "maintenance", "down",
     "pause"]) {
     ink[name] = style.getPropertyValue("--" + name).trim();
   }
