@@ -146,8 +146,8 @@ pub enum Fatal {
          intact with `mettled snapshot save --salvage`"
     )]
     BeyondHelp(Box<Fatal>),
-    /// Something is damaged or lost, and a member that starts again mends it.
-    #[error("{0}; the member starts again, and takes what it lacks from the others")]
+    /// A finding that the next process handles: it repairs, rejoins or waits.
+    #[error("{0}; the member starts again, and asks its peers how to go on")]
     StartsAnew(Box<Fatal>),
     /// A task of the member has panicked, or has returned though it must go on: without it the member would vote and not answer.
     #[error(

@@ -1,21 +1,36 @@
-//! Checks for corruption. An operator has restored one member from another snapshot than the rest. Every checksum of that
-//! member is right, and no client writes: only a check can find the difference.
+//! Checks for corruption. One member has a state from another snapshot than the rest. Every checksum of that member is
+//! right, and no client writes: only a check can find the difference.
+
+use std::path::Path;
 
 use super::cluster::{Cluster, Program, wait_until};
 
-/// Members whose key `k` has these values at revision 2.
-fn restored(values: &[&str], flags: &[&str]) -> Cluster {
-    let mut cluster = Cluster::start_some(Program::Mettled, values.len(), 0);
-    for (n, value) in values.iter().enumerate() {
-        let file = cluster.path(&format!("{value}.db"));
-        if !values[..n].contains(value) {
-            let source = Cluster::start(Program::Mettled, 1);
-            assert_eq!(source.etcdctl(&["put", "k", value], ""), "OK\n");
-            source.etcdctl(&["snapshot", "save", &file], "");
-        }
-        cluster.restore_member(n, Program::Mettled, &file, &[]);
+/// Restores member `n` from a snapshot whose key `k` has this value at revision 2.
+fn restore(cluster: &Cluster, n: usize, value: &str) {
+    let file = cluster.path(&format!("{value}.db"));
+    if !Path::new(&file).exists() {
+        let source = Cluster::start(Program::Mettled, 1);
+        assert_eq!(source.etcdctl(&["put", "k", value], ""), "OK\n");
+        source.etcdctl(&["snapshot", "save", &file], "");
     }
-    (0..values.len()).for_each(|n| cluster.start_member_with(n, flags));
+    cluster.restore_member(n, Program::Mettled, &file, &[]);
+}
+
+/// Members that share one log. The last one applies it to a state with the value "wrong".
+fn with_a_wrong_state(size: usize, flags: &[&str]) -> Cluster {
+    let (mut cluster, last) = (Cluster::start_some(Program::Mettled, size, 0), size - 1);
+    let (state, wrong) = (cluster.data_dir(last).join("state.redb"), cluster.path("wrong.state"));
+    restore(&cluster, last, "wrong");
+    std::fs::rename(&state, &wrong).unwrap();
+    cluster.wipe(last);
+    for n in 0..size {
+        restore(&cluster, n, "right");
+        cluster.start_member(n);
+    }
+    cluster.wait_until_serving();
+    (0..size).for_each(|n| cluster.kill(n));
+    std::fs::rename(&wrong, &state).unwrap();
+    (0..size).for_each(|n| cluster.start_member_with(n, flags));
     cluster
 }
 
@@ -26,28 +41,44 @@ fn has(cluster: &Cluster, n: usize, value: &str) -> Result<(), ()> {
 }
 
 #[test(needs(ETCDCTL), slow)]
-fn a_member_that_differs_is_mended_at_its_start_or_in_time() {
+fn a_member_that_differs_is_repaired_at_its_start_or_in_time() {
     for flag in ["--experimental-initial-corrupt-check", "--experimental-corrupt-check-time=1s"] {
-        let cluster = restored(&["right", "right", "wrong"], &[flag]);
+        let cluster = with_a_wrong_state(3, &[flag]);
         assert_eq!(has(&cluster, 2, "right"), Ok(()), "{flag}: {}", cluster.log(2));
         assert_eq!(cluster.etcdctl(&["alarm", "list"], ""), "");
     }
 }
 
 #[test(needs(ETCDCTL))]
-fn a_member_that_differs_is_mended_after_a_compaction() {
+fn a_member_that_differs_is_repaired_after_a_compaction() {
     let flags = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"];
-    let cluster = restored(&["right", "right", "wrong"], &flags);
+    let cluster = with_a_wrong_state(3, &flags);
     has(&cluster, 2, "wrong").expect("nothing is compared yet");
     wait_until(|| cluster.etcdctl(&["compact", "2"], "").contains("compacted")).unwrap();
     assert_eq!(has(&cluster, 2, "right"), Ok(()), "{}", cluster.log(2));
+    assert!(cluster.data_dir(2).join("set-aside").exists(), "the state that differed is kept");
 }
 
 #[test(needs(ETCDCTL))]
 fn the_alarm_is_raised_when_no_quorum_agrees() {
-    let cluster = restored(&["one", "other"], &["--initial-corrupt-check"]);
+    let cluster = with_a_wrong_state(2, &["--initial-corrupt-check"]);
     let is_raised = || cluster.etcdctl(&["alarm", "list"], "").contains("alarm:CORRUPT");
     assert_eq!(wait_until(is_raised), Ok(()), "{}", cluster.log(0));
     let refused = cluster.etcdctl(&["put", "k", "new"], "");
     assert!(refused.contains("etcdserver: corrupt cluster"), "{refused}");
+}
+
+#[test(needs(ETCDCTL))]
+fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
+    let mut cluster = Cluster::start_some(Program::Mettled, 3, 0);
+    for (n, value) in ["right", "right", "other"].into_iter().enumerate() {
+        restore(&cluster, n, value);
+        cluster.start_member(n);
+    }
+    assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
+    let is_refused = || cluster.log(2).contains("another history");
+    assert_eq!(wait_until(is_refused), Ok(()), "{}", cluster.log(2));
+    cluster.kill(2);
+    cluster.start_member_with(2, &["--force-new-cluster"]);
+    assert_eq!(has(&cluster, 2, "other"), Ok(()), "{}", cluster.log(2));
 }

@@ -239,14 +239,18 @@ impl Cluster {
         self.program = program;
     }
 
+    pub(crate) fn data_dir(&self, n: usize) -> PathBuf {
+        self.dir.join(&self.members[n].name)
+    }
+
     /// Takes a killed member's disk away.
     pub(crate) fn wipe(&self, n: usize) {
-        std::fs::remove_dir_all(self.dir.join(&self.members[n].name)).unwrap();
+        std::fs::remove_dir_all(self.data_dir(n)).unwrap();
     }
 
     /// Flips every bit in the middle of what a file of a killed member holds.
     pub(crate) fn damage(&self, n: usize, file: &str) {
-        let path = self.dir.join(&self.members[n].name).join(file);
+        let path = self.data_dir(n).join(file);
         let mut bytes = std::fs::read(&path).unwrap();
         let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
         for byte in &mut bytes[end / 2..end / 2 + 4096] {

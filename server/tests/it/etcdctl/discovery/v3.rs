@@ -109,9 +109,9 @@ fn a_founder_logs_in_at_an_etcd() {
     assert!(!founder.log().contains("s3cret"));
 }
 
-/// Each member would go on as a cluster of one.
+/// After a restore each member would go on as a cluster of one. A directory of etcd lists the members itself.
 #[test(needs(ETCDCTL))]
-fn data_from_outside_need_the_founders_by_name() {
+fn data_from_outside_never_use_discovery() {
     let (source, mut founder) = (Founder::started("source", &[]), Founder::new("a"));
     let file = source.dir.join("backup.db").display().to_string();
     let dir = format!("--data-dir={}", founder.dir.join("data").display());
@@ -121,5 +121,6 @@ fn data_from_outside_need_the_founders_by_name() {
     assert!(said.contains("name them in --initial-cluster"), "{said}");
     source.etcdctl(&["snapshot", "restore", &file, &dir]);
     founder.start(&flags);
-    founder.fails("name them in --initial-cluster");
+    founder.says("this member knows its ids");
+    assert!(!founder.log().contains(WAITS), "{}", founder.log());
 }
