@@ -1,3 +1,5 @@
+//! Histories across restores, forced clusters and old copies.
+
 use super::*;
 use crate::history::{Header, KeyValue, PutRequest, RangeResponse, TxnRequest, TxnResponse};
 

@@ -69,7 +69,7 @@ pub use inbound::PeerService;
 pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuestion, LeaseTime};
 pub use links::Spawn;
 pub use members::{Roster, ask as ask_members};
-pub use own::Own;
+pub use own::{Local, Own};
 pub use port::{Lender, Port};
 pub use received::{Closed, Inbox, Received, Snapshot};
 pub use records::{Lent, RECORDS_MAX, RecordName, ask as ask_records};
@@ -136,12 +136,13 @@ impl Peers {
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
-        Peers::greeting((own, Arc::default()), platform, peers, settings, inbox, spawn)
+        let local = Local { speaker: own, shown: Arc::default() };
+        Peers::greeting(local, platform, peers, settings, inbox, spawn)
     }
 
     /// The same, with streams that tell the peers this member's history.
     pub fn greeting(
-        (own, shown): (Speaker, Arc<Own>),
+        Local { speaker: own, shown }: Local,
         platform: &Platform,
         peers: &BTreeMap<NodeId, SocketAddr>,
         settings: WaySettings,

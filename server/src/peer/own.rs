@@ -1,17 +1,27 @@
 //! What a running member shows its peers. The event loop writes it, and the peer connections read it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
 use super::callers::Greeting;
+use super::head::Speaker;
 use super::history::Position;
 use super::report::Report;
 use super::seal::seal;
 
 /// Proposals of one process have sequence numbers within this distance of its first.
 const PROPOSALS_MAX: u64 = 1 << 48;
+
+/// This member's end of its peer streams.
+#[derive(Debug)]
+pub struct Local {
+    /// Sent in the head of each stream.
+    pub speaker: Speaker,
+    /// Sent after the head, and whenever the history changes.
+    pub shown: Arc<Own>,
+}
 
 /// See the module documentation.
 #[derive(Debug, Default)]

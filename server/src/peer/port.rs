@@ -1,7 +1,7 @@
 //! The peer port from the start of a process on.
 //!
 //! Until the member takes part in consensus, the port reports the member's condition, lends intact records and notes
-//! callers. So members that wait at the same time can help each other.
+//! callers. Waiting members can therefore repair one another.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 

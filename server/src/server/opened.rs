@@ -6,9 +6,7 @@ use bytes::Bytes;
 use futures_util::future::join;
 
 use super::roster::Known;
-use crate::command::{
-    Body, Command, Header, Lineage, MemberChange, MemberRecord, ProposalId, Tenure,
-};
+use crate::command::{Body, Command, Header, Lineage, MemberRecord, ProposalId, Tenure};
 use crate::config::Config;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, Membership, NodeId, Payload, SnapshotMark, Stored,
@@ -89,11 +87,8 @@ impl Opened {
 
     /// Begins a term of its own, with the change that removes the other members. Every entry counts as committed then,
     /// since its client may have been told so.
-    pub(super) async fn force(
-        &mut self,
-        (own, change): (NodeId, Option<MemberChange>),
-        nonce: u64,
-    ) -> Result<(), Fatal> {
+    pub(super) async fn force(&mut self, known: &mut Known, nonce: u64) -> Result<(), Fatal> {
+        let (own, change) = known.stand_alone();
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
         let marker = self.history().lineage.begin(Tenure { term, index, nonce, is_forced: true });
         let mut entries = vec![Entry { index, term, payload: Payload::Command(marker) }];

@@ -26,7 +26,7 @@ use crate::node::{
     Fatal, Findings, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub,
     watchers, writer,
 };
-use crate::peer::{Allowance, Callers, Peers, Register, Speaker, Traffic, WaySettings};
+use crate::peer::{Allowance, Callers, Local, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::{Drain, Settings, serve_with_drain};
 use crate::watch::Hub;
@@ -74,7 +74,7 @@ impl Running {
         let Storage { wal, store, core, beginning, markers } = storage;
         let ways = tasks.clone();
         let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
-        let own = (Speaker { identity, beginning }, register.own().clone());
+        let own = Local { speaker: Speaker { identity, beginning }, shown: register.own().clone() };
         let settings =
             way_settings(&config, &traffic, members.iter().find(|it| it.id == identity.member_id));
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));

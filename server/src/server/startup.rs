@@ -330,7 +330,7 @@ impl<'a> Startup<'a> {
         match decision {
             Decision::Force => {
                 tracing::warn!("all other members are removed: this one goes on alone");
-                opened.force(known.stand_alone(), self.platform.entropy.next_u64()).await?;
+                opened.force(&mut known, self.platform.entropy.next_u64()).await?;
                 self.dir.mark(&[Marker::Forced]).await?;
             }
             Decision::Resume { floor, term } => {

@@ -1,3 +1,5 @@
+//! The rows of the start-up decision table.
+
 use super::*;
 use crate::peer::history::tests::history;
 
