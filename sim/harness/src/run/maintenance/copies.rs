@@ -35,7 +35,10 @@ impl Site {
         }
         let copies = self.all_copies();
         let is_gone = |ack: &Ack| {
-            !self.removed.contains(&ack.number)
+            // The response may have been in flight when the operator removed the disk.
+            let is_overtaken = self.removals_ns.range(ack.call_ns..=ack.return_ns).next().is_some();
+            !is_overtaken
+                && !self.removed.contains(&ack.number)
                 && !copies.iter().any(|held| held.contains(&ack.number))
         };
         self.run.looked(RULE);
@@ -54,6 +57,7 @@ impl Site {
     pub(super) fn removing(&mut self, action: impl FnOnce(&Site)) {
         self.check_copies();
         action(self);
+        self.removals_ns.insert(self.now_ns());
         self.note_removed();
     }
 

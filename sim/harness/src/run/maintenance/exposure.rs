@@ -33,6 +33,7 @@ pub(super) struct Exposure {
 }
 
 /// What must also survive, unless another fault strikes around this action.
+#[derive(Clone)]
 struct Witnessed {
     writes: Vec<Blob>,
     action: u32,
@@ -150,8 +151,12 @@ impl Site {
             .flat_map(|member| committed(&self.held_by(*member), &acks));
         let (writes, action) = (held.map(key).collect(), self.action.id);
         let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
-        self.expose(Start::Keeping(kept), None, true).witnessed =
-            Some(Witnessed { writes, action, until_ns, copies });
+        let witnessed = Witnessed { writes, action, until_ns, copies };
+        // Each disjoint quorum can begin an epoch, such as each empty member whose flags name only itself.
+        for _ in 0..(group.len() / quorum).max(1) {
+            self.expose(Start::Keeping(kept.clone()), None, true).witnessed =
+                Some(witnessed.clone());
+        }
     }
 
     /// Whether no other fault or action disturbed the witnesses.

@@ -58,6 +58,8 @@ pub(super) struct Site {
     pub(super) exposures: Vec<Exposure>,
     /// Writes of which the operator has removed every copy that is known to be committed.
     pub(super) removed: BTreeSet<u32>,
+    /// When the operator deleted files.
+    pub(super) removals_ns: BTreeSet<u64>,
     /// No action has cost the cluster its quorum, so every member must serve without help.
     pub(super) is_sound: bool,
 }
@@ -89,6 +91,7 @@ impl Site {
             action: run.plan.faults[0].clone(),
             exposures: Vec::new(),
             removed: BTreeSet::new(),
+            removals_ns: BTreeSet::new(),
             is_sound: true,
         };
         site.declare(&cluster);
