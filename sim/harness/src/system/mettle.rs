@@ -30,6 +30,10 @@ impl System for Mettle {
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
+        if seat.plan.members == 1 {
+            // No peer exists. Without a listener the member does not wait for one, and short plans keep their timing.
+            config.listen_peer.clear();
+        }
         if let Some(bytes) = seat.quota_bytes {
             config.quota_backend_bytes = bytes;
         }
