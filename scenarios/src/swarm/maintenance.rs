@@ -42,6 +42,11 @@ pub(super) fn with_sequel(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) 
         Fault::Maintenance(Maintenance::ForceNewCluster { .. }) if is_long => {
             rule.then.extend([add(), add(), kill()]);
         }
+        Fault::Maintenance(Maintenance::SaveBackup { .. }) if is_long => {
+            let restore = Maintenance::RestoreBackup { new_token: false, alone: false };
+            rule.then.push(step(Maintenance::WipeData.into(), Group::All, soon));
+            rule.then.push(step(restore.into(), Group::Some, Draw::exactly(0)));
+        }
         Fault::Maintenance(again @ Maintenance::RestoreBackup { .. }) if is_long => {
             rule.then.push(step(again.into(), Group::Some, later));
         }

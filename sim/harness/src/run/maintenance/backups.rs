@@ -107,6 +107,9 @@ impl Site {
         self.expose_restored(group, keys(&file).expect("the file was checked"), !keeps_members);
         self.declare(&cluster);
         self.assess(&failed);
+        if failed.is_empty() && cluster.len() > 1 && group.len() > cluster.len() / 2 {
+            self.restored_quorum = group.to_vec();
+        }
         self.downtime().await;
         self.start(group);
         true

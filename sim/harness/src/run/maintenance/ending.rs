@@ -46,6 +46,10 @@ impl Site {
                 format!("{member} does not serve, though no action cost the cluster its quorum");
             return Convergence::Missed { reason };
         }
+        if let Some(member) = self.restored_quorum.iter().find(|it| silent.contains(it)) {
+            let reason = format!("{member} does not serve, though it was restored with a quorum");
+            return Convergence::Missed { reason };
+        }
         if serving.is_empty() {
             self.find_way_out().await;
         }

@@ -98,6 +98,7 @@ async fn perform(
     }
     let span = run.fault_begins(&planned, &resolved);
     site.action = planned.clone();
+    site.restored_quorum.clear();
     if site.perform(action, &resolved.group).await {
         run.ledger.effect(planned.id, Effect::Seen);
     }

@@ -62,6 +62,8 @@ pub(super) struct Site {
     pub(super) removals_ns: BTreeSet<u64>,
     /// No action has cost the cluster its quorum, so every member must serve without help.
     pub(super) is_sound: bool,
+    /// The members that the last action restored, if they are a quorum of several. They must serve without help.
+    pub(super) restored_quorum: Vec<Member>,
 }
 
 impl Site {
@@ -93,6 +95,7 @@ impl Site {
             removed: BTreeSet::new(),
             removals_ns: BTreeSet::new(),
             is_sound: true,
+            restored_quorum: Vec::new(),
         };
         site.declare(&cluster);
         for member in Member::all(run.plan.members) {
