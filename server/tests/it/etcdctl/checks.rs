@@ -78,7 +78,7 @@ fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
     assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
     let is_refused = || cluster.log(2).contains("another history");
     assert_eq!(wait_until(is_refused), Ok(()), "{}", cluster.log(2));
-    cluster.kill(2);
+    (0..3).for_each(|n| cluster.kill(n));
     cluster.start_member_with(2, &["--force-new-cluster"]);
     assert_eq!(has(&cluster, 2, "other"), Ok(()), "{}", cluster.log(2));
 }
