@@ -188,6 +188,7 @@ async fn begin(
         repairs: &metrics.repairs,
         dir,
         reminder,
+        joined: None,
     };
     let (mut known, opened) = Box::pin(startup.run()).await?;
     let identity = known.identity;

@@ -39,6 +39,8 @@ pub(super) struct Startup<'a> {
     pub(super) repairs: &'a Repairs,
     pub(super) dir: DataDir,
     pub(super) reminder: Reminder,
+    /// Set once this process has joined a rival cluster. True if that cluster had a leader.
+    pub(super) joined: Option<bool>,
 }
 
 /// What one pass over the data directory has found.
@@ -297,7 +299,10 @@ impl<'a> Startup<'a> {
             cluster: &cluster,
             lineage,
         };
-        seeker.find(&self.port.callers().take()).await
+        // Two clusters may list one member. Only a leader is a reason to change sides, or it would never settle.
+        let is_better =
+            |rival: &Rival| self.joined.is_none_or(|had_leader| !had_leader && rival.has_leader);
+        seeker.find(&self.port.callers().take()).await.filter(is_better)
     }
 
     async fn act(
@@ -359,6 +364,7 @@ impl<'a> Startup<'a> {
     /// Empties the directory, but for what is set aside, and makes it that of the rival cluster's member.
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
         tracing::warn!(identity = %rival.identity, "a cluster lists this member's peer URL: the member joins it");
+        self.joined = Some(rival.has_leader);
         if local.has_data {
             self.dir.set_aside(true).await?;
         }
