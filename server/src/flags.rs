@@ -170,7 +170,7 @@ pub struct Flags {
     #[command(flatten)]
     security: security::SecurityFlags,
     /// How much to log
-    #[arg(long, env = "ETCD_LOG_LEVEL", value_enum, default_value = "info")]
+    #[arg(long, env = "ETCD_LOG_LEVEL", value_enum, ignore_case = true, default_value = "info")]
     pub log_level: LogLevel,
     /// How to log: json for machines, console for people
     #[arg(long, env = "ETCD_LOG_FORMAT", value_enum, default_value = "json")]

@@ -12,7 +12,7 @@ pub(crate) fn expect_caught_panics() {
     ONCE.call_once(|| {
         let ends_process = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if !mettle_server::mvcc::panics_are_caught() {
+            if !mettle_server::mvcc::is_damage(panic) {
                 ends_process(panic);
             }
         }));

@@ -6,6 +6,8 @@
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
@@ -53,11 +55,22 @@ pub fn read(
     }
 }
 
+/// Size limit of `--config-file`.
+const CONFIG_BYTES_MAX: u64 = 1 << 20;
+
 /// What a file says, and nothing beside it; told if other flags were given.
 fn of_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
     let path = path.display().to_string();
     let refused = |why| FlagError { flag: "config-file", value: path.clone(), why };
-    let text = std::fs::read_to_string(&path).map_err(|cause| refused(cause.to_string()))?;
+    let mut text = String::new();
+    File::open(&path)
+        .and_then(|file| file.take(CONFIG_BYTES_MAX + 1).read_to_string(&mut text))
+        .map_err(|cause| refused(cause.to_string()))?;
+    if text.len() as u64 > CONFIG_BYTES_MAX {
+        return Err(
+            refused(format!("the file exceeds the limit of {CONFIG_BYTES_MAX} bytes")).into()
+        );
+    }
     let command = Flags::command().mut_args(|arg| arg.env(None::<&'static str>));
     let is_known = |name: &str| {
         let name = without_prefix(name);

@@ -22,7 +22,7 @@ pub(super) fn time(text: &str) -> Result<Duration, String> {
             "m" => 60.0,
             "s" => 1.0,
             "ms" => 1e-3,
-            "us" => 1e-6,
+            "us" | "µs" | "μs" => 1e-6,
             "ns" => 1e-9,
             _ => return Err(wanted.to_owned()),
         };

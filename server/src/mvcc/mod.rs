@@ -88,7 +88,7 @@ pub use record::Revision;
 pub use snapshot::{Build, Export, Import};
 #[cfg(not(madsim))]
 pub(crate) use storage::guarded;
-pub use storage::panics_are_caught;
+pub use storage::{is_damage, panics_are_caught};
 pub use store::Store;
 pub(crate) use store::{Damage, Shrinking};
 pub use whole::{Standing, Whole};

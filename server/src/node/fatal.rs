@@ -79,6 +79,8 @@ pub enum Fatal {
         why: String,
     },
     /// The cluster has taken this member in anew, with another disk than this one.
+    ///
+    /// The server never returns it; it remains for programs that match on it.
     #[error(
         "member {by:x} knows this member with another disk, which has taken the place of this one: {why}"
     )]
@@ -135,6 +137,8 @@ pub enum Fatal {
         start: u64,
     },
     /// The log is lost, and no other member is known.
+    ///
+    /// The server never returns it; it remains for programs that match on it.
     #[error(
         "the log is lost, and this member knows no other that could take it in anew: put the right \
          files back"

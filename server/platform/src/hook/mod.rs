@@ -36,6 +36,8 @@ pub trait Hook: Send + Sync {
     fn talk(&self, _talk: &Talk<'_>) {}
     /// The speaking member stands here.
     fn stands(&self, _standing: Standing) {}
+    /// Name and checksum of each part of the state that the next [`Fact::Digested`] covers.
+    fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
 }
 
 /// What the observer checks while time runs.
@@ -184,6 +186,13 @@ pub fn is_heard() -> bool {
 pub fn fact(fact: Fact) {
     if let Some(hook) = HOOK.get() {
         hook.fact(fact);
+    }
+}
+
+/// Reports the parts of a state, so that a finding can say which part differs. See [`Hook::state_parts`].
+pub fn state_parts(parts: &[(&'static str, u32)]) {
+    if let Some(hook) = HOOK.get() {
+        hook.state_parts(parts);
     }
 }
 

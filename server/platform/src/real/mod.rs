@@ -26,6 +26,11 @@ pub use directory::create_dir_durably;
 pub use disk::Syncs;
 pub use tls::{Credentials, Dialect, Files, Guests, Outward, Security, Trust, Version};
 
+/// This machine's clocks.
+pub fn clock() -> Arc<dyn crate::Clock> {
+    Arc::new(clock::RealClock)
+}
+
 /// The real platform, rooted at `data_dir`, which is created when absent.
 ///
 /// # Errors

@@ -27,7 +27,7 @@ use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 
 pub(crate) use guard::guarded;
-pub use guard::panics_are_caught;
+pub use guard::{is_damage, panics_are_caught};
 pub(crate) use parts::{Copied, Damaged, Parts};
 use redb::Redb;
 use segments::Segments;
