@@ -1,6 +1,7 @@
 //! The entry of the judge: assumptions, then the order of operations, then the guarantees along
 //! that order.
 
+use crate::anomaly;
 use crate::assumptions::assumptions;
 use crate::budget::{Budget, Options, needed_bytes, too_much};
 use crate::case::Case;
@@ -214,21 +215,22 @@ fn before(
     figures.watchers = streams.watchers.len() as u64;
     figures.events = streams.watchers.iter().map(|watcher| watcher.events().count() as u64).sum();
     vec![
-        Check { name: ASSUMPTIONS, verdict: answered(figures, streams.responses), examined },
+        Check { name: ASSUMPTIONS, verdict: sufficient(figures), examined },
         headers(&history.records, replaced),
     ]
 }
 
-/// A history without an answer proves nothing: its verdict is unknown.
-pub(crate) fn answered(figures: &Figures, responses: u64) -> Verdict {
-    if figures.ok + figures.fail + responses > 0 {
-        return Verdict::Legal;
-    }
-    let reason = match figures.unknown {
-        0 => "the history holds no operation".to_owned(),
-        count => format!("none of the {count} operations was answered"),
+/// Whether a history has enough to check. If no operation succeeded and no watch event arrived, no store could have
+/// failed the checks, so the verdict is unknown. The rule applies to every format and model.
+pub fn sufficient(figures: &Figures) -> Verdict {
+    let reason = match *figures {
+        Figures { ok: 1.., .. } | Figures { events: 1.., .. } => return Verdict::Legal,
+        Figures { fail: 0, unknown: 0, .. } => "the history holds no operation".to_owned(),
+        Figures { fail, unknown, .. } => {
+            format!("no operation succeeded ({fail} failed, {unknown} of unknown outcome)")
+        }
     };
-    Verdict::unknown(ASSUMPTIONS, format!("{reason}, so there is nothing to judge"), Vec::new())
+    Verdict::unknown(ASSUMPTIONS, format!("{reason}, so there is nothing to check"), Vec::new())
 }
 
 /// Watch events cannot be checked without a replay.
@@ -236,7 +238,7 @@ pub(crate) fn unplaced(streams: &Streams<'_>) -> Vec<Check> {
     if streams.responses == 0 {
         return Vec::new();
     }
-    let reason = "the writes have no known order to hold the events against".to_owned();
+    let reason = "not checked, because the writes have no known order".to_owned();
     let verdict = Verdict::unknown(watch::EVENT, reason, Vec::new());
     vec![Check { name: watch::EVENT, verdict, examined: 0 }]
 }
@@ -299,7 +301,12 @@ fn count(history: &History) -> Figures {
     figures
 }
 
-pub(crate) fn conclude(checks: Vec<Check>, figures: Figures) -> Report {
+pub(crate) fn conclude(mut checks: Vec<Check>, figures: Figures) -> Report {
+    for check in &mut checks {
+        if let Verdict::Broken(violation) = &mut check.verdict {
+            anomaly::name(violation.checker, &mut violation.reason);
+        }
+    }
     let broken = checks.iter().find(|check| matches!(check.verdict, Verdict::Broken(_)));
     let unknown = checks.iter().find(|check| matches!(check.verdict, Verdict::Unknown(_)));
     let verdict = broken.or(unknown).map_or(Verdict::Legal, |check| check.verdict.clone());

@@ -12,8 +12,8 @@ use crate::watch::PROMISES;
 const OF_OPERATIONS: [Guarantee; 7] = [
     Guarantee {
         name: ASSUMPTIONS,
-        question: "ids are unique, processes are sequential, answers fit their requests, and something \
-                   was answered",
+        question: "ids are unique, processes are sequential, answers fit their requests, and some \
+                   operation succeeded",
         needs_order: false,
         survives_inferred_start: true,
     },

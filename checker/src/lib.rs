@@ -16,8 +16,10 @@
 //! The judge knows nothing of the server that answered: it has a model of etcd of its own
 //! ([`model`]), and judges what clients recorded ([`history`]).
 
+pub mod anomaly;
 mod assumptions;
 pub mod budget;
+pub mod build;
 mod case;
 pub mod changes;
 mod check;
@@ -46,7 +48,7 @@ pub mod words;
 
 pub use assumptions::{Contradiction, assumptions};
 pub use budget::{Options, needed_bytes};
-pub use check::check;
+pub use check::{check, sufficient};
 pub use cluster_settings::ClusterSettings;
 pub use guarantees::{CHECKERS, GUARANTEES};
 pub use verdict::{Check, Doubt, Figures, Guarantee, LINEARIZABILITY, Report, Verdict, Violation};

@@ -1,14 +1,16 @@
-//! The program `mettle-check`: it reads histories of many formats, writes pages of judgements, and
-//! exports report folders of etcd's robustness tests.
+//! The program `mettle-check`: it reads histories of many formats, checks them, writes their pages, and exports
+//! reports of etcd's robustness tests.
 //!
-//! The judge is [`mettle_checker`]. The search for an order in logs without revisions is
+//! [`mettle_checker`] checks histories of etcd. [`log`] checks Jepsen-style logs against a sequential model, with
 //! [`mettle_search`]. The pages are [`mettle_page`].
 
+mod edn;
 pub mod export;
 pub mod import;
 mod judge;
+pub mod log;
 pub mod page;
 mod page_budget;
 pub mod rows;
 
-pub use judge::judge;
+pub use judge::{check, judge};

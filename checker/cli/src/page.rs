@@ -1,30 +1,74 @@
 //! Fills the page of a judgement: `mettle-check --html`.
 
-use crate::import::Input;
-use crate::page_budget::rows_within;
+use crate::import::{Input, Recording};
+use crate::log::Nemesis;
+use crate::page_budget::{held, held_by_history, held_by_log, rows_within};
+use crate::rows::each;
+use mettle_checker::build::Build;
 use mettle_checker::changes::{Changes, changes};
-use mettle_checker::words::row::Row;
+use mettle_checker::history::History;
+use mettle_checker::words::row::{Row, each_of};
 use mettle_checker::{Report, Verdict};
 use mettle_page::scene::{Scene, Stage};
-use mettle_page::{Finding, Page};
+use mettle_page::{Fault, Finding, Meanwhile, Page};
 
-/// The page of a judged file; or the bytes needed, if the page and the history together exceed
-/// `memory_bytes`.
-pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Result<String, u64> {
-    let rows = rows_within(input, report, memory_bytes)?;
-    Ok(made(file, input, report, rows))
+/// The page of a checked file; or the bytes needed, if the page and the history together exceed `memory_bytes`.
+/// `command` checks the file again.
+pub fn of_recording(
+    file: &str,
+    command: &str,
+    recording: &Recording,
+    report: &Report,
+    memory_bytes: u64,
+) -> Result<String, u64> {
+    let count = recording.len();
+    let (history, nemesis, rows) = match recording {
+        Recording::Etcd { history, .. } => {
+            let rows = each_of(history, &report.placed);
+            (
+                Some(history),
+                &[][..],
+                rows_within(rows, count, held_by_history(history), memory_bytes)?,
+            )
+        }
+        Recording::Log(log) => {
+            let rows = log.rows().iter().cloned();
+            (
+                None,
+                &log.nemesis[..],
+                rows_within(rows, count, held_by_log(log.rows()), memory_bytes)?,
+            )
+        }
+    };
+    Ok(made(&Subject { file, command, history, nemesis }, report, rows))
 }
 
-fn made(file: &str, input: &Input, report: &Report, rows: Vec<Row>) -> String {
+/// The same for an [`Input`].
+pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Result<String, u64> {
+    let rows = rows_within(each(input, &report.placed), input.len(), held(input), memory_bytes)?;
+    let history = if let Input::KeySpace(history) = input { Some(history) } else { None };
+    let command = &format!("mettle-check {file}");
+    Ok(made(&Subject { file, command, history, nemesis: &[] }, report, rows))
+}
+
+/// What a page shows besides the rows and the report.
+struct Subject<'a> {
+    file: &'a str,
+    command: &'a str,
+    /// `None` for a log.
+    history: Option<&'a History>,
+    nemesis: &'a [Nemesis],
+}
+
+fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
+    let Subject { file, command, history, nemesis } = *subject;
     let (word, checker, reason, evidence, revision) = parts(&report.verdict);
-    let counted = !matches!(input, Input::KeySpace(_));
-    let base = rows.iter().map(|row| row.call).min().unwrap_or(0);
+    let counted = history.is_none();
+    let base =
+        rows.iter().map(|row| row.call).chain(nemesis.iter().map(|it| it.start)).min().unwrap_or(0);
     let broken = matches!(report.verdict, Verdict::Broken(_));
     let violation = if broken { when(&rows, evidence, base) } else { None };
-    let changes = match input {
-        Input::KeySpace(history) => changes(history, &report.placed),
-        _ => Changes::default(),
-    };
+    let changes = history.map_or_else(Changes::default, |history| changes(history, &report.placed));
     let mut findings: Vec<Finding<'_>> = Vec::new();
     if let Some(checker) = checker {
         findings.push(Finding { verdict: word, checker, reason, at_ns: None, records: evidence });
@@ -47,8 +91,13 @@ fn made(file: &str, input: &Input, report: &Report, rows: Vec<Row>) -> String {
     number("watchers", figures.watchers, "");
     number("watch events", figures.events, "");
     number("steps", figures.steps, "");
-    let stage = Stage { counted, marked: evidence, changes: Some(&changes), ..Stage::default() };
-    let scene = Scene::new(rows, stage);
+    let end = nemesis.iter().map(|it| it.end.unwrap_or(it.start)).max().unwrap_or(0);
+    let (marked, changes) = (evidence, Some(&changes));
+    let mut scene =
+        Scene::new(rows, Stage { base: Some(base), end, counted, marked, changes, deadline: 0 });
+    if let Some(history) = history {
+        scene = scene.with_keys(history);
+    }
     if let Some((from, to)) = scene.part {
         let all = scene.rows;
         let small = format!(" of {all}: around what matters, {}", part(from, to, counted));
@@ -57,10 +106,11 @@ fn made(file: &str, input: &Input, report: &Report, rows: Vec<Row>) -> String {
     let title = file.rsplit('/').next().unwrap_or(file);
     let page = Page {
         title: title.to_owned(),
-        subtitle: format!("{file} · judged by mettle-check {}", env!("CARGO_PKG_VERSION")),
+        subtitle: format!("{file} · checked by mettle-check {}", Build::current().long()),
         verdict: word,
         checker,
-        repro: format!("mettle-check {file}"),
+        repro: command.to_owned(),
+        faults: (1..).zip(nemesis).map(|(id, it)| fault(id, it, base)).collect(),
         figures: numbers,
         operations: [figures.ok, figures.fail, figures.unknown],
         findings,
@@ -70,6 +120,12 @@ fn made(file: &str, input: &Input, report: &Report, rows: Vec<Row>) -> String {
         ..Page::default()
     };
     page.render()
+}
+
+fn fault(id: u32, nemesis: &Nemesis, base: u64) -> Fault<'_> {
+    let (name, target, family) = (&nemesis.name[..], &nemesis.value[..], nemesis.family());
+    let (start, end) = (nemesis.start - base, nemesis.end.map(|end| end - base));
+    Fault { id, name, family, meanwhile: Meanwhile::Running, target, start, end }
 }
 
 fn part(from: u64, to: u64, counted: bool) -> String {

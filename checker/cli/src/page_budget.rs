@@ -4,17 +4,15 @@
 use std::collections::BTreeSet;
 
 use crate::import::Input;
-use crate::rows::each;
-use mettle_checker::Report;
 use mettle_checker::budget::CHANGE;
 use mettle_checker::changes::{MOST_KEYS, MOST_RECORDS};
 use mettle_checker::history::weight::weight;
-use mettle_checker::history::{PlainOp, Record, Request};
+use mettle_checker::history::{History, PlainOp, Record, Request};
 use mettle_checker::words::row::Row;
 use mettle_page::scene::{ALL_ROWS, NEAR_ROWS};
 
 /// The frame, style and scripts of an empty page, with the copies made while they are joined.
-const FRAME: u64 = 320 << 10;
+const FRAME: u64 = 336 << 10;
 /// For a drawn row: its columns, in lists that may be half empty, its places among the words, and
 /// its numbers in the text.
 const DRAWN: u64 = 560;
@@ -25,21 +23,22 @@ const SHOWN: u64 = 760;
 /// For an operation of a log: its string.
 const LOGGED: u64 = 96;
 
-/// The rows of a history; or the bytes needed, if the page and the history together exceed the
-/// bound.
+/// The `count` rows of a history that holds `held` bytes; or the bytes needed, if the page and the history together
+/// exceed the limit.
 pub(crate) fn rows_within(
-    input: &Input,
-    report: &Report,
+    all: impl Iterator<Item = Row>,
+    count: usize,
+    held: u64,
     memory_bytes: u64,
 ) -> Result<Vec<Row>, u64> {
-    let (count, row_bytes) = (input.len(), size_of::<Row>() as u64);
-    let mut needed = FRAME + held(input);
+    let row_bytes = size_of::<Row>() as u64;
+    let mut needed = FRAME + held;
     // Sorting takes half as much again.
     needed += count as u64 * row_bytes * 3 / 2;
     let room = |needed: u64| needed <= memory_bytes;
     let mut rows = Vec::with_capacity(if room(needed) { count } else { 0 });
     let mut drawn = Drawn::default();
-    for row in each(input, &report.placed) {
+    for row in all {
         drawn.add(&row);
         needed += (row.ask.capacity() + row.say.capacity()) as u64;
         if room(needed + drawn.bytes()) {
@@ -92,22 +91,28 @@ fn written(text: &str) -> u64 {
     text.len() as u64 + 2 * text.bytes().map(byte).sum::<u64>()
 }
 
-/// The bytes of the history, and of the replay that shows changes.
-fn held(input: &Input) -> u64 {
-    let history = match input {
-        Input::KeySpace(history) => history,
-        Input::Register(operations) => {
-            return size_of_val(operations.as_slice()) as u64 + LOGGED * operations.len() as u64;
-        }
+/// The bytes of a log with these rows: the rows, and an operation for each.
+pub(crate) fn held_by_log(rows: &[Row]) -> u64 {
+    let each = |row: &Row| (size_of::<Row>() + row.ask.capacity() + row.say.capacity()) as u64;
+    rows.iter().map(|row| each(row) + 3 * LOGGED).sum()
+}
+
+/// The bytes of an input.
+pub(crate) fn held(input: &Input) -> u64 {
+    let own = match input {
+        Input::KeySpace(history) => return held_by_history(history),
+        Input::Register(operations) => size_of_val(operations.as_slice()),
         Input::Registers(operations) => {
-            let keys: usize = operations.iter().map(|(key, _)| key.len()).sum();
-            let each = size_of_val(operations.as_slice()) + keys;
-            return each as u64 + LOGGED * operations.len() as u64;
+            size_of_val(operations.as_slice())
+                + operations.iter().map(|(key, _)| key.len()).sum::<usize>()
         }
-        Input::Strings(operations) => {
-            return size_of_val(operations.as_slice()) as u64 + LOGGED * operations.len() as u64;
-        }
+        Input::Strings(operations) => size_of_val(operations.as_slice()),
     };
+    own as u64 + LOGGED * input.len() as u64
+}
+
+/// The bytes of a history, and of the replay that shows changes.
+pub(crate) fn held_by_history(history: &History) -> u64 {
     let records = &history.records;
     let spare = (records.capacity() - records.len()) * size_of::<Record>();
     let own: u64 = records.iter().map(weight).sum();

@@ -1,7 +1,7 @@
 //! The rows of a history of any format.
 
-use crate::import::{Input, Logged};
-use mettle_checker::history::{Op, Outcome};
+use crate::import::{Input, Logged, Recording};
+use mettle_checker::history::{History, Op, Outcome};
 use mettle_checker::words::row::{Row, each_of, of_record, took};
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
@@ -31,14 +31,8 @@ pub(crate) fn each<'a>(
 
 /// The rows with the given ids.
 pub fn rows_of(input: &Input, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
-    let at = |id: u64| placed.iter().find(|(_, placed)| *placed == id).map(|(at, _)| *at);
     match input {
-        Input::KeySpace(history) => {
-            let records = history.records.iter().filter(|record| ids.contains(&record.id));
-            records
-                .map(|record| of_record(record, at(record.id).filter(|_| took(record))))
-                .collect()
-        }
+        Input::KeySpace(history) => records(history, placed, ids),
         Input::Register(operations) => {
             let own = operations.iter().filter(|logged| ids.contains(&logged.line));
             own.map(register).collect()
@@ -54,17 +48,36 @@ pub fn rows_of(input: &Input, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
     }
 }
 
+/// The rows of a recording with the given ids.
+pub fn evidence(recording: &Recording, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
+    match recording {
+        Recording::Etcd { history, .. } => records(history, placed, ids),
+        Recording::Log(log) => {
+            log.rows().iter().filter(|row| ids.contains(&row.id)).cloned().collect()
+        }
+    }
+}
+
+fn records(history: &History, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
+    let at = |id: u64| placed.iter().find(|(_, placed)| *placed == id).map(|(at, _)| *at);
+    let records = history.records.iter().filter(|record| ids.contains(&record.id));
+    records.map(|record| of_record(record, at(record.id).filter(|_| took(record)))).collect()
+}
+
 pub(crate) fn register(logged: &Logged<RegisterOp>) -> Row {
-    let number =
-        |value: &Option<u64>| value.map_or_else(|| "nothing".to_owned(), |value| value.to_string());
-    let (op, ask, say) = match &logged.call.op {
-        RegisterOp::Read(seen) => (Op::Range, "read".to_owned(), number(seen)),
-        RegisterOp::Write(value) => (Op::Put, format!("write {value}"), "done".to_owned()),
+    let signed = |value: u64| (value as i64).to_string();
+    let (op, ask, say) = match logged.call.op {
+        RegisterOp::Read(seen) => {
+            (Op::Range, "read".to_owned(), seen.map_or("nil".to_owned(), signed))
+        }
+        RegisterOp::Write(value) => {
+            (Op::Put, format!("write {}", signed(value)), "done".to_owned())
+        }
         RegisterOp::Cas(from, to) => {
-            (Op::Txn, format!("cas {from} to {to}"), "succeeded".to_owned())
+            (Op::Txn, format!("cas {} to {}", signed(from), signed(to)), "done".to_owned())
         }
         RegisterOp::FailedCas(from) => {
-            (Op::Txn, format!("cas from {from}"), "failed: something else was there".to_owned())
+            (Op::Txn, format!("cas from {}", signed(from)), "found another value".to_owned())
         }
     };
     logged_row(logged, op, ask, say)

@@ -10,7 +10,8 @@ use serde::Serialize;
 
 use crate::lanes::{self, Lane};
 use mettle_checker::changes::{Changed, Changes};
-use mettle_checker::history::{Op, OpKind, Outcome};
+use mettle_checker::history::{History, Op, OpKind, Outcome};
+use mettle_checker::words::long_keys;
 use mettle_checker::words::row::Row;
 
 /// A history of up to so many rows is drawn in full.
@@ -70,6 +71,8 @@ struct Columns {
     /// The changes of a row: key, value before (-1 for none) and its revision, value after (-1 for
     /// none), as numbers of words. A last entry with the key -1 counts the keys left out.
     diff: BTreeMap<usize, Vec<[i64; 4]>>,
+    /// The keys that a row's text shortens, in full, by the row's id.
+    keys: BTreeMap<u64, Vec<String>>,
 }
 
 /// Further inputs of the scene.
@@ -120,6 +123,21 @@ impl Scene {
         scene.hole = stage.changes.and_then(|changes| changes.hole);
         scene.records = Columns::of(&rows, base, &of, stage.changes);
         scene
+    }
+
+    /// Adds the long keys of the drawn records, which the details show in full.
+    #[must_use]
+    pub fn with_keys(mut self, history: &History) -> Self {
+        let ids = self.records.id.iter().scan(0, |id, step| {
+            *id += step;
+            Some(*id as u64)
+        });
+        let mut drawn: Vec<u64> = ids.collect();
+        drawn.sort_unstable();
+        let records = history.records.iter().filter(|it| drawn.binary_search(&it.id).is_ok());
+        let keys = records.map(|record| (record.id, long_keys(record)));
+        self.records.keys = keys.filter(|(_, keys)| !keys.is_empty()).collect();
+        self
     }
 
     /// The number of rows that are drawn.

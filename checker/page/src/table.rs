@@ -57,8 +57,8 @@ fn cells(row: &Row, all: &[Row], counted: bool) -> [String; 6] {
             _ => format!("{}{member}", words::who(row.process)),
         },
         bar(row, all),
-        words::cut(&row.ask, ASK),
-        words::cut(&row.answer(), SAY),
+        words::abridged(&row.ask, ASK),
+        words::abridged(&row.answer(), SAY),
     ]
 }
 

@@ -4,7 +4,7 @@ use super::advance::is_older;
 use super::window::Judged;
 use super::{Follower, Held, START};
 use crate::Contradiction;
-use crate::check::{answered, check, conclude, unplaced};
+use crate::check::{check, conclude, sufficient, unplaced};
 use crate::guarantees::GUARANTEES;
 use crate::header::HEADER;
 use crate::history::{History, Record, Role};
@@ -118,7 +118,7 @@ impl Follower {
         };
         let mut all: Vec<Check> = GUARANTEES.into_iter().map(of).collect();
         all.sort_by_key(|check| check.name == SESSION); // reported last
-        all[0].verdict = answered(&self.figures, self.responses);
+        all[0].verdict = sufficient(&self.figures);
         for check in checks {
             if let Some(own) = all.iter_mut().find(|own| own.name == check.name) {
                 own.verdict = self.weigh(check.verdict);

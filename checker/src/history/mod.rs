@@ -41,6 +41,7 @@ mod origin;
 mod outcome;
 mod parse;
 mod quiet;
+mod quoted;
 mod read;
 mod record;
 mod role;

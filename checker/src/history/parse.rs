@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::quoted::from_str;
 use super::valid::{Problem, problem, valid};
 use super::{ErrorAnswer, Op, Outcome, Record, Request, Response};
 
@@ -72,22 +73,22 @@ pub(super) fn parse(wire: &Wire<'_>) -> Result<Record, Problem> {
 fn request(op: Op, raw: Option<&RawValue>) -> Result<Request, Problem> {
     let text = raw.map_or("{}", RawValue::get);
     let parsed = match op {
-        Op::Range => serde_json::from_str(text).map(Request::Range),
-        Op::Put => serde_json::from_str(text).map(Request::Put),
-        Op::DeleteRange => serde_json::from_str(text).map(Request::DeleteRange),
-        Op::Txn => serde_json::from_str(text).map(Request::Txn),
-        Op::Compact => serde_json::from_str(text).map(Request::Compact),
-        Op::WatchCreate => serde_json::from_str(text).map(Request::WatchCreate),
-        Op::WatchCancel => serde_json::from_str(text).map(Request::WatchCancel),
-        Op::WatchProgress => serde_json::from_str(text).map(Request::WatchProgress),
-        Op::WatchResponse => serde_json::from_str(text).map(Request::WatchResponse),
-        Op::WatchEnd => serde_json::from_str(text).map(Request::WatchEnd),
-        Op::Quiesced => serde_json::from_str(text).map(Request::Quiesced),
-        Op::LeaseGrant => serde_json::from_str(text).map(Request::LeaseGrant),
-        Op::LeaseRevoke => serde_json::from_str(text).map(Request::LeaseRevoke),
-        Op::LeaseKeepAlive => serde_json::from_str(text).map(Request::LeaseKeepAlive),
-        Op::LeaseTimeToLive => serde_json::from_str(text).map(Request::LeaseTimeToLive),
-        Op::LeaseLeases => serde_json::from_str(text).map(Request::LeaseLeases),
+        Op::Range => from_str(text).map(Request::Range),
+        Op::Put => from_str(text).map(Request::Put),
+        Op::DeleteRange => from_str(text).map(Request::DeleteRange),
+        Op::Txn => from_str(text).map(Request::Txn),
+        Op::Compact => from_str(text).map(Request::Compact),
+        Op::WatchCreate => from_str(text).map(Request::WatchCreate),
+        Op::WatchCancel => from_str(text).map(Request::WatchCancel),
+        Op::WatchProgress => from_str(text).map(Request::WatchProgress),
+        Op::WatchResponse => from_str(text).map(Request::WatchResponse),
+        Op::WatchEnd => from_str(text).map(Request::WatchEnd),
+        Op::Quiesced => from_str(text).map(Request::Quiesced),
+        Op::LeaseGrant => from_str(text).map(Request::LeaseGrant),
+        Op::LeaseRevoke => from_str(text).map(Request::LeaseRevoke),
+        Op::LeaseKeepAlive => from_str(text).map(Request::LeaseKeepAlive),
+        Op::LeaseTimeToLive => from_str(text).map(Request::LeaseTimeToLive),
+        Op::LeaseLeases => from_str(text).map(Request::LeaseLeases),
     };
     parsed.map_err(|error| {
         problem(
@@ -113,17 +114,17 @@ fn response(op: Op, raw: &RawValue) -> Result<Response, Problem> {
         return Ok(Response::Error(wire.error));
     }
     let parsed = match op {
-        Op::Range => serde_json::from_str(text).map(Response::Range),
-        Op::Put => serde_json::from_str(text).map(Response::Put),
-        Op::DeleteRange => serde_json::from_str(text).map(Response::DeleteRange),
-        Op::Txn => serde_json::from_str(text).map(Response::Txn),
-        Op::Compact => serde_json::from_str(text).map(Response::Compact),
-        Op::LeaseGrant => serde_json::from_str(text).map(Response::LeaseGrant),
-        Op::LeaseRevoke => serde_json::from_str(text).map(Response::LeaseRevoke),
-        Op::LeaseKeepAlive => serde_json::from_str(text).map(Response::LeaseKeepAlive),
-        Op::LeaseTimeToLive => serde_json::from_str(text).map(Response::LeaseTimeToLive),
-        Op::LeaseLeases => serde_json::from_str(text).map(Response::LeaseLeases),
-        Op::WatchResponse => serde_json::from_str(text).map(Response::Watch),
+        Op::Range => from_str(text).map(Response::Range),
+        Op::Put => from_str(text).map(Response::Put),
+        Op::DeleteRange => from_str(text).map(Response::DeleteRange),
+        Op::Txn => from_str(text).map(Response::Txn),
+        Op::Compact => from_str(text).map(Response::Compact),
+        Op::LeaseGrant => from_str(text).map(Response::LeaseGrant),
+        Op::LeaseRevoke => from_str(text).map(Response::LeaseRevoke),
+        Op::LeaseKeepAlive => from_str(text).map(Response::LeaseKeepAlive),
+        Op::LeaseTimeToLive => from_str(text).map(Response::LeaseTimeToLive),
+        Op::LeaseLeases => from_str(text).map(Response::LeaseLeases),
+        Op::WatchResponse => from_str(text).map(Response::Watch),
         Op::WatchCreate | Op::WatchCancel | Op::WatchProgress | Op::WatchEnd => {
             return Err(problem(
                 format!("op {} has no answer of its own", op.name()),

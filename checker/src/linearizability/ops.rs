@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::anomaly::{LOST_WRITE, PHANTOM_WRITE, WRONG_RESPONSE};
 use crate::history::{
     Blob, History, Record, Recorded, Request, Response, Role, is_revocation, role,
 };
@@ -184,7 +185,7 @@ impl<'a> Ops<'a> {
                 words::describe(record),
                 base + 1
             );
-            return Err(broken(reason, vec![record.id], revision));
+            return Err(broken(WRONG_RESPONSE, reason, vec![record.id], revision));
         }
         let last = |list: &[(i64, u32)]| list.last().map_or(base, |(revision, _)| *revision);
         let shown = last(made).max(last(self.observers.all())).max(self.compacted_top());
@@ -227,7 +228,7 @@ impl<'a> Ops<'a> {
             words::describe(b),
             words::relative(b, a)
         );
-        broken(reason, vec![a.id, b.id], revision)
+        broken(LOST_WRITE, reason, vec![a.id, b.id], revision)
     }
 
     /// The violation at the first revision for which all indeterminate writes together are too few.
@@ -264,7 +265,7 @@ impl<'a> Ops<'a> {
              then, those of unknown outcome included, make no more than {}",
             hole - self.base - 1
         );
-        broken(reason, evidence, hole)
+        broken(PHANTOM_WRITE, reason, evidence, hole)
     }
 }
 
@@ -276,7 +277,7 @@ fn no_revision(record: &Record) -> Verdict {
     Verdict::unknown(LINEARIZABILITY, reason, vec![record.id])
 }
 
-pub(crate) fn broken(reason: String, evidence: Vec<u64>, revision: i64) -> Verdict {
-    let revision = Some(revision);
+pub(crate) fn broken(anomaly: &str, reason: String, evidence: Vec<u64>, revision: i64) -> Verdict {
+    let (reason, revision) = (format!("{anomaly}: {reason}"), Some(revision));
     Verdict::Broken(Violation { checker: LINEARIZABILITY, reason, evidence, revision })
 }

@@ -1,6 +1,7 @@
 //! Checks that the order of slots agrees with real time.
 
 use super::ops::{Ops, broken};
+use crate::anomaly::{REORDERED_WRITES, STALE_READ};
 use crate::history::Record;
 use crate::verdict::Verdict;
 use crate::words;
@@ -58,11 +59,10 @@ pub(crate) fn violation(earlier: Slotted<'_>, later: Slotted<'_>) -> Verdict {
     let (was, is) = (earlier / 2, later / 2);
     let reason = if later % 2 == 1 {
         format!(
-            "{} began {gap} after {} {}, and was answered from revision {is}: a stale {}",
+            "{} began {gap} after {} {}, and was answered from revision {is}",
             words::describe(b),
             words::describe(a),
             answered(earlier, was),
-            words::noun(b),
         )
     } else {
         format!(
@@ -73,7 +73,8 @@ pub(crate) fn violation(earlier: Slotted<'_>, later: Slotted<'_>) -> Verdict {
             if was == is { "that same" } else { "the earlier" },
         )
     };
-    broken(reason, vec![b.id, a.id], is)
+    let anomaly = if later % 2 == 1 { STALE_READ } else { REORDERED_WRITES };
+    broken(anomaly, reason, vec![b.id, a.id], is)
 }
 
 fn answered(slot: i64, revision: i64) -> String {

@@ -6,6 +6,7 @@ use super::indeterminate::IndeterminateWrites;
 use super::observations::shown_at;
 use super::ops::{Ops, broken};
 use super::replay::{Cause, Failure};
+use crate::anomaly::{LOST_WRITE, NOT_LINEARIZABLE, PHANTOM_WRITE, WRONG_EVENT, WRONG_RESPONSE};
 use crate::budget::megabytes;
 use crate::history::{KeyValue, Op, Outcome, PlainOp, Record, Request, RequestOp, Response};
 use crate::model::{Mismatch, Scope};
@@ -32,7 +33,19 @@ pub(crate) fn refuted(
             words::count(indeterminate.len(), "write")
         );
     }
-    broken(reason, evidence, failure.revision)
+    broken(anomaly(failure), reason, evidence, failure.revision)
+}
+
+fn anomaly(failure: &Failure) -> &'static str {
+    match &failure.cause {
+        Cause::Answer(_, mismatch) if failure.writer.is_some() && mismatch.misses_a_write() => {
+            LOST_WRITE
+        }
+        Cause::Answer(..) => WRONG_RESPONSE,
+        Cause::Nothing(_) | Cause::NoWriter => PHANTOM_WRITE,
+        Cause::Event(..) => WRONG_EVENT,
+        Cause::Open => NOT_LINEARIZABLE,
+    }
 }
 
 /// The sentence on evidence that contradicts an order of all answers.

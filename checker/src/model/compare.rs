@@ -55,6 +55,14 @@ fn range(
     place.same("more", expected.more, got.more, || Scope::Request)
 }
 
+/// Since 3.7 etcd serves such a range from its index, which has no leases.
+///
+/// # Source
+/// etcd `server/storage/mvcc/kvstore_txn.go`, `FastKeysOnly`.
+fn may_omit_lease(request: &RangeRequest) -> bool {
+    request.keys_only && request.sort_target != SortTarget::Value
+}
+
 /// The keys of an answer, to be found one after the other.
 enum Keys<'a> {
     /// In the order of the keys, each once. What is looked for is mostly the one after that found last.
@@ -104,7 +112,11 @@ fn kvs(
     for (index, kv) in got.kvs.iter().enumerate() {
         if let Some(known) = known.find(&kv.key) {
             let place = Place { outer: Some(place), step: Step::Kv("kvs", index) };
-            key_value(&place, known, kv)?;
+            if may_omit_lease(request) && kv.lease == 0 {
+                key_value(&place, &KeyValue { lease: 0, ..known.clone() }, kv)?;
+            } else {
+                key_value(&place, known, kv)?;
+            }
         } else if request.limit == 0 {
             let place = Place { outer: Some(place), step: Step::Kv("kvs", index) };
             let scope = Scope::Key(kv.key.clone());

@@ -98,6 +98,19 @@ pub enum Scope {
     Nothing,
 }
 
+impl Mismatch {
+    /// Whether the response lacks a key that must be there, or shows an older version of it.
+    pub(crate) fn misses_a_write(&self) -> bool {
+        match (&self.expected, &self.got) {
+            (Told::Number(must), Told::Number(is)) => {
+                self.field.ends_with("mod_revision") && is < must
+            }
+            (Told::Key(_), Told::Text(_)) => true,
+            _ => false,
+        }
+    }
+}
+
 impl Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is {}, must be {}", self.field, self.got, self.expected)

@@ -2,7 +2,9 @@
 //! a line, exact enough to show a contradiction.
 
 mod answer;
+mod escape;
 mod fold;
+mod long_keys;
 mod mismatch;
 mod request;
 pub mod row;
@@ -13,7 +15,9 @@ use std::fmt::Write as _;
 use crate::history::{Blob, EXPIRY_PROCESS, Op, Record, Request};
 
 pub use answer::{answer, describe_answer, revision};
+pub use escape::{printable, xml};
 pub use fold::{fitted, folded};
+pub use long_keys::long_keys;
 pub(crate) use mismatch::mismatch;
 pub use request::request;
 pub(crate) use request::{event, key_value};
@@ -21,8 +25,8 @@ pub use together::together;
 
 /// The most keys or events that are named; the rest is counted.
 const NAMED: usize = 4;
-/// The most characters shown of a value.
-const VALUE_CHARS: usize = 32;
+/// The most characters shown of a key or a value.
+const VALUE_CHARS: usize = 40;
 /// The most characters of a request in the middle of a sentence.
 const SENTENCE_CHARS: usize = 160;
 
@@ -123,12 +127,28 @@ pub(crate) fn span(key: &Blob, range_end: &Blob) -> String {
     }
 }
 
-/// A key or a value, cut to a bound.
+/// A key or a value, shortened in the middle: related keys differ at their ends.
 pub(crate) fn short(blob: &Blob) -> String {
     // A character is at most four bytes long, and a value may have a million.
-    let head = blob.get(..4 * (VALUE_CHARS + 1)).map_or_else(|| blob.clone(), Blob::from);
-    let text = head.to_string();
-    if text.is_empty() { "\"\"".to_owned() } else { cut(&text, VALUE_CHARS) }
+    let part = 4 * VALUE_CHARS;
+    let text = match blob.len().checked_sub(part) {
+        Some(tail) if tail > part => {
+            Blob::from([&blob[..part], &blob[tail..]].concat()).to_string()
+        }
+        _ => blob.to_string(),
+    };
+    if text.is_empty() { "\"\"".to_owned() } else { abridged(&text, VALUE_CHARS) }
+}
+
+/// A text of at most `most` characters, with `…` in place of its middle. The end gets the larger share.
+pub fn abridged(text: &str, most: usize) -> String {
+    let length = text.chars().count();
+    if length <= most {
+        return text.to_owned();
+    }
+    let head = most * 2 / 5;
+    let tail = text.chars().skip(length - (most - head).saturating_sub(1));
+    text.chars().take(head).chain(['…']).chain(tail).collect()
 }
 
 /// The first characters of a text.

@@ -3,25 +3,19 @@
 use std::fmt::Write as _;
 
 use super::row::Row;
-use super::who;
+use super::{count, who};
 use crate::history::Outcome;
 
 /// The most operations that are named, the last ones.
 const NAMED: usize = 8;
 
-/// `no order explains the answers of 2 operations, …: write 1 by c5, then read by c11 (2)`, for
-/// rows in the order of their calls. With `anywhere` the sentence says that no initial state helps.
-/// other from every initial state.
+/// `no sequential order explains 2 operations, …: write 1 by c5, then read by c11 (2)`, for rows in the order of their
+/// calls. With `anywhere` the sentence says that no earlier state helps.
 pub fn together(rows: &[&Row], anywhere: bool) -> String {
-    let which = match rows.len() {
-        1 => "the answer of one operation".to_owned(),
-        many => format!("the answers of {many} operations"),
-    };
-    let before = if anywhere { "whatever was there before, and " } else { "" };
+    let before = if anywhere { "from any earlier state, " } else { "" };
     let mut text = format!(
-        "no order explains {which}, {before}even if every other one{} took effect at any time since \
-         its call or never: ",
-        if anywhere { " since then" } else { "" }
+        "no sequential order explains {}, {before}whichever other writes took effect: ",
+        count(rows.len(), "operation")
     );
     let mut returned: Option<u64> = None;
     let more = rows.len().saturating_sub(NAMED);

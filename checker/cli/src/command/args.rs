@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, ValueEnum};
 use mettle_check::import::{About, Format};
+use mettle_check::log::{Fail, Initial, Model, Settings};
 use mettle_checker::history::Limits;
 use mettle_checker::{ClusterSettings, Options};
 
@@ -19,14 +20,24 @@ const AUTO: &str = "auto";
 /// Exit codes: 0 legal, 1 a guarantee is broken, 3 unknown, 4 usage or input error; of several
 /// files the worst: 1, then 4, then 3.
 #[derive(Parser)]
-#[command(name = "mettle-check", version)]
+#[command(name = "mettle-check")]
 pub(crate) struct Args {
-    /// Files, `-` for standard input, or report folders of `cargo sim` or of etcd's robustness tests
+    /// Files, `-` for standard input, or directories: reports of `cargo sim` or of etcd's robustness
+    /// tests, or Jepsen's store/. All histories below a directory are checked in turn
     #[arg(required = true, value_name = "HISTORY")]
     pub(crate) files: Vec<PathBuf>,
     /// The format, where the content does not show it
     #[arg(long, value_parser = formats(), default_value = AUTO)]
     format: String,
+    /// For Jepsen-style logs: the model [default: cas-register, or kv for gets and puts]
+    #[arg(long, value_enum)]
+    model: Option<Model>,
+    /// For registers: the value before the first write, as EDN [default: nil]
+    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+    initial: Option<Initial>,
+    /// For registers: what :fail means for a :cas
+    #[arg(long, value_enum, value_name = "MEANING", default_value_t)]
+    fail: Fail,
     /// Print one JSON object for each file, each on one line
     #[arg(long)]
     pub(crate) json: bool,
@@ -98,6 +109,11 @@ impl Args {
     /// The format asked for; None to select it by content.
     pub(crate) fn format(&self) -> Option<Format> {
         Format::named(&self.format)
+    }
+
+    /// How Jepsen-style logs are read.
+    pub(crate) fn settings(&self) -> Settings {
+        Settings { model: self.model, initial: self.initial.clone(), fail: self.fail }
     }
 
     /// The form and the path of an export, if nothing is to be judged.

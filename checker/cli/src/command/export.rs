@@ -5,7 +5,7 @@ use std::io::{self, BufWriter};
 use std::path::Path;
 
 use mettle_check::export;
-use mettle_check::import::Input;
+use mettle_check::import::Recording;
 use mettle_checker::history::{History, ReadError};
 
 /// The forms of an export.
@@ -28,10 +28,10 @@ impl Form {
 }
 
 /// The history of an input, if the input is a history of etcd's key space.
-pub(crate) fn history(file: &Path, input: Input) -> Result<History, ReadError> {
+pub(crate) fn history(file: &Path, input: Recording) -> Result<History, ReadError> {
     match input {
-        Input::KeySpace(history) => Ok(history),
-        Input::Register(_) | Input::Registers(_) | Input::Strings(_) => Err(ReadError {
+        Recording::Etcd { history, .. } => Ok(history),
+        _ => Err(ReadError {
             file: file.display().to_string(),
             line: None,
             cause: "is no history of etcd's key space".to_owned(),

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
-use mettle_check::import::Input;
+use mettle_check::import::Recording;
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{History, Limits, Line, ReadError, Reader};
 use mettle_checker::{Contradiction, Report};
@@ -48,7 +48,7 @@ pub(crate) fn follow(args: &Args) -> Exit {
                  more, and were not judged"
             ));
         }
-        (Input::KeySpace(history), report)
+        (Recording::Etcd { history, skipped: 0 }, report)
     });
     let judged = Judged { file, outcome };
     say(args, &judged);

@@ -1,6 +1,8 @@
 //! `--json`: one object a line, one line a file.
 
+use mettle_check::import::Recording;
 use mettle_checker::Report;
+use mettle_checker::build::Build;
 use serde::Serialize;
 
 use super::judged::Judged;
@@ -10,6 +12,12 @@ struct Line<'a> {
     file: &'a str,
     #[serde(flatten)]
     report: &'a Report,
+    /// Entries of the file that were not checked.
+    skipped: u64,
+    /// The model of a Jepsen-style log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model: Option<String>,
+    build: Build,
 }
 
 #[derive(Serialize)]
@@ -17,6 +25,7 @@ struct ErrorLine<'a> {
     file: &'a str,
     verdict: &'static str,
     error: Bad<'a>,
+    build: Build,
 }
 
 #[derive(Serialize)]
@@ -31,8 +40,19 @@ struct Bad<'a> {
 /// `{"file":…,"verdict":"legal",…}`; for an unreadable file `"verdict":"error"`.
 pub(crate) fn line(judged: &Judged) -> String {
     let file = &judged.file[..];
+    let build = Build::current();
     let json = match &judged.outcome {
-        Ok((_, report)) => serde_json::to_string(&Line { file, report }),
+        Ok((recording, report)) => {
+            let model =
+                if let Recording::Log(log) = recording { Some(log.model.name()) } else { None };
+            serde_json::to_string(&Line {
+                file,
+                report,
+                skipped: recording.skipped(),
+                model,
+                build,
+            })
+        }
         Err(error) => {
             let bad = Bad {
                 file: &error.file,
@@ -40,7 +60,7 @@ pub(crate) fn line(judged: &Judged) -> String {
                 cause: &error.cause,
                 remedy: &error.remedy,
             };
-            serde_json::to_string(&ErrorLine { file, verdict: "error", error: bad })
+            serde_json::to_string(&ErrorLine { file, verdict: "error", error: bad, build })
         }
     };
     let mut line = json.expect("plain values serialize");

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use mettle_check::import::{self, Input};
-use mettle_check::judge;
+use mettle_check::import::{self, Recording};
 use mettle_checker::history::ReadError;
 use mettle_checker::{Report, Verdict};
 
@@ -16,7 +15,7 @@ pub(crate) struct Judged {
     /// The file as named on the command line.
     pub(crate) file: String,
     /// The history and its report, or the reason why the file cannot be read.
-    pub(crate) outcome: Result<(Input, Report), ReadError>,
+    pub(crate) outcome: Result<(Recording, Report), ReadError>,
 }
 
 /// The exit codes, the worst last.
@@ -44,10 +43,10 @@ impl Judged {
     /// Reads and judges a file.
     pub(crate) fn of(path: &Path, args: &Args, progress: &Progress<'_>) -> Self {
         progress.show("reading");
-        let input = import::read(path, args.format(), args.limits());
+        let input = import::open(path, args.format(), args.limits(), &args.settings());
         let outcome = input.map(|input| {
             progress.show(&format!("judging {} records", input.len()));
-            let report = judge(&input, &args.options());
+            let report = mettle_check::check(&input, &args.options());
             (input, report)
         });
         Judged { file: path.display().to_string(), outcome }

@@ -16,8 +16,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
-use clap::Parser;
+use anstyle::Style;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use mettle_check::import;
+use mettle_checker::build::Build;
+use mettle_checker::words::printable;
 
 use args::Args;
 use export::Form;
@@ -27,7 +30,9 @@ use progress::Progress;
 
 /// Runs the command line.
 pub(crate) fn run() -> ExitCode {
-    let args = match Args::try_parse() {
+    mettle_build::this_build!().set_current();
+    let command = Args::command().version(&*Build::current().long().leak());
+    let args = match command.try_get_matches().and_then(|it| Args::from_arg_matches(&it)) {
         Ok(args) => args,
         Err(error) => {
             let _ = error.print();
@@ -50,7 +55,7 @@ pub(crate) fn run() -> ExitCode {
 
 fn export_one(args: &Args, form: Form, to: &Path) -> Exit {
     let file = &args.files[0];
-    let read = import::read(file, args.format(), args.limits());
+    let read = import::open(file, args.format(), args.limits(), &args.settings());
     let history = match read.and_then(|input| export::history(file, input)) {
         Ok(history) => history,
         Err(error) => {
@@ -73,21 +78,29 @@ fn export_one(args: &Args, form: Form, to: &Path) -> Exit {
 }
 
 fn judge_all(args: &Args) -> Exit {
-    if args.html.is_some() && args.files.len() > 1 {
-        complain("--html shows one history; see --help");
+    let files: Vec<_> =
+        args.files.iter().flat_map(|it| import::histories(it, args.format())).collect();
+    if args.html.is_some() && files.len() > 1 {
+        complain(&format!("--html shows one history, and {} are named; see --help", files.len()));
         return Exit::BadInput;
     }
     let mut worst = Exit::Legal;
     let mut junit = Junit::default();
-    for (place, path) in args.files.iter().enumerate() {
+    for (place, path) in files.iter().enumerate() {
         let name = path.display().to_string();
-        let progress = Progress::new(&name, place + 1, args.files.len());
+        let progress = Progress::new(&name, place + 1, files.len());
         let judged = Judged::of(path, args, &progress);
         drop(progress);
         say(args, &judged);
         if let (Some(path), Ok((input, report))) = (&args.html, &judged.outcome) {
-            match mettle_check::page::page(&judged.file, input, report, args.options().memory_bytes)
-            {
+            let memory_bytes = args.options().memory_bytes;
+            match mettle_check::page::of_recording(
+                &judged.file,
+                &typed(),
+                input,
+                report,
+                memory_bytes,
+            ) {
                 Ok(page) => worst = worst.max(written(path, std::fs::write(path, page))),
                 Err(needed) => complain(&args.no_page(path, needed)),
             }
@@ -101,6 +114,20 @@ fn judge_all(args: &Args) -> Exit {
     worst
 }
 
+/// The command line of this process, as a shell takes it.
+fn typed() -> String {
+    let quoted = |word: String| {
+        let is_plain = word.chars().all(|c| c.is_alphanumeric() || "/._-+=:,@%".contains(c));
+        if is_plain && !word.is_empty() {
+            word
+        } else {
+            format!("'{}'", word.replace('\'', r"'\''"))
+        }
+    };
+    let words = std::env::args_os().skip(1).map(|word| quoted(word.to_string_lossy().into_owned()));
+    std::iter::once("mettle-check".to_owned()).chain(words).collect::<Vec<_>>().join(" ")
+}
+
 /// Prints the result for one file. A closed pipe is no error: the exit code carries the verdict
 /// too.
 fn say(args: &Args, judged: &Judged) {
@@ -108,9 +135,14 @@ fn say(args: &Args, judged: &Judged) {
         complain(&error.to_string());
     }
     let is_coloured = AutoStream::choice(&io::stdout()) != ColorChoice::Never;
-    let text = if args.json { json::line(judged) } else { page::page(judged, is_coloured) };
+    let parts =
+        if args.json { vec![(Style::new(), json::line(judged))] } else { page::page(judged) };
     let mut out = io::stdout().lock();
-    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    for (style, text) in parts {
+        let style = if is_coloured { style } else { Style::new() };
+        let _ = write!(out, "{style}{}{style:#}", printable(&text));
+    }
+    let _ = out.flush();
 }
 
 /// The exit code after an output file was written or failed.
@@ -125,5 +157,5 @@ fn written(path: &Path, done: io::Result<()>) -> Exit {
 }
 
 fn complain(what: &str) {
-    let _ = writeln!(io::stderr(), "mettle-check: {what}");
+    let _ = writeln!(io::stderr(), "mettle-check: {}", printable(what));
 }

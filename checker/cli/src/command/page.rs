@@ -1,19 +1,23 @@
 //! The output for a terminal: the verdict, its sentence, the records that contradict each other in
 //! the order of time, and the figures.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
-use mettle_check::import::Input;
-use mettle_check::rows::rows_of;
-use mettle_checker::Verdict;
-use mettle_checker::words::folded;
+use mettle_check::import::Recording;
+use mettle_check::rows;
+use mettle_checker::words::{folded, long_keys};
+use mettle_checker::{Figures, Report, Verdict};
 use mettle_page::table::table;
 
 use super::judged::Judged;
 
 /// The width of the sentence, in characters.
 const WIDTH: usize = 98;
+
+/// The most keys that are shown in full below the table.
+const KEYS_MAX: usize = 8;
 
 /// The colour of a verdict's word.
 fn colour(verdict: &Verdict) -> Style {
@@ -25,11 +29,21 @@ fn colour(verdict: &Verdict) -> Style {
     colour.on_default().bold()
 }
 
-/// The output for one file; empty if the file cannot be read.
-pub(crate) fn page(judged: &Judged, is_coloured: bool) -> String {
-    let Ok((input, report)) = &judged.outcome else { return String::new() };
-    let style = if is_coloured { colour(&report.verdict) } else { Style::new() };
-    let mut page = format!("{}: {style}{}{style:#}\n", judged.file, report.verdict.name());
+/// The output for one file, in parts with their styles; empty if the file cannot be read.
+pub(crate) fn page(judged: &Judged) -> Vec<(Style, String)> {
+    let Ok((recording, report)) = &judged.outcome else { return Vec::new() };
+    vec![
+        (Style::new(), format!("{}: ", judged.file)),
+        (colour(&report.verdict), report.verdict.name().to_owned()),
+        (
+            Style::new(),
+            format!("\n{}  {}\n", finding(recording, report), figures(recording, report)),
+        ),
+    ]
+}
+
+fn finding(recording: &Recording, report: &Report) -> String {
+    let mut page = String::new();
     let told = match &report.verdict {
         Verdict::Legal => None,
         Verdict::Broken(violation) => {
@@ -43,23 +57,40 @@ pub(crate) fn page(judged: &Judged, is_coloured: bool) -> String {
         }
         let at = revision.map_or_else(String::new, |revision| format!(", revision {revision}"));
         let _ = writeln!(page, "  ({checker}{at})");
-        let rows = rows_of(input, &report.placed, evidence);
+        let rows = rows::evidence(recording, &report.placed, evidence);
         if !rows.is_empty() {
-            let counted = !matches!(input, Input::KeySpace(_));
-            let _ = write!(page, "\n{}\n", table(rows, counted));
+            let _ = write!(page, "\n{}\n", table(rows, matches!(recording, Recording::Log(_))));
+        }
+        if let Recording::Etcd { history, .. } = recording {
+            let records = history.records.iter().filter(|record| evidence.contains(&record.id));
+            let keys: BTreeSet<String> = records.flat_map(long_keys).collect();
+            page.extend(keys.iter().take(KEYS_MAX).map(|key| format!("  key {key}\n")));
         }
     }
-    let figures = &report.figures;
-    let revisions = match (figures.revisions, &report.verdict) {
-        // Registers have no revisions, and a search finds an order without them.
+    page
+}
+
+fn figures(recording: &Recording, report: &Report) -> String {
+    let Figures { ok, fail, unknown, revisions, placed, watchers, events, .. } = report.figures;
+    let operations = format!("{ok} operations ok, {fail} failed, {unknown} unknown");
+    let skipped = match recording.skipped() {
+        0 => String::new(),
+        count => format!(", {count} skipped"),
+    };
+    if let Recording::Log(log) = recording {
+        let nemesis = match log.nemesis.len() {
+            0 => String::new(),
+            count => format!("; nemesis faults: {count}"),
+        };
+        return format!("{operations}{skipped}; model {}{nemesis}", log.model.name());
+    }
+    let revisions = match (revisions, &report.verdict) {
+        // A search finds an order without revisions.
         (0, Verdict::Legal) => String::new(),
         (0, _) => "order not established; ".to_owned(),
         (count, _) => format!("{count} revisions; "),
     };
-    let _ = writeln!(
-        page,
-        "  {} operations ok, {} failed, {} unknown ({} placed); {revisions}{} watchers, {} events",
-        figures.ok, figures.fail, figures.unknown, figures.placed, figures.watchers, figures.events,
-    );
-    page
+    format!(
+        "{operations} ({placed} placed){skipped}; {revisions}{watchers} watchers, {events} events"
+    )
 }

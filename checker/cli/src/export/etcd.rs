@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::{ExportError, LeftOut, text, watch};
+use super::{ExportError, LeftOut, assumptions, text, watch};
 use crate::import::etcd::wire::{
     Compact, Condition, Delete, Found, InnerRange, Input, Lease, Line, Nothing, Operation, Output,
     Put, Range, RangeOutput, Stored, Txn, TxnOutput, Value, Watch,
@@ -21,6 +21,9 @@ use mettle_checker::words;
 
 /// The number of clients over which processes are spread.
 const CLIENTS: u64 = 10;
+
+/// Replaces the range end `\0`, which etcd's model takes literally.
+const LAST_KEY: &str = "\u{10ffff}\u{10ffff}";
 
 /// The revision in an answer without a revision of the store.
 const NO_REVISION: i64 = -1;
@@ -45,9 +48,10 @@ pub fn etcd(history: &History, folder: &Path) -> Result<LeftOut, ExportError> {
     let ends = history.records.iter().filter_map(|record| record.return_ns);
     // Etcd's tests end an operation without a return one second after the last return.
     let never = ends.max().unwrap_or(0).saturating_add(1_000_000_000);
+    let mut lines = Vec::new();
     for record in history.records.iter().filter(|record| record.request.op().is_operation()) {
         match line(record, never) {
-            Ok(line) => clients.entry(own(record.process)).or_default().operations.push(line),
+            Ok(line) => lines.push(line),
             Err(cause) if !may_write(record) => left.count(cause),
             Err(cause) => {
                 let what = words::request(&record.request);
@@ -55,7 +59,12 @@ pub fn etcd(history: &History, folder: &Path) -> Result<LeftOut, ExportError> {
             }
         }
     }
-    for (process, watch) in watch::watches(history, &mut left) {
+    let later_ns = assumptions::meet(&mut lines, history.origin.start_revision == Some(1));
+    for line in lines {
+        clients.entry(own(line.client_id as u64)).or_default().operations.push(line);
+    }
+    for (process, mut watch) in watch::watches(history, &mut left) {
+        watch.responses.iter_mut().flatten().for_each(|response| response.time += later_ns);
         clients.entry(own(process)).or_default().watches.push(watch);
     }
     write(&clients, folder)?;
@@ -169,7 +178,7 @@ fn input(record: &Record) -> Result<Input, &'static str> {
         Request::Txn(txn) => transaction(&txn.compare, &txn.success, &txn.failure)?,
         Request::Compact(compact) => Input {
             kind: "compact".to_owned(),
-            compact: Some(Compact { revision: compact.revision }),
+            compact: Some(Compact { revision: compact.revision, ..Compact::default() }),
             ..Input::default()
         },
         Request::LeaseGrant(grant) => {
@@ -177,11 +186,11 @@ fn input(record: &Record) -> Result<Input, &'static str> {
                 Some(Response::LeaseGrant(answer)) => answer.id,
                 _ => grant.id,
             };
-            let lease_grant = Some(Lease { id: chosen });
+            let lease_grant = Some(Lease { id: chosen, ..Lease::default() });
             Input { kind: "leaseGrant".to_owned(), lease_grant, ..Input::default() }
         }
         Request::LeaseRevoke(lease) => {
-            let lease_revoke = Some(Lease { id: lease.id });
+            let lease_revoke = Some(Lease { id: lease.id, ..Lease::default() });
             Input { kind: "leaseRevoke".to_owned(), lease_revoke, ..Input::default() }
         }
         Request::LeaseKeepAlive(_) | Request::LeaseTimeToLive(_) | Request::LeaseLeases(_) => {
@@ -200,6 +209,7 @@ fn transaction(
         conditions: Some(compare.iter().map(condition).collect::<Result<_, _>>()?),
         operations_on_success: Some(success.iter().map(operation).collect::<Result<_, _>>()?),
         operations_on_failure: Some(failure.iter().map(operation).collect::<Result<_, _>>()?),
+        ..Txn::default()
     };
     Ok(Input { kind: "txn".to_owned(), txn: Some(txn), ..Input::default() })
 }
@@ -215,7 +225,9 @@ fn condition(compare: &Compare) -> Result<Condition, &'static str> {
     match compare.operand {
         Operand::ModRevision(expected_revision) => Ok(Condition { expected_revision, ..condition }),
         Operand::Version(0) | Operand::CreateRevision(0) => Ok(condition),
-        Operand::Version(expected_version) => Ok(Condition { expected_version, ..condition }),
+        Operand::Version(version @ 1..) => {
+            Ok(Condition { expected_version: Some(version), ..condition })
+        }
         _ => Err("transactions with conditions on values, leases or revisions of creation"),
     }
 }
@@ -236,10 +248,10 @@ fn operation(op: &RequestOp) -> Result<Operation, &'static str> {
             return Err("transactions that read the past");
         }
         RequestOp::Range(range) => {
-            let Range { start, end, limit, .. } = whole_range(range)?;
+            let Range { start, end, limit, keys_only, .. } = whole_range(range)?;
             Operation {
                 kind: "range-operation".to_owned(),
-                range: InnerRange { start, end, limit },
+                range: InnerRange { start, end, limit, keys_only, ..InnerRange::default() },
                 ..Operation::default()
             }
         }
@@ -251,14 +263,19 @@ fn put_of(put: &PutRequest) -> Result<Put, &'static str> {
     if put.ignore_value || put.ignore_lease {
         return Err("puts that keep the value or the lease");
     }
-    Ok(Put { key: text(&put.key)?, value: Value::of(&put.value), lease: put.lease })
+    Ok(Put {
+        key: text(&put.key)?,
+        value: Value::of(&put.value),
+        lease: put.lease,
+        ..Put::default()
+    })
 }
 
 fn delete_of(delete: &DeleteRangeRequest) -> Result<Delete, &'static str> {
     if !delete.range_end.is_empty() {
         return Err("deletions of more than one key");
     }
-    Ok(Delete { key: text(&delete.key)? })
+    Ok(Delete { key: text(&delete.key)?, ..Delete::default() })
 }
 
 fn whole_range(range: &RangeRequest) -> Result<Range, &'static str> {
@@ -271,16 +288,25 @@ fn whole_range(range: &RangeRequest) -> Result<Range, &'static str> {
     ];
     match () {
         () if range.serializable => Err("serializable reads"),
-        () if range.keys_only || range.count_only => Err("reads of keys or counts only"),
+        // etcd's model ignores `KeysOnly` for a single key.
+        () if range.count_only || (range.keys_only && range.range_end.is_empty()) => {
+            Err("reads of counts only, or of one key without its value")
+        }
         () if *sort_order == SortOrder::Descend || *sort_target != SortTarget::Key => {
             Err("sorted reads")
         }
         () if bounds != [0; 4] => Err("reads with bounds of revisions"),
         () => Ok(Range {
             start: text(&range.key)?,
-            end: text(&range.range_end)?,
-            limit: range.limit,
-            revision: range.revision,
+            end: if *range.range_end == [0] {
+                LAST_KEY.to_owned()
+            } else {
+                text(&range.range_end)?
+            },
+            limit: range.limit.max(0),
+            keys_only: range.keys_only.then_some(true),
+            revision: range.revision.max(0),
+            ..Range::default()
         }),
     }
 }
@@ -305,9 +331,8 @@ fn output(response: &Response) -> Result<Output, &'static str> {
         Response::Compact(_) => {
             Output { compact: Some(Nothing {}), revision: NO_REVISION, ..output }
         }
-        Response::LeaseGrant(answer) => {
-            Output { lease_grant: Some(Lease { id: answer.id }), ..output }
-        }
+        // etcd's model has the id in the request only.
+        Response::LeaseGrant(_) => Output { lease_grant: Some(Lease::default()), ..output },
         Response::LeaseRevoke(_) => Output { lease_revoke: Some(Nothing {}), ..output },
         Response::LeaseKeepAlive(_) | Response::LeaseTimeToLive(_) | Response::LeaseLeases(_) => {
             return Err("renewals of leases and questions about them");

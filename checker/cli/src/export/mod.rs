@@ -3,7 +3,7 @@
 //!
 //! The format cannot carry every record. A record that it cannot express is **refused** if the
 //! operation may have changed a key, since the history would be another one without it. It is
-//! **left out** otherwise: reads with options (serializable, sorted, keys or counts only, bounds of
+//! **left out** otherwise: reads with options (serializable, sorted, counts only, bounds of
 //! revisions), transactions of such reads, renewals of leases and questions about them, watchers
 //! with filters or of ranges that are no prefix, definite errors (except those of compactions),
 //! quiet periods. Some fields are lost: clusters, members and terms; create revisions, leases of
@@ -11,6 +11,7 @@
 //! may have expired is refused); creation and cancellation of watchers. Values of 20 bytes or more,
 //! and values that are no text, become 32-bit hashes.
 
+mod assumptions;
 mod etcd;
 mod watch;
 

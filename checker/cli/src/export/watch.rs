@@ -60,7 +60,8 @@ fn asked(watcher: &Watcher<'_>) -> Result<WatchAsked, &'static str> {
         revision: watcher.start,
         with_prefix,
         with_progress_notify: watcher.request.progress_notify,
-        with_prev_kv: watcher.request.prev_kv,
+        with_prev_kv: watcher.request.prev_kv.then_some(true),
+        ..WatchAsked::default()
     })
 }
 

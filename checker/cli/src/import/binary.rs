@@ -4,7 +4,7 @@ use mettle_checker::history::ReadError;
 use mettle_checker::history::binary::MAGIC;
 
 use super::format::{About, Head, Importer, Opened};
-use super::{Input, read};
+use super::{Recording, read};
 
 pub(super) struct Binary;
 
@@ -22,7 +22,7 @@ impl Importer for Binary {
         head.bytes.starts_with(&MAGIC)
     }
 
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError> {
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
         read::own(from)
     }
 }

@@ -1,11 +1,12 @@
-//! A format of histories: one [`Importer`], and one row of the table at the head of this room.
+//! A format of histories: one [`Importer`], and one row of the table in the parent module.
 
 use std::fmt;
 
 use mettle_checker::history::{Limits, ReadError};
 
 use super::source::Stream;
-use super::{FORMATS, Input, bad};
+use super::{FORMATS, NO_HISTORY, Recording, bad};
+use crate::log::Settings;
 
 /// The description of a format for users.
 #[derive(Clone, Copy, Debug)]
@@ -29,12 +30,11 @@ pub(super) trait Importer: Sync {
     fn shows(&self, head: &Head<'_>) -> bool;
 
     /// Reads a stream that shows this format or was named as this format.
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError>;
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError>;
 
-    /// Reads a folder; None if this format has nothing to say of it.
-    fn read_folder(&self, folder: &Folder<'_>) -> Option<Result<Input, ReadError>> {
-        let _ = folder;
-        None
+    /// The names that a history of this format has in the directory of a test run, the preferred name first.
+    fn files(&self) -> &'static [&'static str] {
+        &[]
     }
 }
 
@@ -49,15 +49,10 @@ pub(super) struct Head<'a> {
 
 impl<'a> Head<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        // The head may end inside a character. Bytes that are no text behind the first lines get an
-        // error with their line later.
-        let text = match std::str::from_utf8(bytes) {
-            Ok(text) => text,
-            Err(error) => std::str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or_default(),
-        };
+        let text = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
         let text = text.trim_start_matches('\u{feff}');
         let is_text = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with(';');
-        let first = text.lines().find(is_text).unwrap_or_default().trim_start();
+        let first = text.split(['\n', '\r']).find(is_text).unwrap_or_default().trim_start();
         Head { bytes, text, first }
     }
 
@@ -73,36 +68,45 @@ pub(super) struct Opened<'a> {
     pub(super) name: &'a str,
     pub(super) stream: Stream,
     pub(super) limits: Limits,
-    /// Whether the user named the format; otherwise the first bytes showed it.
-    pub(super) named: bool,
+    pub(super) settings: &'a Settings,
 }
 
-/// A folder to read.
-pub(super) struct Folder<'a> {
-    pub(super) path: &'a std::path::Path,
-    pub(super) limits: Limits,
-}
-
-/// The greatest length of a text format, which is read whole.
-const MOST_TEXT_BYTES: u64 = 128 << 20;
-/// The memory charged for one byte of such a text, itself included, until it is read.
+/// The memory charged for one byte of a format that is read whole, the byte included.
 const TEXT_WEIGHT: u64 = 24;
 
-impl Opened<'_> {
-    /// The whole stream as text.
-    pub(super) fn text(self) -> Result<String, ReadError> {
-        let room = self.limits.memory_bytes / TEXT_WEIGHT;
-        let most = self.limits.total_bytes.min(MOST_TEXT_BYTES).min(room);
-        self.stream.text(self.name, most)
-    }
+/// The size limit of a format that is read whole.
+pub(super) fn text_limit(limits: Limits) -> u64 {
+    limits.total_bytes.min(limits.memory_bytes / TEXT_WEIGHT)
 }
 
-/// The calls and returns of a log; an empty log is an error.
-pub(super) fn some<Event>(name: &str, events: Vec<Event>) -> Result<Vec<Event>, ReadError> {
-    if events.is_empty() {
-        return Err(bad(name, None, "holds no operation", "is it of another format?"));
+impl Opened<'_> {
+    /// The whole stream without a byte order mark, with a line feed for every kind of line ending.
+    pub(super) fn bytes(self) -> Result<Vec<u8>, ReadError> {
+        let mut bytes = self.stream.bytes(self.name, text_limit(self.limits))?;
+        if bytes.starts_with("\u{feff}".as_bytes()) {
+            bytes.drain(..3);
+        }
+        let mut follows_return = false;
+        bytes.retain_mut(|byte| {
+            let is_second =
+                std::mem::replace(&mut follows_return, *byte == b'\r') && *byte == b'\n';
+            if follows_return {
+                *byte = b'\n';
+            }
+            !is_second
+        });
+        Ok(bytes)
     }
-    Ok(events)
+
+    /// The same as text.
+    pub(super) fn text(self) -> Result<String, ReadError> {
+        let name = self.name;
+        String::from_utf8(self.bytes()?).map_err(|error| {
+            let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+            let line = before.split(|byte| *byte == b'\n').count() as u64;
+            bad(name, Some(line), "is not a text", NO_HISTORY)
+        })
+    }
 }
 
 /// One of the known formats.

@@ -1,10 +1,19 @@
-//! Reads logs of Jepsen's etcd tests.
+//! Reads Jepsen's `jepsen.log` and `history.txt`. Both have a line `PROCESS :TYPE :F VALUE [ERROR]` for each
+//! operation; the log has the logger's name before it.
+//!
+//! # Source
+//! Jepsen's `op->str` and `prn-op`, in `jepsen.print` since 0.3.12 and in `jepsen.util` before.
+
+use std::borrow::Cow;
 
 use mettle_checker::history::ReadError;
 
-use super::format::{About, Head, Importer, Opened, some};
-use super::log::{Event, Kind, Value};
-use super::{Input, bad, edn, registers};
+use super::format::{About, Head, Importer, Opened};
+use super::{Recording, bad};
+use crate::edn::{self, Edn};
+use crate::log::{Event, Kind};
+
+const LOGGERS: [&str; 2] = ["jepsen.print", "jepsen.util"];
 
 pub(super) struct Jepsen;
 
@@ -12,70 +21,79 @@ impl Importer for Jepsen {
     fn about(&self) -> About {
         About {
             name: "jepsen",
-            help: "A log of Jepsen's etcd tests",
-            what: "logs of Jepsen's etcd tests (`INFO  jepsen.util - 0 :invoke :read nil`, or as later \
-                   versions write it)",
-            judged_as: "one register, or one for each key of `jepsen.independent` (values `[KEY VALUE]`, \
-                        of a compare-and-set `[KEY [OLD NEW]]`)",
+            help: "Jepsen's jepsen.log or history.txt",
+            what: "Jepsen's `jepsen.log` of any version, and its `history.txt`",
+            judged_as: "the [model](#models) of `--model`",
         }
     }
 
     fn shows(&self, head: &Head<'_>) -> bool {
-        !head.first.is_empty() && head.text.contains("jepsen.util")
+        let mut lines =
+            head.bytes.split(|byte| b"\r\n".contains(byte)).map(String::from_utf8_lossy);
+        is_operation(head.first) || lines.any(|line| logged(&line).is_some())
     }
 
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError> {
-        let name = from.name;
-        let events = some(name, events(name, &from.text()?)?)?;
-        registers::register(name, &events, true)
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
+        let (name, settings) = (from.name, from.settings);
+        let events = events(name, &from.bytes()?)?;
+        Recording::of_events(name, &events, settings)
+    }
+
+    fn files(&self) -> &'static [&'static str] {
+        &["history.txt", "jepsen.log"]
     }
 }
 
-/// Parses lines `INFO  jepsen.util - PROC :TYPE :F VALUE`; later versions of Jepsen write
-/// `jepsen.util: `, and a reason behind the value. The nemesis and other loggers are skipped.
-fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
+/// Whether a text begins with a process and a keyword.
+fn is_operation(text: &str) -> bool {
+    let mut words = text.split_ascii_whitespace();
+    let is_process = |word: &str| word == ":nemesis" || word.parse::<i64>().is_ok();
+    words.next().is_some_and(is_process) && words.next().is_some_and(|word| word.starts_with(':'))
+}
+
+/// The operation in a line of a log.
+fn logged(line: &str) -> Option<&str> {
+    LOGGERS.iter().find_map(|logger| {
+        let rest = line.split_once(logger)?.1.trim_start().strip_prefix([':', '-'])?;
+        is_operation(rest).then_some(rest)
+    })
+}
+
+fn events(file: &str, bytes: &[u8]) -> Result<Vec<Event>, ReadError> {
+    // Other loggers may write any bytes.
+    let lines = || bytes.split(|byte| *byte == b'\n').map(String::from_utf8_lossy);
+    let is_log = lines().any(|line| logged(&line).is_some());
     let mut events = Vec::new();
-    for (number, line) in text.lines().enumerate() {
-        let at = number as u64 + 1;
-        let Some((_, rest)) = line.split_once("jepsen.util") else { continue };
-        let rest = rest.trim_start().trim_start_matches([':', '-']);
-        let mut words = rest.split_ascii_whitespace();
-        let Some(process) = words.next() else { continue };
-        let Ok(process) = process.parse() else { continue };
-        let wrong = |cause: &str| {
-            let remedy = "a line is: INFO jepsen.util - PROCESS :TYPE :F VALUE";
-            bad(file, Some(at), cause.to_owned(), remedy)
+    for (number, line) in (1..).zip(lines()) {
+        let operation = if is_log { logged(&line) } else { is_operation(&line).then_some(&*line) };
+        let Some(operation) = operation else {
+            if !events.is_empty() && line.contains("jepsen.core") && line.contains("Running test") {
+                let remedy = "check each test's own directory below store/";
+                return Err(bad(file, Some(number), "a second test begins here", remedy));
+            }
+            continue;
         };
-        let kind = words.next().and_then(|word| Kind::named(word.strip_prefix(':')?));
-        let kind = kind.ok_or_else(|| wrong("the type is not :invoke, :ok, :fail or :info"))?;
-        let name = words.next().and_then(|word| word.strip_prefix(':'));
-        let name = name.ok_or_else(|| wrong("the operation is missing"))?.to_owned();
-        let rest: Vec<&str> = words.collect();
-        let value = match value(&rest.join(" ")) {
-            // The operation failed for another reason than the comparison.
-            Some((_, true)) if kind == Kind::Fail => Value::Other,
-            Some((value, _)) => value,
-            None => return Err(wrong("the value is not understood")),
-        };
-        events.push(Event { line: at, process, kind, name, key: None, value });
+        let is_text = matches!(line, Cow::Borrowed(_)) && !line.contains('\0');
+        let event =
+            if is_text { event(operation, number) } else { Err("is not a text".to_owned()) };
+        let remedy = "an operation is written PROCESS :TYPE :F VALUE";
+        events.push(event.map_err(|cause| bad(file, Some(number), cause, remedy))?);
     }
     Ok(events)
 }
 
-/// The value at the start of a text, and whether a reason follows.
-fn value(text: &str) -> Option<(Value, bool)> {
-    if text.starts_with(':') {
-        return Some((Value::Other, false));
-    }
-    if text.starts_with('[') {
-        let (list, rest) = edn::first(text)?;
-        let known = matches!(list, Value::Pair(..) | Value::Keyed(..));
-        return known.then(|| (list, !rest.trim().is_empty()));
-    }
-    let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
-    let value = match word {
-        "" | "nil" => Value::Nil,
-        number => Value::Number(number.parse().ok()?),
+fn event(text: &str, line: u64) -> Result<Event, String> {
+    let (process, rest) = edn::first(text)?;
+    let (kind, rest) = edn::first(rest)?;
+    let kind = Kind::of(&kind)?;
+    let (name, rest) = edn::first(rest).map_err(|_| "the operation is missing")?;
+    let name = if let Edn::Keyword(word) = name { word } else { name.to_string().into() };
+    let (value, error) = match edn::first(rest) {
+        Ok(parsed) => parsed,
+        // The value of a nemesis is only shown, and may span lines.
+        Err(_) if matches!(process, Edn::Keyword(_)) => (Edn::Nil, ""),
+        Err(cause) => return Err(format!("the value is not understood: {cause}")),
     };
-    Some((value, !rest.is_empty()))
+    let error = Some(error.trim()).filter(|error| !error.is_empty());
+    Ok(Event::new(line, process, kind, name, value).with_error(error))
 }

@@ -1,10 +1,11 @@
-//! Reads Knossos' register histories in EDN. It also recognises any history in EDN by its content;
-//! if the operations have keys, the history is porcupine's.
+//! Reads histories in EDN, as Knossos, Jepsen (`history.edn`) and porcupine write them.
 
 use mettle_checker::history::ReadError;
 
-use super::format::{About, Head, Importer, Opened, some};
-use super::{Input, edn, porcupine, registers};
+use super::format::{About, Head, Importer, Opened};
+use super::{Recording, bad};
+use crate::edn::{Edn, Parser};
+use crate::log::{Event, Kind};
 
 pub(super) struct Knossos;
 
@@ -12,10 +13,10 @@ impl Importer for Knossos {
     fn about(&self) -> About {
         About {
             name: "knossos",
-            help: "Knossos' register histories",
-            what: "Knossos' EDN registers: maps or `[process type f value]`, in a vector, a list or one \
-                   after another, tags read over; Jepsen's `history.edn` of registers is such a file",
-            judged_as: "one register, or one for each key of `jepsen.independent`",
+            help: "A history in EDN, such as Jepsen's history.edn",
+            what: "Jepsen's `history.edn` and Knossos' histories: maps or `[process type f value]`, in a \
+                   vector, a list or one after another",
+            judged_as: "the [model](#models) of `--model`",
         }
     }
 
@@ -24,12 +25,78 @@ impl Importer for Knossos {
         head.first.starts_with(['{', '[', '(', '#']) && operations
     }
 
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError> {
-        let (name, named) = (from.name, from.named);
-        let events = some(name, edn::events(name, &from.text()?)?)?;
-        if !named && events.iter().any(|event| event.key.is_some()) {
-            return porcupine::strings(name, &events);
-        }
-        registers::register(name, &events, false)
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
+        let (name, settings) = (from.name, from.settings);
+        let events = events(name, &from.text()?)?;
+        Recording::of_events(name, &events, settings)
     }
+
+    fn files(&self) -> &'static [&'static str] {
+        &["history.edn"]
+    }
+}
+
+/// The operations of a file: a sequence, or one vector or list.
+pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
+    let mut parser = Parser::new(text);
+    let mut events = Vec::new();
+    let mut closes: Option<char> = None;
+    loop {
+        let skipped = parser.skip();
+        let line = parser.line;
+        let wrong = |cause: String| {
+            bad(file, Some(line), cause, "a history is maps of :process, :type, :f and :value")
+        };
+        skipped.map_err(&wrong)?;
+        match parser.peek() {
+            None if closes.is_some() => return Err(wrong("the vector is not closed".to_owned())),
+            None => return Ok(events),
+            Some(open @ ('[' | '(')) if closes.is_none() && parser.holds_others() => {
+                if !events.is_empty() {
+                    return Err(wrong("a list behind other operations".to_owned()));
+                }
+                closes = Some(if open == '[' { ']' } else { ')' });
+                parser.next();
+            }
+            Some(close) if closes == Some(close) => {
+                closes = None;
+                parser.next();
+            }
+            Some('{' | '[') => {
+                let operation = parser.form().map_err(&wrong)?;
+                events.push(event(operation, line).map_err(|cause| wrong(cause.to_owned()))?);
+            }
+            Some(other) => return Err(wrong(format!("{other:?} where a map belongs"))),
+        }
+    }
+}
+
+/// An operation is a map, or a vector of its process, type, function and value.
+fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
+    const NAMES: [&str; 6] = ["process", "type", "f", "value", "error", "key"];
+    let mut fields: [Edn; 6] = Default::default();
+    match operation {
+        Edn::Map(map) => {
+            for (name, content) in map {
+                let Edn::Keyword(name) = name else { continue };
+                if let Some(place) = NAMES.iter().position(|known| **known == *name) {
+                    fields[place] = content;
+                }
+            }
+        }
+        Edn::List(list) => fields.iter_mut().zip(list).take(5).for_each(|(to, it)| *to = it),
+        _ => {}
+    }
+    let [process, kind, name, value, error, key] = fields;
+    if process == Edn::Nil {
+        return Err(":process is missing");
+    }
+    let kind = Kind::of(&kind)?;
+    let name = match name {
+        Edn::Keyword(word) | Edn::Text(word) => word,
+        Edn::Nil if kind != Kind::Info => return Err(":f is missing"),
+        other => other.to_string().into(),
+    };
+    let error = (error != Edn::Nil).then(|| error.to_string());
+    Ok(Event::new(line, process, kind, name, value).with_key(key).with_error(error.as_deref()))
 }

@@ -2,25 +2,25 @@
 //! of [`FORMATS`]: how to recognise the format, how to read it, and its description for users.
 
 mod binary;
-mod edn;
+mod directory;
 pub(crate) mod etcd;
 mod format;
 mod jepsen;
 mod knossos;
-mod log;
 mod porcupine;
 mod read;
-mod registers;
 mod source;
 mod v1;
 
+pub use directory::histories;
 pub use etcd::read_report;
 pub use format::{About, Format};
-pub use read::{read, read_from};
+pub use read::{open, open_from, read, read_from};
 
+pub use crate::log::Logged;
+use crate::log::{Event, Log, Operations, Settings};
 use format::Importer;
 use mettle_checker::history::{History, ReadError};
-use mettle_search::Call;
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
 
@@ -34,7 +34,68 @@ const FORMATS: [&dyn Importer; 6] = [
     &knossos::Knossos,
 ];
 
-/// A history that was read, ready to be judged.
+/// A history that was read, ready to be checked.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Recording {
+    /// Operations and watches of etcd.
+    Etcd {
+        /// The records.
+        history: History,
+        /// Operations of the file that have no record, since they do not concern keys.
+        skipped: u64,
+    },
+    /// A Jepsen-style log.
+    Log(Log),
+}
+
+impl Recording {
+    fn of_events(file: &str, events: &[Event], settings: &Settings) -> Result<Self, ReadError> {
+        if events.is_empty() {
+            return Err(bad(file, None, "holds no operation", "is it of another format?"));
+        }
+        let log = Log::new(events, settings);
+        log.map(Recording::Log).map_err(|it| bad(file, Some(it.line), it.cause, &it.remedy))
+    }
+
+    /// The number of records or operations.
+    pub fn len(&self) -> usize {
+        match self {
+            Recording::Etcd { history, .. } => history.records.len(),
+            Recording::Log(log) => log.rows().len(),
+        }
+    }
+
+    /// Whether there are no records or operations.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Entries of the file that are neither checked nor drawn.
+    pub fn skipped(&self) -> u64 {
+        match self {
+            Recording::Etcd { skipped, .. } => *skipped,
+            Recording::Log(log) => log.skipped,
+        }
+    }
+
+    fn into_input(self, file: &str) -> Result<Input, ReadError> {
+        let log = match self {
+            Recording::Etcd { history, .. } => return Ok(Input::KeySpace(history)),
+            Recording::Log(log) => log,
+        };
+        match log.operations {
+            Operations::Register(all, None) if log.is_keyed => Ok(Input::Registers(all)),
+            Operations::Register(all, None) => {
+                Ok(Input::Register(all.into_iter().map(|(_, logged)| logged).collect()))
+            }
+            Operations::Strings(all) => Ok(Input::Strings(all)),
+            _ => Err(bad(file, None, "does not fit an `Input`", "read it with `import::open`")),
+        }
+    }
+}
+
+/// The operations of a history alone, for the simplest models. A [`Recording`] holds any history.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// Operations and watches of etcd.
@@ -62,19 +123,6 @@ impl Input {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
-}
-
-/// An operation and the line of its call.
-#[derive(Clone, Debug)]
-pub struct Logged<Op> {
-    /// The line in the file, from 1.
-    pub line: u64,
-    /// The process.
-    pub process: u64,
-    /// The operation and its interval.
-    pub call: Call<Op>,
-    /// The string that was read or written, or the end of a long one; None for numbers.
-    pub text: Option<Box<str>>,
 }
 
 /// The remedy for bytes in no known format.

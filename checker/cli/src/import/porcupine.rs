@@ -1,10 +1,10 @@
-//! porcupine's key-value histories, in EDN.
+//! porcupine's key-value histories: EDN whose operations have a `:key`.
 
 use mettle_checker::history::ReadError;
 
-use super::format::{About, Head, Importer, Opened, some};
-use super::log::Event;
-use super::{Input, edn, registers};
+use super::format::{About, Head, Importer, Opened};
+use super::{Recording, knossos};
+use crate::log::{Model, Settings};
 
 pub(super) struct Porcupine;
 
@@ -14,23 +14,20 @@ impl Importer for Porcupine {
             name: "porcupine",
             help: "porcupine's key-value histories",
             what: "porcupine's key-value EDN",
-            judged_as: "a map of strings with put and append",
+            judged_as: "the model `kv`",
         }
     }
 
-    /// The first bytes do not tell whether operations have keys: see `knossos`.
+    /// `knossos` recognises all EDN, and the operations select the model.
     fn shows(&self, _: &Head<'_>) -> bool {
         false
     }
 
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError> {
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
         let name = from.name;
-        let events = some(name, edn::events(name, &from.text()?)?)?;
-        strings(name, &events)
+        let model = from.settings.model.or(Some(Model::Kv));
+        let settings = Settings { model, ..from.settings.clone() };
+        let events = knossos::events(name, &from.text()?)?;
+        Recording::of_events(name, &events, &settings)
     }
-}
-
-/// The operations on strings, by key.
-pub(super) fn strings(name: &str, events: &[Event]) -> Result<Input, ReadError> {
-    registers::strings(name, events).map(Input::Strings)
 }

@@ -6,25 +6,50 @@ use std::path::Path;
 use mettle_checker::assumptions;
 use mettle_checker::history::{History, Limits, ReadError, read_stream};
 
-use super::format::{Folder, Format, Opened};
+use super::directory::{Run, runs};
+use super::format::{Format, Opened, text_limit};
 use super::source::{Source, Stream};
-use super::{Input, NO_HISTORY, bad};
+use super::{Input, NO_HISTORY, Recording, bad, etcd};
+use crate::log::Settings;
 
-/// Reads a history in the format named, or in the format that its content shows. The path `-` is
-/// standard input. A history of etcd that contradicts itself (see
+/// Reads a history in the format named, or in the format that its content shows. The path `-` is standard input; a
+/// directory must hold one history. A history of etcd that contradicts itself (see
 /// [`assumptions`](mettle_checker::assumptions)) is refused.
-pub fn read(path: &Path, format: Option<Format>, limits: Limits) -> Result<Input, ReadError> {
+pub fn open(
+    path: &Path,
+    format: Option<Format>,
+    limits: Limits,
+    settings: &Settings,
+) -> Result<Recording, ReadError> {
     let name = path.display().to_string();
-    match Source::open(path)? {
-        Source::Folder => {
-            let mut able = Format::all().filter(|one| format.is_none_or(|format| format == *one));
-            let read = able.find_map(|one| one.0.read_folder(&Folder { path, limits }));
-            read.unwrap_or_else(|| {
-                Err(bad(&name, None, "is a folder", "name the history file inside it"))
-            })
-        }
-        Source::Stream(stream) => content(&name, stream, format, limits),
+    if let Source::Stream(stream) = Source::open(path)? {
+        return content(Opened { name: &name, stream, limits, settings }, format);
     }
+    match &runs(path, format)?[..] {
+        [Run { file: Some((file, format)), .. }] => open(file, Some(*format), limits, settings),
+        [Run { directory, .. }] => etcd::read_directory(directory, limits),
+        all => {
+            let cause =
+                format!("holds {} reports, such as {}", all.len(), all[0].directory.display());
+            Err(bad(&name, None, cause, "name one of them"))
+        }
+    }
+}
+
+/// Like [`open`], from any source of bytes; `name` is for errors.
+pub fn open_from(
+    name: &str,
+    from: Box<dyn Read>,
+    format: Option<Format>,
+    limits: Limits,
+    settings: &Settings,
+) -> Result<Recording, ReadError> {
+    content(Opened { name, stream: Stream::new(name, from, None)?, limits, settings }, format)
+}
+
+/// Like [`open`] with default settings, for the histories that an [`Input`] can hold.
+pub fn read(path: &Path, format: Option<Format>, limits: Limits) -> Result<Input, ReadError> {
+    open(path, format, limits, &Settings::default())?.into_input(&path.display().to_string())
 }
 
 /// Like [`read`], from any source of bytes; `name` is for errors.
@@ -34,35 +59,50 @@ pub fn read_from(
     format: Option<Format>,
     limits: Limits,
 ) -> Result<Input, ReadError> {
-    content(name, Stream::new(name, from, None)?, format, limits)
+    open_from(name, from, format, limits, &Settings::default())?.into_input(name)
 }
 
-fn content(
-    name: &str,
-    stream: Stream,
-    format: Option<Format>,
-    limits: Limits,
-) -> Result<Input, ReadError> {
-    let named = format.is_some();
-    match format.or_else(|| Format::shown_by(stream.head())) {
-        None if is_compressed(stream.head()) => {
-            Err(bad(name, None, "is not a text, but compressed", "unpack it, or pipe it in with -"))
+fn content(mut from: Opened<'_>, format: Option<Format>) -> Result<Recording, ReadError> {
+    let (name, head) = (from.name, from.stream.head());
+    let refuse = |cause, remedy| Err(bad(name, None, cause, remedy));
+    if head.starts_with(b"\xff\xfe") || head.starts_with(b"\xfe\xff") {
+        return refuse("is UTF-16", "save it as UTF-8");
+    }
+    if let Some(format) = format.or_else(|| Format::shown_by(head)) {
+        return format.0.read(from);
+    }
+    if is_compressed(head) {
+        return refuse("is not a text, but compressed", "unpack it, or pipe it in with -");
+    }
+    if head.contains(&0) {
+        return refuse("is not a text", NO_HISTORY);
+    }
+    from.stream.widen(name, text_limit(from.limits))?;
+    match Format::shown_by(from.stream.head()) {
+        Some(format) => format.0.read(from),
+        None if from.stream.head().trim_ascii().is_empty() => {
+            refuse("is empty", "record a history into it")
         }
-        None if !looks_like_text(stream.head()) => {
-            Err(bad(name, None, "is not a text", NO_HISTORY))
+        None => {
+            let known = Format::all().map(|it| format!("{} ({})", it.name(), it.about().help));
+            let known = known.collect::<Vec<_>>().join(", ");
+            let cause = format!("the format is not recognised; known formats are {known}");
+            Err(bad(
+                name,
+                None,
+                cause,
+                "name one with --format to see where the file departs from it",
+            ))
         }
-        // For unknown content our own reader gives the best error about the first line.
-        None => own(Opened { name, stream, limits, named }),
-        Some(format) => format.0.read(Opened { name, stream, limits, named }),
     }
 }
 
 /// Reads our own format in either form.
-pub(super) fn own(from: Opened<'_>) -> Result<Input, ReadError> {
+pub(super) fn own(from: Opened<'_>) -> Result<Recording, ReadError> {
     let Opened { name, stream, limits, .. } = from;
     let (history, lines) = read_stream(name.to_owned(), stream.whole(), limits)?;
     let line = |place| lines.line(place).map(|line| (None, line));
-    consistent(name, history, line)
+    Ok(Recording::Etcd { history: consistent(name, history, line)?, skipped: 0 })
 }
 
 /// Refuses a recording that contradicts itself; the error names the line, and the file in a folder.
@@ -70,9 +110,9 @@ pub(super) fn consistent(
     name: &str,
     history: History,
     place: impl Fn(usize) -> Option<(Option<String>, u64)>,
-) -> Result<Input, ReadError> {
+) -> Result<History, ReadError> {
     match assumptions(&history) {
-        Ok(()) => Ok(Input::KeySpace(history)),
+        Ok(()) => Ok(history),
         Err(contradiction) => {
             let mut cause = format!("{}: {}", contradiction.what, contradiction.cause);
             let (file, line) = place(contradiction.place).unzip();
@@ -94,11 +134,4 @@ fn is_compressed(head: &[u8]) -> bool {
     const MARKS: [&[u8]; 5] =
         [b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ\0", b"PK\x03\x04"];
     MARKS.iter().any(|mark| head.starts_with(mark))
-}
-
-fn looks_like_text(head: &[u8]) -> bool {
-    match std::str::from_utf8(head) {
-        Ok(text) => !text.contains('\0'),
-        Err(error) => error.error_len().is_none() && error.valid_up_to() > 0,
-    }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::{NO_HISTORY, bad};
+use super::bad;
 use mettle_checker::history::ReadError;
 
 /// The number of bytes that are inspected to find the format.
@@ -26,7 +26,7 @@ pub(super) struct Stream {
     head: Vec<u8>,
     rest: Box<dyn Read>,
     /// The length of the stream, if it is known.
-    pub(super) length: Option<u64>,
+    length: Option<u64>,
 }
 
 /// The whole stream, from its head on.
@@ -83,8 +83,25 @@ impl Stream {
         BufReader::with_capacity(1 << 20, Cursor::new(self.head).chain(self.rest))
     }
 
-    /// The whole stream as text, if it has at most `most` bytes and is UTF-8.
-    pub(super) fn text(self, name: &str, most: u64) -> Result<String, ReadError> {
+    /// Extends the head to at most `most` bytes, for a format that shows only behind a long preamble.
+    pub(super) fn widen(&mut self, name: &str, most: u64) -> Result<(), ReadError> {
+        let more = most.saturating_sub(self.head.len() as u64);
+        (&mut self.rest).take(more).read_to_end(&mut self.head).map(drop).map_err(|error| {
+            bad(name, None, format!("cannot be read: {error}"), "check the disk and the file")
+        })
+    }
+
+    /// Turns carriage returns into line feeds, if the lines of the head end in carriage returns alone.
+    pub(super) fn with_line_feeds(self) -> Stream {
+        if self.head.contains(&b'\n') || !self.head.contains(&b'\r') {
+            return self;
+        }
+        let length = self.length;
+        Stream { head: Vec::new(), rest: Box::new(LineFeeds(self.whole())), length }
+    }
+
+    /// The whole stream, if it has at most `most` bytes.
+    pub(super) fn bytes(self, name: &str, most: u64) -> Result<Vec<u8>, ReadError> {
         let long = || {
             let remedy = "split the recording, or allow more memory (--memory)";
             bad(name, None, format!("is longer than {most} bytes"), remedy)
@@ -99,12 +116,18 @@ impl Stream {
         if bytes.len() as u64 > most {
             return Err(long());
         }
-        String::from_utf8(bytes).map_err(|error| {
-            let valid = error.utf8_error().valid_up_to();
-            let before = error.as_bytes().iter().take(valid);
-            let line = before.filter(|byte| **byte == b'\n').count() as u64 + 1;
-            bad(name, Some(line), "is not a text", NO_HISTORY)
-        })
+        Ok(bytes)
+    }
+}
+
+/// Reads each carriage return as a line feed.
+struct LineFeeds(Whole);
+
+impl Read for LineFeeds {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.0.read(buffer)?;
+        buffer[..read].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        Ok(read)
     }
 }
 

@@ -2,11 +2,8 @@
 
 use mettle_checker::history::ReadError;
 
-use super::format::{About, Folder, Format, Head, Importer, Opened};
-use super::{Input, etcd, read};
-
-/// The history in a report folder of the simulator.
-const IN_A_REPORT: &str = "history.ndjson";
+use super::format::{About, Head, Importer, Opened};
+use super::{Recording, read};
 
 pub(super) struct V1;
 
@@ -15,21 +12,22 @@ impl Importer for V1 {
         About {
             name: "v1",
             help: "Newline-delimited JSON, as in checker/README.md",
-            what: "our own NDJSON, below, or a report folder of `cargo sim` (`history.ndjson`)",
+            what: "our own NDJSON, below, or a report directory of `cargo sim` (`history.ndjson`)",
             judged_as: "etcd's key space and watches",
         }
     }
 
     fn shows(&self, head: &Head<'_>) -> bool {
-        head.object().is_some_and(|rest| rest.starts_with('"')) && !etcd::Etcd.shows(head)
+        // A file that lacks its first line is recognised too, for the reader's error.
+        let is_ours = |rest: &str| rest.contains("\"version\"") || rest.contains("\"call_ns\"");
+        head.object().is_some_and(is_ours)
     }
 
-    fn read(&self, from: Opened<'_>) -> Result<Input, ReadError> {
-        read::own(from)
+    fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
+        read::own(Opened { stream: from.stream.with_line_feeds(), ..from })
     }
 
-    fn read_folder(&self, folder: &Folder<'_>) -> Option<Result<Input, ReadError>> {
-        let file = folder.path.join(IN_A_REPORT);
-        file.is_file().then(|| read::read(&file, Some(Format(&V1)), folder.limits))
+    fn files(&self) -> &'static [&'static str] {
+        &["history.ndjson"]
     }
 }

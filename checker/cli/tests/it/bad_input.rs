@@ -80,7 +80,7 @@ fn huge_files() {
 #[test]
 fn long_lines() {
     let long = "x".repeat(3_000_000);
-    bytes("wide", long.as_bytes(), ":1: is not the first line of a history");
+    bytes("wide", long.as_bytes(), "the format is not recognised");
     bytes("wide-v1", format!("{HEAD}{long}").as_bytes(), ":2: expected value (column 1)");
     let record = format!("{HEAD}{{\"id\":1,\"op\":\"{long}\"}}");
     bytes("wide-record", record.as_bytes(), ":2: missing field");
@@ -95,7 +95,7 @@ fn long_lines() {
 #[test]
 fn deep_nesting() {
     let times = |text: &str| text.repeat(200_000);
-    bytes("deep", times("[").as_bytes(), ":1: is not the first line");
+    bytes("deep", times("[").as_bytes(), "the format is not recognised");
     bytes("deep-v1", format!("{HEAD}{}", times("[")).as_bytes(), ":2: ");
     let record = |request: &str| {
         format!(
@@ -128,10 +128,11 @@ fn no_history_at_all() {
     bytes("nul", &[0; 5000], "is not a text");
     bytes("nul-v1", format!("{HEAD}\0\0\0\n").as_bytes(), ":2: expected value");
     bytes("nul-edn", b"{:process 0, :type :invoke,\n :f :read\0 :value nil}\n\0", ":3: ");
-    bytes("nul-jepsen", b"INFO  jepsen.util - 0\t:invoke\t:read\tnil\0\n", ":1: the value is not");
-    bytes("empty", b"", ":1: is empty");
+    bytes("nul-jepsen", b"INFO  jepsen.util - 0\t:invoke\t:read\tnil\0\n", ":1: is not a text");
+    bytes("empty", b"", "is empty");
     bytes("blank", b"\n\n  \n", "is empty");
-    bytes("latin", b"INFO jepsen.util - 0 :invoke :read nil\n\xff\n", ":2: is not a text");
+    bytes("latin", b"\xff\nINFO jepsen.util - 0 :invoke :write \"\xff\"\n", ":2: is not a text");
+    bytes("utf-16", b"\xff\xfe{\0", "is UTF-16");
     bytes("gzip", b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03", "but compressed");
     bytes("magic", b"\x89MTLH\r\n\x1a", "at byte 8: the file stops before its last block");
     report("no-operations", "", "has no operation");
@@ -142,7 +143,7 @@ fn no_history_at_all() {
     std::fs::create_dir_all(folder.join("client-1")).expect("a folder");
     refused(&folder, "has no operation");
     std::fs::remove_dir(folder.join("client-1")).expect("removed");
-    refused(&folder, "has no client-* folder");
+    refused(&folder, "holds no history");
     std::fs::create_dir_all(folder.join("client-1/watch.json")).expect("a folder");
     refused(&folder, "watch.json: cannot be read");
     refused(&path("is-not-there"), "cannot be opened");

@@ -124,7 +124,7 @@ fn bad_input_is_4() {
     let second = text.lines().nth(1).expect("a record");
     let twice = format!("{text}{second}\n");
     let cases: [(&str, &[u8], &str); 6] = [
-        ("empty", b"", ":1: is empty"),
+        ("empty", b"", ": is empty"),
         ("garbage", &[0xff, 0, 7, b'\n', 9], "is not a text"),
         ("cut", &good[..good.len() - 30], "stops in the middle"),
         ("other", b"{\"version\":9}\n", "version 9 is not known"),
@@ -221,7 +221,7 @@ fn junit_has_a_case_for_each_history_and_check() {
     assert!(xml.contains(&format!("tests=\"{cases}\" failures=\"1\" errors=\"3\"")), "{xml}");
     // Nothing above a broken order can be said: an error too.
     assert_eq!((counted("<failure "), counted("<error "), counted("<testsuite ")), (1, 3, 1));
-    let words = ["junit-&lt;broken&gt;&amp;.ndjson", "nothing to judge", "name=\"watch.unique\"/>"];
+    let words = ["junit-&lt;broken&gt;&amp;.ndjson", "nothing to check", "name=\"watch.unique\"/>"];
     for word in words {
         assert!(xml.contains(word), "{word}: {xml}");
     }

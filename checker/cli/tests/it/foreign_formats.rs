@@ -4,8 +4,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use mettle_check::import::{Format, Input, read};
+use mettle_check::import::{Format, Input, open_from, read};
 use mettle_check::judge;
+use mettle_check::log::{Fail, Settings};
 use mettle_checker::history::Limits;
 use mettle_checker::{Options, Report, Verdict};
 
@@ -26,6 +27,14 @@ fn text(name: &str, text: &str) -> &'static str {
     let path = folder("texts").join(name);
     fs::write(&path, text).expect("written");
     judged(&path).verdict.name()
+}
+
+/// The verdict if a failed compare-and-set counts as an observation.
+pub(crate) fn strictly(text: &str) -> &'static str {
+    let settings = Settings { fail: Fail::Mismatch, ..Settings::default() };
+    let bytes = Box::new(std::io::Cursor::new(text.to_owned()));
+    let log = open_from("log", bytes, None, Limits::default(), &settings).expect("readable");
+    mettle_check::check(&log, &Options::default()).verdict.name()
 }
 
 fn refused(name: &str, text: &[u8], format: Option<Format>) -> String {
@@ -50,8 +59,8 @@ fn jepsen_logs() {
                 INFO  jepsen.util - 0\t:fail\t:read\t:timed-out\n";
     assert_eq!(text("good.log", good), "legal");
     assert_eq!(text("bad.log", &good.replace(":ok\t:read\t2", ":ok\t:read\t3")), "broken");
-    assert_eq!(text("seen.log", &good.replace("[1 5]", "[2 5]")), "broken", "it could succeed");
-    let error = refused("cut.log", good.replace(":write\t1", ":write\t?").as_bytes(), None);
+    assert_eq!(strictly(&good.replace("[1 5]", "[2 5]")), "broken", "it could succeed");
+    let error = refused("cut.log", good.replace(":write\t1", ":write\t[").as_bytes(), None);
     assert!(error.contains("cut.log:1: the value is not understood"), "{error}");
 }
 
@@ -108,9 +117,7 @@ fn knossos_registers_in_other_words() {
             .contains("a list behind")
     );
     let other = "{:process 0 :type :invoke :f :enqueue :value 1}";
-    assert!(
-        refused("queue.edn", other.as_bytes(), None).contains("the operation is not understood")
-    );
+    assert!(refused("queue.edn", other.as_bytes(), None).contains("pass --model queue"));
 }
 
 #[test]
@@ -131,9 +138,9 @@ fn jepsen_logs_of_later_years() {
         |end: &str| format!("{good}{head}4\t:invoke\t:cas\t[7 9]\n{head}4\t:fail\t:cas\t{end}\n");
     let compared =
         failed("[7 9]").replace("3\t:info\t:write\t5\t[:unavailable \"x\"]", "3\t:fail\t:write\t5");
-    assert_eq!(text("compared.log", &compared), "broken");
-    assert_eq!(text("down.log", &failed("[7 9]\t:node-down")), "legal");
-    assert_eq!(text("out.log", &failed(":timed-out")), "legal");
+    assert_eq!(strictly(&compared), "broken");
+    assert_eq!(strictly(&failed("[7 9]\t:node-down")), "legal");
+    assert_eq!(strictly(&failed(":timed-out")), "legal");
 }
 
 #[test]
@@ -186,7 +193,7 @@ fn etcd_reports() {
     let wrong = report("wrong", &read(3, "9"));
     assert!(matches!(&wrong, Verdict::Broken(broken) if broken.checker == "linearizability"));
     let error = read_error("nothing");
-    assert!(error.contains("no client-* folder"), "{error}");
+    assert!(error.contains("holds no history"), "{error}");
 }
 
 /// A report of one client in the JSON of later years, whose watcher shows all that happened.
@@ -239,9 +246,6 @@ fn etcd_reports_of_later_years() {
         let wrong = judged(&folder("later")).verdict;
         assert!(matches!(&wrong, Verdict::Broken(broken) if broken.checker == "watch.is_create"));
     }
-    // Reports of earlier years do not say it.
-    fs::write(&watch, told.replace(r#""IsCreate":true,"#, "")).expect("written");
-    assert_eq!(judged(&folder("later")).verdict, Verdict::Legal);
     fs::write(&watch, told).expect("written");
     // That the compaction failed since another one was further says that there was one.
     let alone = changed(
@@ -256,7 +260,7 @@ fn etcd_reports_of_later_years() {
 fn etcd_reports_are_refused_with_file_and_line() {
     for (name, from, to, expected) in [
         ("kind", "\"compact\"", "\"snapshot\"", "operations.json:5: operation \"snapshot\""),
-        ("field", "\"Conditions\":null", "\"Ops\":null", "operations.json:3: unknown field `Ops`"),
+        ("field", "\"Conditions\":null", "\"Ops\":[1]", "operations.json:3: unknown field `Ops`"),
         (
             "empty",
             "\"Range\":{\"Start\":\"k\",\"End\":\"\",\"Limit\":0,\"Revision\":0}",
@@ -339,6 +343,11 @@ fn recorded_by_jepsen() {
         let (name, verdict) = (words.next().expect("a name"), words.nth(1).expect("a verdict"));
         let expected = if verdict == "Ok" { "legal" } else { "broken" };
         assert_eq!(judged(&folder.join(name)).verdict.name(), expected, "{name}");
+        assert_eq!(
+            strictly(&fs::read_to_string(folder.join(name)).expect("text")),
+            expected,
+            "{name}"
+        );
     }
 }
 
@@ -347,6 +356,8 @@ fn recorded_by_knossos() {
     let folder = recorded("knossos/cas-register");
     for (kind, expected) in [("good", "legal"), ("bad", "broken")] {
         for path in files(&folder.join(kind)) {
+            let has_success = fs::read_to_string(&path).expect("text").contains(":ok");
+            let expected = if has_success { expected } else { "unknown" };
             assert_eq!(judged(&path).verdict.name(), expected, "{}", path.display());
         }
     }

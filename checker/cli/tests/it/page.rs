@@ -58,8 +58,8 @@ fn page_shows_the_sentence_and_marks_of_the_verdict() {
     let Verdict::Broken(found) = &report.verdict else { panic!("{:?}", report.verdict) };
     assert_eq!(
         found.reason,
-        "get /a by c3 began 12 ms after put /a=7 by c1 was acknowledged at revision 3, and was \
-         answered from revision 2: a stale read"
+        "stale read: get /a by c3 began 12 ms after put /a=7 by c1 was acknowledged at revision 3, and was \
+         answered from revision 2"
     );
     assert_eq!(found.evidence, [3, 2]);
     let page = page("some/history.ndjson", &Input::KeySpace(history), &report);

@@ -67,7 +67,7 @@ fn history_without_answers_is_unknown() {
         let history = History { records, ..History::default() };
         let report = check(&history, &Options::default());
         let Verdict::Unknown(doubt) = &report.verdict else { panic!("{:?}", report.verdict) };
-        assert!(doubt.reason.contains("nothing to judge"), "{}", doubt.reason);
+        assert!(doubt.reason.contains("nothing to check"), "{}", doubt.reason);
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use crate::foreign_formats::strictly;
 use crate::world::Dice;
 use mettle_check::import::{Format, Input, read_from};
 use mettle_check::judge;
@@ -94,11 +95,9 @@ fn logs_have_keys_too() {
     let failed = |end: &str| {
         format!("{good}{head} 4\t:invoke\t:cas\t[0 [7 8]]\n{head} 4\t:fail\t:cas\t{end}\n")
     };
-    assert_eq!(verdict(&failed("[0 [7 8]]")), "broken");
-    assert_eq!(verdict(&failed("[0 [7 8]]\t:node-down")), "legal");
-    assert_eq!(verdict(&failed(":timed-out")), "legal");
-    let odd = refused(&good.replace("\t[1 9]", "\t[1 [9]]"));
-    assert!(odd.contains("h.edn:5: the operation is not understood"), "{odd}");
+    assert_eq!(strictly(&failed("[0 [7 8]]")), "broken");
+    assert_eq!(strictly(&failed("[0 [7 8]]\t:node-down")), "legal");
+    assert_eq!(strictly(&failed(":timed-out")), "legal");
     let odd = refused(&good.replace("\t[1 9]", "\t[1"));
     assert!(odd.contains("h.edn:5: the value is not understood"), "{odd}");
 }
@@ -112,17 +111,18 @@ fn keyed_and_unkeyed_values_together_are_refused() {
     };
     for (number, with, cause) in [
         (2, "{:process 1, :type :invoke, :f :write, :value 2}", "without a key among those with"),
-        (6, "{:process 2, :type :invoke, :f :cas, :value [1 5]}", "without a key among those with"),
+        (8, "{:process 1, :type :invoke, :f :read, :value 4}", "without a key among those with"),
         (8, "{:process 1, :type :invoke, :f :read, :value nil}", "without a key among those with"),
         (9, "{:process 1, :type :ok, :f :read, :value 2}", "no key, and its call has one"),
         (3, "{:process 0, :type :ok, :f :write, :value 1}", "no key, and its call has one"),
         (9, "{:process 1, :type :ok, :f :read, :value [3 1]}", "on another key than was called"),
         (13, "{:process 4, :type :info, :f :write, :value [4 7]}", "on another key"),
-        (6, "{:process 2, :type :invoke, :f :cas, :value [3 5]}", "without a key among those with"),
-        (6, "{:process 2, :type :invoke, :f :cas, :value [3 [4 [1 5]]]}", "is not understood"),
-        (2, "{:process 1, :type :invoke, :f :write, :value [3 [1 5]]}", "is not understood"),
-        (9, "{:process 1, :type :ok, :f :read, :value [4 [1 2]]}", "is not a number"),
-        (2, "{:process 1, :type :invoke, :f :write, :value [3 1 5]}", "is not understood"),
+        (6, "{:process 2, :type :invoke, :f :cas, :value [3 5]}", "lacks two values"),
+        (
+            2,
+            "{:process 1, :type :invoke, :f :write, :value [3 1 5]}",
+            "without a key among those with",
+        ),
     ] {
         let told = line(number, with);
         assert!(told.contains(&format!("h.edn:{number}: ")), "{with}: {told}");
@@ -131,11 +131,10 @@ fn keyed_and_unkeyed_values_together_are_refused() {
     let plain = "{:process 0, :type :invoke, :f :write, :value 1}\n\
                  {:process 0, :type :ok, :f :write, :value 1}\n";
     let told = refused(&format!("{plain}{GOOD}"));
-    assert!(told.contains("h.edn:3: an operation with a key among those without"), "{told}");
+    assert!(told.contains("h.edn:1: an operation without a key among those with"), "{told}");
     let read =
         "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value [1 1]}";
-    let told = refused(&format!("{plain}{read}"));
-    assert!(told.contains("h.edn:4: an answer with a key, and its call has none"), "{told}");
+    assert_eq!(verdict(&format!("{plain}{read}")), "broken", "a vector is a value like any other");
 }
 
 /// Operations of a few clients on a few keys; now and then a read is of another value.

@@ -3,9 +3,12 @@
 //! Rust prepares the data, and the assets beside this file draw it. Records are drawn on a canvas,
 //! so that a hundred thousand of them move smoothly. Times stay in nanoseconds throughout.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
+use mettle_checker::words::{printable, xml};
 use serde::Serialize;
+use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
 
 use crate::scene::Scene;
 
@@ -114,11 +117,9 @@ impl Page<'_> {
         let title = format!("{}: {}", self.verdict, self.title);
         let (before, after) = FRAME.split_once("{{data}}").expect("a place for the data");
         let before = before.replace("{{plain}}", &self.plain());
-        let mut page = before.replace("{{title}}", &escaped(&title)).replace("{{style}}", STYLE);
+        let page = before.replace("{{title}}", &xml(&title)).replace("{{style}}", STYLE);
         drop(before);
-        let mut data = Inside(std::mem::take(&mut page).into_bytes());
-        serde_json::to_writer(&mut data, self).expect("only string keys");
-        page = String::from_utf8(data.0).expect("JSON is text");
+        let mut page = append(page, self);
         page += &after.replace("{{script}}", &SCRIPTS.concat());
         page
     }
@@ -126,7 +127,7 @@ impl Page<'_> {
     /// The findings for a reader without scripts.
     fn plain(&self) -> String {
         let told = |finding: &Finding<'_>| {
-            format!("<p><b>{}</b> {}</p>\n", escaped(finding.checker), escaped(finding.reason))
+            format!("<p><b>{}</b> {}</p>\n", xml(finding.checker), xml(finding.reason))
         };
         self.findings.iter().map(told).collect()
     }
@@ -137,30 +138,42 @@ pub fn filled(page: &str, place: &str, value: &impl Serialize) -> Option<String>
     let start = format!("<script type=\"application/json\" id=\"{place}\">");
     let (before, rest) = page.split_once(&start)?;
     let (_, after) = rest.split_once("</script>")?;
-    let mut text = Inside((before.to_owned() + &start).into_bytes());
-    serde_json::to_writer(&mut text, value).ok()?;
-    Some(String::from_utf8(text.0).ok()? + "</script>" + after)
+    Some(append(before.to_owned() + &start, value) + "</script>" + after)
 }
 
-/// Escapes text inside a script element: only `</` and `<!--` could end the element early.
-struct Inside(Vec<u8>);
+/// Appends a value as JSON for a script element.
+fn append(page: String, value: &impl Serialize) -> String {
+    let mut bytes = page.into_bytes();
+    value
+        .serialize(&mut Serializer::with_formatter(&mut bytes, InScript))
+        .expect("only string keys");
+    String::from_utf8(bytes).expect("JSON is text")
+}
 
-impl Write for Inside {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        for (at, part) in bytes.split(|byte| *byte == b'<').enumerate() {
-            if at > 0 {
-                self.0.extend_from_slice(b"\\u003c");
-            }
-            self.0.extend_from_slice(part);
+/// Writes strings as [`printable`] text, and escapes `<`, which could end the script element early.
+struct InScript;
+
+impl Formatter for InScript {
+    fn write_string_fragment<W: ?Sized + Write>(
+        &mut self,
+        to: &mut W,
+        text: &str,
+    ) -> io::Result<()> {
+        match printable(text) {
+            Cow::Borrowed(text) if !text.contains('<') => to.write_all(text.as_bytes()),
+            // A fragment has no backslash of its own.
+            text => to.write_all(text.replace('\\', "\\\\").replace('<', "\\u003c").as_bytes()),
         }
-        Ok(bytes.len())
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+    fn write_char_escape<W: ?Sized + Write>(
+        &mut self,
+        to: &mut W,
+        escape: CharEscape,
+    ) -> io::Result<()> {
+        match escape {
+            CharEscape::AsciiControl(byte) => write!(to, "\\\\u{byte:04x}"),
+            other => CompactFormatter.write_char_escape(to, other),
+        }
     }
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -56,7 +56,7 @@ const evidence = [...new Set(RUN.findings[0]?.records ?? [])].map((id) => byId.g
 [...evidence].sort((a, b) => a.call - b.call).forEach((record, at) => { record.mark = at + 1; });
 
 const faults = RUN.faults.map((fault) => ({ ...fault, instant: fault.end === fault.start, end: fault.end ?? RUN.end,
-  words: fault.name.replaceAll("_", " ") + (fault.family ? "" : " (of an unknown family)") }))
+  words: fault.name.replaceAll("_", " ") + (fault.family || RUN.counted ? "" : " (of an unknown family)") }))
   .sort((a, b) => a.start - b.start);
 const members = Array.from({ length: RUN.members }, (_, at) => ({ number: at + 1, was: [], steps: [], down: [], stops: [] }));
 const named = (target) => [...target.split(/[|>]/)[0].matchAll(/\bm(\d+)\b/g)].map((match) => Number(match[1]));

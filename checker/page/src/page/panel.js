@@ -222,6 +222,7 @@ function hold(record) {
     const list = make("dl");
     const add = (name, value) => value !== null && value !== "" && list.append(
       make("dt", { textContent: name }), make("dd", { textContent: value }));
+    for (const key of C.keys[record.id] ?? []) add("key", key);
     add("outcome", OUTCOMES[record.out] + (record.mark ? `, evidence ${record.mark}` : ""));
     add("client", "c" + record.process);
     const { processes } = clients[record.client], most = 8;

@@ -116,6 +116,8 @@ impl Replay<'_, '_> {
                 self.ops.recorded.fade_kv(&mut must);
                 if seen.keys_only {
                     must.value = Blob::default();
+                    // etcd 3.7 omits the lease.
+                    must.lease = if kv.lease == 0 { 0 } else { must.lease };
                 }
                 must.mod_revision == hole && must == *kv
             });

@@ -2,6 +2,7 @@
 
 use super::oldest_read_done;
 use super::slots::SlotBounds;
+use crate::anomaly::WRONG_COMPACTION;
 use crate::history::{Record, Response};
 use crate::linearizability::judged_range::Bounds;
 use crate::linearizability::neighbours::{Sides, with_neighbours};
@@ -35,7 +36,7 @@ pub(super) fn compaction(
         );
         let (reason, evidence) =
             with_neighbours(ops, record, reason, Sides { before: false, after: true });
-        return Err(broken(reason, evidence, revision));
+        return Err(broken(WRONG_COMPACTION, reason, evidence, revision));
     }
     let header = match &record.response {
         Some(Response::Compact(answer)) => answer.header,
@@ -51,7 +52,7 @@ pub(super) fn compaction(
         );
         let sides = Sides { before: at < bounds.low, after: at > bounds.high };
         let (reason, evidence) = with_neighbours(ops, record, reason, sides);
-        return Err(broken(reason, evidence, header.revision));
+        return Err(broken(WRONG_COMPACTION, reason, evidence, header.revision));
     }
     Ok(())
 }
@@ -98,7 +99,7 @@ pub(super) fn in_order(ops: &Ops<'_>, all: &mut [Compaction<'_>]) -> Result<(), 
                 reason,
                 Sides { before: true, after: true },
             );
-            Err(broken(reason, evidence, compaction.revision))
+            Err(broken(WRONG_COMPACTION, reason, evidence, compaction.revision))
         }
         None => Ok(()),
     }
@@ -114,7 +115,7 @@ fn out_of_order(below: &Compaction<'_>, above: &Compaction<'_>) -> Verdict {
         words::describe(above.record),
         words::relative(above.record, below.record)
     );
-    broken(reason, vec![below.record.id, above.record.id], below.revision)
+    broken(WRONG_COMPACTION, reason, vec![below.record.id, above.record.id], below.revision)
 }
 
 /// Checks that no read of a past revision succeeded after a compaction above that revision.
@@ -147,7 +148,7 @@ pub(super) fn past_reads(ops: &Ops<'_>, all: &[Compaction<'_>]) -> Result<(), Ve
                 words::describe(cause.record),
                 words::relative(cause.record, record)
             );
-            return Err(broken(reason, vec![record.id, cause.record.id], past));
+            return Err(broken(WRONG_COMPACTION, reason, vec![record.id, cause.record.id], past));
         }
     }
     Ok(())

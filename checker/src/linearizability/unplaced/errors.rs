@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use super::compactions::Compaction;
 use super::past_revisions;
 use super::slots::SlotBounds;
+use crate::anomaly::WRONG_ERROR;
 use crate::history::{Blob, ErrorAnswer, Record, Request, Response, is_local};
 use crate::linearizability::indeterminate::{IndeterminateWrites, reads};
 use crate::linearizability::judged_range::Bounds;
@@ -135,7 +136,7 @@ fn unexplained(
             None => reason.push_str(": no compaction had been asked for by then"),
         }
     }
-    broken(reason, evidence, from)
+    broken(WRONG_ERROR, reason, evidence, from)
 }
 
 /// The key whose value or lease a put asks to keep.

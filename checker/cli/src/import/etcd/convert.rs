@@ -25,8 +25,12 @@ pub(super) struct Report {
     processes: BTreeMap<i64, u64>,
     fresh: u64,
     streams: u64,
-    /// Whether any key came with its version.
+    /// Whether the report is recent enough to have the versions of keys.
     versions: bool,
+    /// Whether the report is recent enough to have `IsCreate`.
+    marks_creation: bool,
+    /// Operations that do not concern keys.
+    pub(super) skipped: u64,
 }
 
 impl Report {
@@ -35,7 +39,16 @@ impl Report {
         self.records.len()
     }
 
-    pub(super) fn history(self) -> History {
+    pub(super) fn history(mut self) -> History {
+        if self.marks_creation || self.versions {
+            // Go omits `IsCreate` when it is false.
+            for record in &mut self.records {
+                let Some(Response::Watch(response)) = &mut record.response else { continue };
+                for event in &mut response.events {
+                    event.is_create.get_or_insert(IsCreate(false));
+                }
+            }
+        }
         let mut lacks = vec![Field::CreateRevision, Field::Lease, Field::More, Field::EventVersion];
         if !self.versions {
             lacks.push(Field::Version);
@@ -46,7 +59,11 @@ impl Report {
 
     /// Adds an operation, unless it is not about keys.
     pub(super) fn operation(&mut self, line: Line) -> Result<(), String> {
-        let Some(request) = request(&line.input)? else { return Ok(()) };
+        self.note_age(&line);
+        let Some(request) = request(&line.input)? else {
+            self.skipped += 1;
+            return Ok(());
+        };
         let id = self.records.len() as u64 + 1;
         let fresh = &mut self.fresh;
         let process = *self.processes.entry(line.client_id).or_insert_with(|| {
@@ -71,6 +88,15 @@ impl Report {
         };
         self.records.push(record);
         Ok(())
+    }
+
+    /// Learns from the fields that an operation has which other fields its report must have.
+    fn note_age(&mut self, Line { input, output, .. }: &Line) {
+        let conditions = input.txn.iter().flat_map(|txn| txn.conditions.iter().flatten());
+        self.marks_creation |= output.persisted_revision.is_some();
+        self.versions |= output.member_id.is_some()
+            || input.range.as_ref().is_some_and(|range| range.keys_only.is_some())
+            || conditions.into_iter().any(|condition| condition.expected_version.is_some());
     }
 
     /// Ends an operation with an unknown outcome: the client continues under a new process number.
@@ -107,8 +133,9 @@ impl Report {
                 }));
                 Response::Txn(TxnResponse { header, succeeded: !txn.failure, responses })
             }
-            Request::LeaseGrant(_) if output.revision > 0 => {
-                let id = output.lease_grant.as_ref()?.id;
+            // etcd writes the granted id into the request, and 0 into the response.
+            Request::LeaseGrant(grant) if output.revision > 0 => {
+                let id = if grant.id == 0 { output.lease_grant.as_ref()?.id } else { grant.id };
                 Response::LeaseGrant(LeaseGrantResponse { header, id, ttl: 0 })
             }
             Request::LeaseRevoke(_) if output.revision > 0 => {
@@ -150,6 +177,9 @@ impl Report {
         let stream = self.streams;
         let process = WATCHERS + stream;
         let answers = watch.responses.unwrap_or_default();
+        let mut events = answers.iter().flat_map(|answer| answer.events.iter().flatten());
+        self.marks_creation |=
+            watch.request.with_prev_kv.is_some() || events.any(|event| event.is_create.is_some());
         let time = |answer: &WatchAnswer| u64::try_from(answer.time).unwrap_or(0);
         let mut at = answers.first().map_or(0, time);
         let request = watch_request(stream, &watch.request);
@@ -220,6 +250,7 @@ fn request(input: &Input) -> Result<Option<Request>, String> {
             range_end: Blob::from(&range.end[..]),
             limit: range.limit,
             revision: range.revision,
+            keys_only: range.keys_only.unwrap_or_default(),
             ..RangeRequest::default()
         }),
         ("txn", _, Some(txn), _) => Request::Txn(txn_request(txn)?),
@@ -269,7 +300,7 @@ fn watch_request(stream: u64, asked: &wire::WatchAsked) -> WatchCreateRequest {
         range_end,
         start_revision: asked.revision,
         progress_notify: asked.with_progress_notify,
-        prev_kv: asked.with_prev_kv,
+        prev_kv: asked.with_prev_kv.unwrap_or_default(),
         ..WatchCreateRequest::default()
     }
 }
@@ -289,13 +320,13 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Blob {
 fn txn_request(txn: &wire::Txn) -> Result<TxnRequest, String> {
     let conditions = txn.conditions.iter().flatten();
     let compare =
-        conditions.map(|Condition { key, expected_revision, expected_version }| Compare {
+        conditions.map(|Condition { key, expected_revision, expected_version, .. }| Compare {
             key: Blob::from(&key[..]),
             range_end: Blob::default(),
             result: CompareResult::Equal,
-            operand: match expected_version {
+            operand: match expected_version.unwrap_or_default() {
                 0 => Operand::ModRevision(*expected_revision),
-                version => Operand::Version(*version),
+                version => Operand::Version(version),
             },
         });
     let list = |ops: &Option<Vec<Operation>>| -> Result<Vec<RequestOp>, String> {
@@ -324,6 +355,7 @@ fn operation(operation: &Operation) -> Result<RequestOp, String> {
             key: Blob::from(&operation.range.start[..]),
             range_end: Blob::from(&operation.range.end[..]),
             limit: operation.range.limit,
+            keys_only: operation.range.keys_only.unwrap_or_default(),
             ..RangeRequest::default()
         }),
         other => return Err(format!("operation {other:?} in a transaction is not known here")),

@@ -1,9 +1,10 @@
 //! The JSON of etcd's robustness tests, as their packages `report` and `model` write it: Go's field
-//! names, every field present, `null` for an absent value. Fields that later versions added may be
-//! missing. A request with an unknown field is refused, since the field changes its meaning.
+//! names, and `null` for an absent value. A field is missing if it is `omitempty` and zero, or if the report is older
+//! than the field. The fields that are `Option` here tell a report's age.
 
 use serde::{Deserialize, Serialize};
 
+use super::unknown::Unknown;
 use mettle_checker::history::{Blob, KeyValue};
 
 /// One operation of a client.
@@ -21,7 +22,7 @@ pub(crate) struct Line {
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+#[serde(rename_all = "PascalCase")]
 pub(crate) struct Input {
     #[serde(rename = "Type")]
     pub(crate) kind: String,
@@ -31,61 +32,82 @@ pub(crate) struct Input {
     pub(crate) txn: Option<Txn>,
     pub(crate) defragment: Option<Nothing>,
     pub(crate) compact: Option<Compact>,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
 pub(crate) struct Nothing {}
 
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Serialize, Deserialize, Default)]
 pub(crate) struct Lease {
     #[serde(rename = "LeaseID", default)]
     pub(crate) id: i64,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub(crate) struct Compact {
-    pub(crate) revision: i64,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Compact {
+    pub(crate) revision: i64,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
+}
+
+#[derive(Serialize, Deserialize, Default)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Range {
     pub(crate) start: String,
     pub(crate) end: String,
     pub(crate) limit: i64,
+    /// Since 2026-05.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) keys_only: Option<bool>,
     pub(crate) revision: i64,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 /// A range in a transaction has no revision.
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct InnerRange {
     pub(crate) start: String,
     pub(crate) end: String,
     pub(crate) limit: i64,
+    /// Since 2026-05.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) keys_only: Option<bool>,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Txn {
     pub(crate) conditions: Option<Vec<Condition>>,
     pub(crate) operations_on_success: Option<Vec<Operation>>,
     pub(crate) operations_on_failure: Option<Vec<Operation>>,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 /// A version other than 0 counts; otherwise the revision counts, which may be 0.
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Condition {
     pub(crate) key: String,
     pub(crate) expected_revision: i64,
-    pub(crate) expected_version: i64,
+    /// Since 2025-01, together with the versions of keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expected_version: Option<i64>,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+#[serde(rename_all = "PascalCase")]
 pub(crate) struct Operation {
     #[serde(rename = "Type")]
     pub(crate) kind: String,
@@ -95,29 +117,38 @@ pub(crate) struct Operation {
     pub(crate) put: Put,
     #[serde(default)]
     pub(crate) delete: Delete,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Put {
     pub(crate) key: String,
     pub(crate) value: Value,
     #[serde(rename = "LeaseID")]
     pub(crate) lease: i64,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Delete {
     pub(crate) key: String,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 /// A value, or the hash of a long value.
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Value {
-    pub(crate) value: String,
+    #[serde(rename = "Value")]
+    pub(crate) text: String,
     pub(crate) hash: u32,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 /// The length from which reports keep the hash of a value. (Values put by transactions are kept.)
@@ -125,18 +156,18 @@ const LONG: usize = 20;
 
 impl Value {
     pub(crate) fn blob(&self) -> Blob {
-        if self.hash == 0 && self.value.len() < LONG {
-            return Blob::from(&self.value[..]);
+        if self.hash == 0 && self.text.len() < LONG {
+            return Blob::from(&self.text[..]);
         }
-        let hash = if self.hash == 0 { hash(self.value.as_bytes()) } else { self.hash };
+        let hash = if self.hash == 0 { hash(self.text.as_bytes()) } else { self.hash };
         Blob::from(format!("#{hash}"))
     }
 
     /// The form of a value in a report.
     pub(crate) fn of(blob: &Blob) -> Self {
         match std::str::from_utf8(blob) {
-            Ok(text) if text.len() < LONG => Value { value: text.to_owned(), hash: 0 },
-            _ => Value { value: String::new(), hash: hash(blob) },
+            Ok(text) if text.len() < LONG => Value { text: text.to_owned(), ..Value::default() },
+            _ => Value { hash: hash(blob), ..Value::default() },
         }
     }
 }
@@ -162,7 +193,12 @@ pub(crate) struct Output {
     /// Added by tests that read the members' logs; older versions use another name.
     #[serde(alias = "PartialResponse")]
     pub(crate) persisted: bool,
-    pub(crate) persisted_revision: i64,
+    /// Since 2024-06.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) persisted_revision: Option<i64>,
+    /// Since 2026-01.
+    #[serde(rename = "member-id", skip_serializing_if = "Option::is_none")]
+    pub(crate) member_id: Option<String>,
     /// The outcome is unknown.
     pub(crate) error: String,
 }
@@ -257,14 +293,17 @@ pub(crate) struct Watch {
 }
 
 #[derive(Serialize, Deserialize, Default)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+#[serde(rename_all = "PascalCase", default)]
 pub(crate) struct WatchAsked {
     pub(crate) key: String,
     pub(crate) revision: i64,
     pub(crate) with_prefix: bool,
     pub(crate) with_progress_notify: bool,
-    #[serde(rename = "WithPrevKV")]
-    pub(crate) with_prev_kv: bool,
+    /// Since 2024-02, together with `IsCreate`.
+    #[serde(rename = "WithPrevKV", skip_serializing_if = "Option::is_none")]
+    pub(crate) with_prev_kv: Option<bool>,
+    #[serde(flatten)]
+    pub(crate) unknown: Unknown,
 }
 
 #[derive(Serialize, Deserialize, Default)]

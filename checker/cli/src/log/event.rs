@@ -1,0 +1,68 @@
+//! One entry of a log: an invocation or a completion.
+
+use crate::edn::Edn;
+
+/// Errors with which Jepsen's etcd tests and Maelstrom report a failed comparison.
+const MISMATCH_ERRORS: [&str; 2] = ["did-not-succeed", "precondition-failed"];
+
+/// An invocation or a completion.
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    pub(super) line: u64,
+    pub(super) process: Edn,
+    pub(super) kind: Kind,
+    /// `:f`, without its colon.
+    pub(super) name: Box<str>,
+    pub(super) value: Edn,
+    /// `:key`, as porcupine writes it.
+    pub(super) key: Option<Box<str>>,
+    /// Whether it has an error that is not a failed comparison.
+    pub(super) has_other_error: bool,
+}
+
+impl Event {
+    pub(crate) fn new(line: u64, process: Edn, kind: Kind, name: Box<str>, value: Edn) -> Event {
+        Event { line, process, kind, name, value, key: None, has_other_error: false }
+    }
+
+    pub(crate) fn with_key(self, key: Edn) -> Event {
+        let key = match key {
+            Edn::Nil => None,
+            Edn::Text(text) => Some(text),
+            other => Some(other.to_string().into()),
+        };
+        Event { key, ..self }
+    }
+
+    pub(crate) fn with_error(self, error: Option<&str>) -> Event {
+        let is_other = |error: &str| !MISMATCH_ERRORS.iter().any(|known| error.contains(known));
+        Event { has_other_error: error.is_some_and(is_other), ..self }
+    }
+
+    pub(super) fn is_of_nemesis(&self) -> bool {
+        matches!(&self.process, Edn::Keyword(name) if &**name == "nemesis")
+    }
+}
+
+/// `:type`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Invoke,
+    Ok,
+    /// The operation did not take effect.
+    Fail,
+    /// The outcome is unknown.
+    Info,
+}
+
+impl Kind {
+    pub(crate) fn of(word: &Edn) -> Result<Kind, &'static str> {
+        match if let Edn::Keyword(word) = word { &**word } else { "" } {
+            "invoke" => Ok(Kind::Invoke),
+            "ok" => Ok(Kind::Ok),
+            "fail" => Ok(Kind::Fail),
+            "info" => Ok(Kind::Info),
+            _ => Err(":type is not :invoke, :ok, :fail or :info"),
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Jepsen-style logs: invocations and completions in the order of time, checked against a sequential model.
+//!
+//! `pairs` joins each invocation with its completion and splits off the key. One module for each model converts the
+//! pairs and names what contradicts the model. `search` checks each key on its own.
+
+mod event;
+mod nemesis;
+mod pairs;
+mod queue;
+mod register;
+pub(crate) mod search;
+mod set;
+mod settings;
+mod strings;
+mod values;
+mod versioned;
+
+use mettle_checker::history::Outcome;
+use mettle_checker::words::row::Row;
+use mettle_checker::{Figures, Options, Report, Verdict};
+use mettle_search::Call;
+use mettle_search::append::{Append, AppendOp};
+use mettle_search::register::{Register, RegisterOp};
+
+pub(crate) use event::{Event, Kind};
+pub use nemesis::Nemesis;
+use pairs::{Pair, Paired, Refusal};
+use search::{by_key, searched};
+pub use settings::{Fail, Initial, Model, Settings};
+use values::Values;
+
+/// An operation and the line of its call.
+#[derive(Clone, Debug)]
+pub struct Logged<Op> {
+    /// The line in the file, from 1.
+    pub line: u64,
+    /// The process.
+    pub process: u64,
+    /// The operation and its interval.
+    pub call: Call<Op>,
+    /// The string that was read or written, or the end of a long one; None for numbers.
+    pub text: Option<Box<str>>,
+}
+
+/// Operations with their keys.
+type Keyed<Op> = Vec<(String, Logged<Op>)>;
+
+/// The operations that may have taken effect or have observed something.
+#[derive(Debug)]
+pub(crate) enum Operations {
+    /// With the initial value. A mutex is a register too.
+    Register(Keyed<RegisterOp>, Option<u64>),
+    Versioned(Keyed<versioned::Access>),
+    Strings(Keyed<AppendOp>),
+    Set(Keyed<set::SetOp>),
+    Queue(Keyed<queue::QueueOp>),
+}
+
+/// A log that was read.
+#[derive(Debug)]
+pub struct Log {
+    /// The model that checks it.
+    pub model: Model,
+    /// The faults that the nemesis injected.
+    pub nemesis: Vec<Nemesis>,
+    /// Entries that are no operations.
+    pub skipped: u64,
+    pub(crate) operations: Operations,
+    pub(crate) is_keyed: bool,
+    /// Every operation, failed ones too, in the order of their calls.
+    rows: Vec<Row>,
+    /// The names of a register's values, unless its initial value was given.
+    may_start_otherwise: Option<Values>,
+}
+
+impl Log {
+    pub(crate) fn new(events: &[Event], settings: &Settings) -> Result<Log, Refusal> {
+        let Paired { pairs, is_keyed, skipped } = pairs::pair(events)?;
+        let model = settings.model_of(&pairs)?;
+        let mut values = Values::default();
+        let operations = match model {
+            Model::Kv if strings::fits(&pairs) => Operations::Strings(strings::convert(&pairs)?),
+            Model::Register | Model::CasRegister | Model::Kv if versioned::fits(&pairs) => {
+                Operations::Versioned(versioned::convert(&pairs, &mut values)?)
+            }
+            Model::Register | Model::CasRegister | Model::Kv => {
+                let (all, initial) = register::convert(&pairs, settings, &mut values)?;
+                Operations::Register(all, initial)
+            }
+            Model::Mutex => Operations::Register(register::of_mutex(&pairs), Some(register::FREE)),
+            Model::Set => Operations::Set(set::convert(&pairs, &mut values)?),
+            Model::Queue => Operations::Queue(queue::convert(&pairs, &mut values)?),
+        };
+        let is_register = matches!(operations, Operations::Register(..)) && model != Model::Mutex;
+        if settings.initial.is_some() && !is_register {
+            let cause = "--initial applies only to registers without versions and appends";
+            return Err(Refusal {
+                line: 1,
+                cause: cause.to_owned(),
+                remedy: "leave it out".to_owned(),
+            });
+        }
+        Ok(Log {
+            model,
+            nemesis: nemesis::faults(events),
+            skipped,
+            operations,
+            is_keyed,
+            rows: pairs.iter().map(Pair::row).collect(),
+            may_start_otherwise: (is_register && settings.initial.is_none()).then_some(values),
+        })
+    }
+
+    /// Every operation as text, in the order of their calls.
+    pub fn rows(&self) -> &[Row] {
+        &self.rows
+    }
+
+    /// Checks that the operations on each key are linearizable.
+    pub fn check(&self, options: &Options) -> Report {
+        let (mut verdict, steps) = match &self.operations {
+            Operations::Register(all, initial) => self.check_register(all, *initial, options),
+            Operations::Versioned(all) => {
+                self.each_key(all, options, searched(versioned::Versioned))
+            }
+            Operations::Strings(all) => self.each_key(all, options, searched(Append)),
+            Operations::Set(all) => self.each_key(all, options, set::check),
+            Operations::Queue(all) => self.each_key(all, options, searched(queue::Queue)),
+        };
+        if let Verdict::Broken(violation) = &mut verdict {
+            violation.reason.extend(self.initial_value_hint(&violation.evidence, options));
+        }
+        let count = |outcome| self.rows.iter().filter(|row| row.outcome == outcome).count() as u64;
+        let [ok, fail, unknown] = [Outcome::Ok, Outcome::Fail, Outcome::Unknown].map(count);
+        search::report(verdict, Figures { ok, fail, unknown, steps, ..Figures::default() })
+    }
+
+    fn check_register(
+        &self,
+        all: &Keyed<RegisterOp>,
+        initial: Option<u64>,
+        options: &Options,
+    ) -> (Verdict, u64) {
+        if self.model == Model::Mutex {
+            return self.each_key(all, options, searched(register::Mutex));
+        }
+        self.each_key(all, options, searched(Register { initial }))
+    }
+
+    fn each_key<Op: Clone>(
+        &self,
+        all: &Keyed<Op>,
+        options: &Options,
+        check: impl search::CheckKey<Op>,
+    ) -> (Verdict, u64) {
+        let row = |_: &str, logged: &Logged<Op>| {
+            self.rows[self.rows.partition_point(|row| row.call < logged.call.call)].clone()
+        };
+        by_key(all.iter().map(|(key, logged)| (&key[..], logged)), options, row, check)
+    }
+
+    /// Suggests `--initial` if the violation goes away when the register starts with the value that was observed.
+    fn initial_value_hint(&self, evidence: &[u64], options: &Options) -> Option<String> {
+        const STEPS: u64 = 1_000_000;
+        let (Some(values), Operations::Register(all, _)) =
+            (&self.may_start_otherwise, &self.operations)
+        else {
+            return None;
+        };
+        let line = *evidence.last()?;
+        let (RegisterOp::Read(Some(value)) | RegisterOp::Cas(value, _)) =
+            all.iter().find(|(_, logged)| logged.line == line)?.1.call.op
+        else {
+            return None;
+        };
+        let options = Options { steps: options.steps.min(STEPS), ..*options };
+        let is_explained = match self.check_register(all, Some(value), &options).0 {
+            Verdict::Legal => true,
+            Verdict::Broken(other) => {
+                other.evidence.iter().any(|it| *it > line) && !other.evidence.contains(&line)
+            }
+            Verdict::Unknown(_) => false,
+        };
+        let value = values.name(value);
+        is_explained.then(|| format!("; if the register starts at {value}, pass --initial {value}"))
+    }
+}

@@ -1,0 +1,262 @@
+//! A first-in, first-out queue.
+//!
+//! A value that is enqueued once and dequeued at most once leaves the queue in a known interval. These intervals show
+//! most violations without a search, and keep the search from enqueuing values in an order that fails much later.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use mettle_checker::anomaly::{GARBAGE_READ, LOST_WRITE, NOT_LINEARIZABLE};
+use mettle_checker::history::Outcome;
+use mettle_search::{Call, Lookahead, Model};
+
+use super::Keyed;
+use super::pairs::{Pair, Refusal};
+use super::search::{Contradiction, Explained};
+use super::values::{NIL, Values};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum QueueOp {
+    Enqueue(u64),
+    /// With its result; `None` for an empty queue.
+    Dequeue(Option<u64>),
+    /// A dequeue with an unknown result.
+    Take,
+}
+
+/// The most drains of unknown outcome; each may have taken every element.
+const LOST_DRAINS_MAX: usize = 64;
+
+/// A drain is a dequeue for each of its elements, in any order.
+pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<QueueOp>, Refusal> {
+    let enqueues = pairs.iter().filter(|pair| pair.name() == "enqueue").count();
+    let (mut all, mut lost_drains) = (Vec::new(), 0);
+    for pair in pairs {
+        match (pair.name(), pair.outcome()) {
+            (_, Outcome::Fail) => {}
+            ("enqueue", _) => match values.number(pair.argument()) {
+                NIL => {
+                    return Err(pair.refuse(
+                        "enqueues nil",
+                        "nil is the result of a dequeue from an empty queue",
+                    ));
+                }
+                value => all.push(pair.keyed(QueueOp::Enqueue(value))),
+            },
+            ("dequeue", Outcome::Ok) => {
+                let value = Some(values.number(pair.output)).filter(|value| *value != NIL);
+                all.push(pair.keyed(QueueOp::Dequeue(value)));
+            }
+            ("dequeue", Outcome::Unknown) => all.push(pair.keyed(QueueOp::Take)),
+            (_, Outcome::Ok) => {
+                let drained = pair.output.elements();
+                let drained = drained.ok_or_else(|| {
+                    pair.refuse("returned no collection", "a drain returns a vector")
+                })?;
+                all.extend(
+                    drained.iter().map(|it| pair.keyed(QueueOp::Dequeue(Some(values.number(it))))),
+                );
+                all.push(pair.keyed(QueueOp::Dequeue(None)));
+            }
+            (_, Outcome::Unknown) if lost_drains == LOST_DRAINS_MAX => {
+                let cause = format!("follows {LOST_DRAINS_MAX} other drains of unknown outcome");
+                return Err(pair.refuse(&cause, "record a shorter test"));
+            }
+            (_, Outcome::Unknown) => {
+                lost_drains += 1;
+                all.extend((0..enqueues).map(|_| pair.keyed(QueueOp::Take)));
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The model.
+pub(super) struct Queue;
+
+impl Model for Queue {
+    type Op = QueueOp;
+    type State = VecDeque<u64>;
+    type Mismatch = &'static str;
+
+    fn initial(&self) -> Self::State {
+        VecDeque::new()
+    }
+
+    fn step(&self, state: &Self::State, op: &QueueOp) -> Result<Self::State, &'static str> {
+        match *op {
+            QueueOp::Enqueue(value) => Ok(state.iter().copied().chain([value]).collect()),
+            QueueOp::Dequeue(result) if result != state.front().copied() => Err("another head"),
+            QueueOp::Dequeue(_) | QueueOp::Take => Ok(state.iter().copied().skip(1).collect()),
+        }
+    }
+
+    fn digest(&self, state: &Self::State) -> u128 {
+        let half = |salt: u8| {
+            let mut hasher = DefaultHasher::new();
+            (salt, state).hash(&mut hasher);
+            u128::from(hasher.finish())
+        };
+        half(0) << 64 | half(1)
+    }
+
+    fn heap_bytes(&self, state: &Self::State) -> usize {
+        state.capacity() * size_of::<u64>()
+    }
+
+    fn is_pure(&self, op: &QueueOp) -> bool {
+        *op == QueueOp::Dequeue(None)
+    }
+
+    fn order_hint(&self, op: &QueueOp) -> Option<u64> {
+        // A short queue has few orders to choose from.
+        matches!(op, QueueOp::Dequeue(_)).then_some(0)
+    }
+
+    fn effect(&self, op: &QueueOp) -> Option<[u64; 3]> {
+        match *op {
+            QueueOp::Enqueue(value) => Some([0, 0, value]),
+            QueueOp::Dequeue(result) => Some([1, 0, result?]),
+            QueueOp::Take => Some([2, 0, 0]),
+        }
+    }
+
+    fn lookahead(&self, calls: &[Call<QueueOp>]) -> Option<Box<dyn Lookahead<Self::State>>> {
+        let stays = stays(calls);
+        let waiting = stays.iter().filter_map(|(op, stay)| Some((stay.dequeue?.0, *op))).collect();
+        Some(Box::new(Departures { stays, waiting }))
+    }
+}
+
+/// When a unique value leaves the queue.
+#[derive(Clone, Copy)]
+struct Stay {
+    /// Not before this time.
+    until: u64,
+    /// The return of its dequeue, and that dequeue.
+    dequeue: Option<(u64, usize)>,
+}
+
+/// The enqueues and the dequeues of each value.
+fn by_value(calls: &[Call<QueueOp>]) -> BTreeMap<u64, (Vec<usize>, Vec<usize>)> {
+    let mut values: BTreeMap<u64, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+    for (op, call) in calls.iter().enumerate() {
+        match call.op {
+            QueueOp::Enqueue(value) => values.entry(value).or_default().0.push(op),
+            QueueOp::Dequeue(Some(value)) => values.entry(value).or_default().1.push(op),
+            QueueOp::Dequeue(None) | QueueOp::Take => {}
+        }
+    }
+    values
+}
+
+/// The stay of each unique value, by its enqueue.
+fn stays(calls: &[Call<QueueOp>]) -> BTreeMap<usize, Stay> {
+    let takes = calls.iter().filter(|call| call.op == QueueOp::Take);
+    let first_take = takes.map(|call| call.call).min().unwrap_or(u64::MAX);
+    let stay = |(enqueues, dequeues): (Vec<usize>, Vec<usize>)| match (&enqueues[..], &dequeues[..])
+    {
+        ([op], []) => Some((*op, Stay { until: first_take, dequeue: None })),
+        ([op], [out]) => Some((
+            *op,
+            Stay { until: calls[*out].call, dequeue: Some((calls[*out].returned?, *out)) },
+        )),
+        _ => None,
+    };
+    by_value(calls).into_values().filter_map(stay).collect()
+}
+
+/// A value must not be enqueued before another that leaves earlier.
+struct Departures {
+    stays: BTreeMap<usize, Stay>,
+    /// The enqueues that are still to come, by the return of their dequeues.
+    waiting: BTreeSet<(u64, usize)>,
+}
+
+impl Departures {
+    fn entry(&self, op: usize) -> Option<(u64, usize)> {
+        Some((self.stays.get(&op)?.dequeue?.0, op))
+    }
+}
+
+impl Lookahead<VecDeque<u64>> for Departures {
+    fn linearize(&mut self, op: usize) {
+        if let Some(entry) = self.entry(op) {
+            self.waiting.remove(&entry);
+        }
+    }
+
+    fn take_back(&mut self, op: usize) {
+        self.waiting.extend(self.entry(op));
+    }
+
+    fn impossible_after(
+        &mut self,
+        _: &VecDeque<u64>,
+        _: &VecDeque<u64>,
+        op: usize,
+    ) -> Option<usize> {
+        let (_, other) = self.waiting.iter().find(|(_, other)| *other != op)?;
+        let (left_by, dequeue) = self.stays[other].dequeue?;
+        (left_by < self.stays.get(&op)?.until).then_some(dequeue)
+    }
+}
+
+impl Explained for Queue {
+    fn starts(&self, _: &[Call<QueueOp>]) -> Vec<Queue> {
+        vec![Queue]
+    }
+
+    fn forget(op: &QueueOp) -> QueueOp {
+        if let QueueOp::Dequeue(_) = op { QueueOp::Take } else { op.clone() }
+    }
+
+    fn evident(&self, calls: &[Call<QueueOp>]) -> Option<Contradiction> {
+        for (enqueues, dequeues) in by_value(calls).into_values() {
+            let is_early = |op: &&usize| {
+                enqueues.first().is_none_or(|it| calls[**op].returned < Some(calls[*it].call))
+            };
+            if let Some(op) = dequeues.iter().find(is_early) {
+                return Some(Contradiction { anomaly: GARBAGE_READ, ops: vec![*op] });
+            }
+            if dequeues.len() > enqueues.len() {
+                return Some(Contradiction {
+                    anomaly: "duplicate dequeue",
+                    ops: [enqueues, dequeues].concat(),
+                });
+            }
+        }
+        overtaken(calls)
+    }
+
+    fn anomaly(&self, _: &[Call<QueueOp>], _: &[usize]) -> &'static str {
+        NOT_LINEARIZABLE
+    }
+}
+
+/// A value that was still in the queue when a later value left it, or when a dequeue found it empty.
+fn overtaken(calls: &[Call<QueueOp>]) -> Option<Contradiction> {
+    let stays = stays(calls);
+    let mut entered: Vec<(u64, usize)> =
+        stays.keys().filter_map(|op| Some((calls[*op].returned?, *op))).collect();
+    entered.sort_unstable();
+    let mut entered = entered.into_iter().peekable();
+    let mut longest: Option<usize> = None;
+    for (op, call) in calls.iter().enumerate() {
+        while let Some((_, earlier)) = entered.next_if(|(at, _)| *at < call.call) {
+            longest = longest.into_iter().chain([earlier]).max_by_key(|it| stays[it].until);
+        }
+        let passes = match call.op {
+            QueueOp::Dequeue(None) => call.returned.map(|at| (at, op)),
+            _ => stays.get(&op).and_then(|stay| stay.dequeue),
+        };
+        let (Some(first), Some((at, passing))) = (longest, passes) else { continue };
+        if at < stays[&first].until {
+            let own = stays[&first].dequeue.map(|(_, dequeue)| dequeue);
+            let ops: BTreeSet<usize> = [first, op, passing].into_iter().chain(own).collect();
+            let anomaly = if own.is_some() { "reordered dequeue" } else { LOST_WRITE };
+            return Some(Contradiction { anomaly, ops: ops.into_iter().collect() });
+        }
+    }
+    None
+}

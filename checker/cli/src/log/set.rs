@@ -1,0 +1,145 @@
+//! A set that only grows. It is decided without a search.
+//!
+//! In a linearizable history the reads form a chain under inclusion. That fixes the order: the adds of the elements
+//! that a read is the first to contain, then that read, and so on. The history is linearizable exactly when this order
+//! agrees with real time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mettle_checker::Verdict;
+use mettle_checker::anomaly::{
+    GARBAGE_READ, LOST_WRITE, REORDERED_WRITES, SPLIT_BRAIN, STALE_READ,
+};
+use mettle_checker::history::Outcome;
+use mettle_search::{Call, Limits};
+
+use super::Keyed;
+use super::pairs::{Pair, Refusal};
+use super::search::{Contradiction, Rows, broken};
+use super::values::Values;
+
+#[derive(Clone, Debug)]
+pub(crate) enum SetOp {
+    Add(u64),
+    /// Sorted, without repetitions.
+    Read(Arc<[u64]>),
+}
+
+pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<SetOp>, Refusal> {
+    let mut all = Vec::new();
+    for pair in pairs {
+        match (pair.name(), pair.outcome()) {
+            ("add", Outcome::Ok | Outcome::Unknown) => {
+                all.push(pair.keyed(SetOp::Add(values.number(pair.argument()))));
+            }
+            (_, Outcome::Ok) => {
+                let remedy = "a read returns a set or a vector; counters are not supported";
+                let read = pair
+                    .output
+                    .elements()
+                    .ok_or_else(|| pair.refuse("returned no collection", remedy))?;
+                let mut read: Vec<u64> =
+                    read.iter().map(|element| values.number(element)).collect();
+                read.sort_unstable();
+                read.dedup();
+                all.push(pair.keyed(SetOp::Read(read.into())));
+            }
+            _ => {}
+        }
+    }
+    Ok(all)
+}
+
+pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Limits) -> (Verdict, u64) {
+    let verdict = match order(calls).and_then(|order| in_real_time(calls, &order)) {
+        Ok(()) => Verdict::Legal,
+        Err(found) => broken(&found, rows, false),
+    };
+    (verdict, calls.len() as u64)
+}
+
+/// A read, or the first add of an element, which lies between the earliest call and the earliest return of its adds.
+#[derive(Clone, Copy)]
+struct Step {
+    /// Steps of one rank may come in any order.
+    rank: usize,
+    called: usize,
+    returned: Option<usize>,
+    /// For an add: the first read that contains its element.
+    shown_by: Option<usize>,
+}
+
+/// The steps by rank.
+fn order(calls: &[Call<SetOp>]) -> Result<Vec<Step>, Contradiction> {
+    let mut adds: BTreeMap<u64, Step> = BTreeMap::new();
+    let mut reads: Vec<(&[u64], usize)> = Vec::new();
+    for (op, call) in calls.iter().enumerate() {
+        match &call.op {
+            SetOp::Read(read) => reads.push((read, op)),
+            SetOp::Add(element) => {
+                let first = Step { rank: usize::MAX, called: op, returned: None, shown_by: None };
+                let add = adds.entry(*element).or_insert(first);
+                let returned = add.returned.into_iter().chain(call.returned.map(|_| op));
+                add.returned = returned.min_by_key(|op| calls[*op].returned);
+            }
+        }
+    }
+    reads.sort_by_key(|(read, op)| (read.len(), *op));
+    let mut steps = Vec::new();
+    let mut smaller: (&[u64], usize) = (&[], 0);
+    for (read, op) in reads {
+        if smaller.0.iter().any(|element| read.binary_search(element).is_err()) {
+            return Err(diverged(calls, smaller.1, op));
+        }
+        for element in read.iter().filter(|element| smaller.0.binary_search(element).is_err()) {
+            let add = adds
+                .get_mut(element)
+                .ok_or(Contradiction { anomaly: GARBAGE_READ, ops: vec![op] })?;
+            (add.rank, add.shown_by) = (2 * read.len(), Some(op));
+        }
+        steps.push(Step {
+            rank: 2 * read.len() + 1,
+            called: op,
+            returned: Some(op),
+            shown_by: None,
+        });
+        smaller = (read, op);
+    }
+    steps.extend(adds.into_values());
+    steps.sort_by_key(|step| step.rank);
+    Ok(steps)
+}
+
+/// Two reads of which neither contains the other.
+fn diverged(calls: &[Call<SetOp>], one: usize, other: usize) -> Contradiction {
+    let is_sequential = calls[one.min(other)].returned < Some(calls[one.max(other)].call);
+    Contradiction {
+        anomaly: if is_sequential { LOST_WRITE } else { SPLIT_BRAIN },
+        ops: vec![one, other],
+    }
+}
+
+/// No step may return before a step of a lower rank is called.
+fn in_real_time(calls: &[Call<SetOp>], order: &[Step]) -> Result<(), Contradiction> {
+    let mut called_last: Option<&Step> = None;
+    for same in order.chunk_by(|one, next| one.rank == next.rank) {
+        for step in same {
+            let (Some(late), Some(early)) = (called_last, step.returned) else { continue };
+            if calls[early].returned >= Some(calls[late.called].call) {
+                continue;
+            }
+            let (anomaly, ops) = match (late.shown_by, &calls[early].op) {
+                (Some(_), SetOp::Read(_)) => (GARBAGE_READ, vec![early]),
+                (Some(read), SetOp::Add(_)) => (REORDERED_WRITES, vec![early, late.called, read]),
+                (None, SetOp::Add(_)) if step.shown_by.is_none() => {
+                    (LOST_WRITE, vec![early, late.called])
+                }
+                (None, _) => (STALE_READ, vec![early, late.called]),
+            };
+            return Err(Contradiction { anomaly, ops });
+        }
+        called_last = same.iter().chain(called_last).max_by_key(|step| calls[step.called].call);
+    }
+    Ok(())
+}

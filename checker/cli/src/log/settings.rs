@@ -1,0 +1,100 @@
+//! What a user says about a log: its model, its initial value, and the meaning of `:fail`.
+
+use std::str::FromStr;
+
+use clap::ValueEnum;
+
+use super::pairs::{Pair, Refusal};
+use crate::edn::{self, Edn};
+
+/// How a log is read.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// By default `kv` if the operations have a `:key` or are gets and puts, else `cas-register`.
+    pub model: Option<Model>,
+    /// The value of each register before the first write; by default `nil`.
+    pub initial: Option<Initial>,
+    /// The meaning of a failed compare-and-set.
+    pub fail: Fail,
+}
+
+/// A sequential model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum Model {
+    /// :read, :write and :delete
+    Register,
+    /// A register with :cas
+    CasRegister,
+    /// Registers by key, also with :get, :put and :append
+    Kv,
+    /// :add and :read
+    Set,
+    /// :acquire and :release
+    Mutex,
+    /// First in, first out: :enqueue, :dequeue and :drain
+    Queue,
+}
+
+impl Model {
+    /// The word for `--model`.
+    pub fn name(self) -> String {
+        self.to_possible_value().expect("no model is hidden").get_name().to_owned()
+    }
+
+    fn functions(self) -> &'static [&'static str] {
+        match self {
+            Model::Register => &["read", "write", "delete"],
+            Model::CasRegister => &["read", "write", "delete", "cas"],
+            Model::Kv => &["get", "put", "append", "read", "write", "delete", "cas"],
+            Model::Set => &["add", "read", "final-read"],
+            Model::Mutex => &["acquire", "release"],
+            Model::Queue => &["enqueue", "dequeue", "drain"],
+        }
+    }
+}
+
+/// The meaning of `:fail` for a compare-and-set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Fail {
+    /// It did not take effect, and shows nothing: Jepsen's meaning
+    #[default]
+    NoEffect,
+    /// It found another value, unless it has an :error for another cause
+    Mismatch,
+}
+
+/// An EDN value.
+#[derive(Clone, Debug)]
+pub struct Initial(pub(super) Edn);
+
+impl FromStr for Initial {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Initial, String> {
+        match edn::first(text) {
+            Ok((value, rest)) if rest.trim().is_empty() => Ok(Initial(value)),
+            _ => Err("write one EDN value, such as 0 or '\"text\"'".to_owned()),
+        }
+    }
+}
+
+impl Settings {
+    /// The model for these operations, if it knows them all.
+    pub(super) fn model_of(&self, pairs: &[Pair<'_>]) -> Result<Model, Refusal> {
+        let is_kv =
+            |pair: &Pair<'_>| pair.call.key.is_some() || matches!(pair.name(), "get" | "put");
+        let default = if pairs.iter().any(is_kv) { Model::Kv } else { Model::CasRegister };
+        let model = self.model.unwrap_or(default);
+        let knows = |model: &Model, pair: &Pair<'_>| model.functions().contains(&pair.name());
+        let Some(pair) = pairs.iter().find(|pair| !knows(&model, pair)) else { return Ok(model) };
+        let remedy = match Model::value_variants().iter().find(|other| knows(other, pair)) {
+            Some(other) => format!("pass --model {}", other.name()),
+            None => format!(
+                "it knows :{}; --help lists the other models",
+                model.functions().join(", :")
+            ),
+        };
+        Err(pair.refuse(&format!("is no operation of the model {}", model.name()), &remedy))
+    }
+}

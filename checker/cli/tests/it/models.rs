@@ -1,0 +1,198 @@
+//! The models of Jepsen-style logs: examples of each anomaly, and a comparison with trying every order.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use mettle_check::import::open_from;
+use mettle_check::log::{Model, Settings};
+use mettle_checker::Options;
+use mettle_checker::history::Limits;
+
+use crate::program::{edn, expect_of, sequential};
+use crate::world::Dice;
+
+#[test]
+fn each_model_names_its_anomalies() {
+    for (model, operations, words) in [
+        (
+            "register",
+            "write {:a [1 #{2 3}]}; read nil -> {:a (1 #{3 2})}; delete nil; read nil",
+            "legal",
+        ),
+        ("register", "write [1 2]; read nil -> [1 2]; write 1.5; read nil -> 1.5", "legal"),
+        ("register", "write 1; read nil -> \"1\"", "garbage read: read by c0 returned \"1\""),
+        (
+            "register",
+            "write -1; write -2; read nil -> -1",
+            "stale read: read by c0 returned -1, although it began after write -2",
+        ),
+        ("cas-register", "cas [nil :a]; cas [:a nil]; read nil", "legal"),
+        ("cas-register", "write 1; cas [1 2]; cas [1 3]", "lost update"),
+        (
+            "cas-register",
+            "write [0 [nil 3]] -> [0 [1 3]]; cas [0 [nil [3 4]]] -> [0 [2 [3 4]]]; read [1 [nil nil]]",
+            "legal",
+        ),
+        (
+            "cas-register",
+            "write [nil 3] -> [1 3]; write [nil 3] -> [2 3]; read [nil nil] -> [1 3]",
+            "stale read",
+        ),
+        ("cas-register", "write [nil 3] -> [1 3]; write [nil 4] -> [1 4]", "lost write"),
+        ("kv", "put [:a 1]; put [:b 2]; get [:a nil] -> [:a 2]", "garbage read: get of key :a"),
+        ("kv", "put [0 \"a\"]; append [0 \"b\"]; get [0 nil] -> [0 \"ab\"]", "legal"),
+        ("set", "add 1; add 2; read nil -> #{2 1}", "legal"),
+        ("set", "add 1; add 2; read nil -> [2]", "lost write"),
+        ("set", "add 1; read nil -> []; read nil -> [1]", "stale read"),
+        ("set", "add 1; read nil -> [1 9]", "garbage read"),
+        ("mutex", "acquire nil; release nil; acquire nil", "legal"),
+        ("mutex", "acquire nil; acquire nil", "two lock holders"),
+        ("queue", "enqueue 1; enqueue 2; dequeue nil -> 1; drain nil -> [2]; dequeue nil", "legal"),
+        ("queue", "enqueue 1; enqueue 2; dequeue nil -> 2; dequeue nil -> 1", "reordered dequeue"),
+        ("queue", "enqueue 1; dequeue nil -> 1; dequeue nil -> 1", "duplicate dequeue"),
+        ("queue", "enqueue 1; drain nil -> []", "lost write"),
+    ] {
+        expect_of(
+            "models",
+            &sequential(operations),
+            &["--model", model],
+            (words != "legal").into(),
+            words,
+        );
+    }
+}
+
+#[test]
+fn a_register_can_start_at_a_value() {
+    let text = sequential("read nil -> 0; write 5; write 0");
+    expect_of("initial", &text, &[], 1, "if the register starts at 0, pass --initial 0");
+    expect_of("initial", &text, &["--initial", "0"], 0, "legal");
+    expect_of("initial", &text, &["--initial", "-1"], 1, "garbage read");
+    expect_of(
+        "initial",
+        &sequential("add 1"),
+        &["--model", "set", "--initial", "0"],
+        4,
+        "only to registers",
+    );
+}
+
+#[test]
+fn fail_has_one_meaning_in_all_formats() {
+    let as_edn = sequential("write 1") + &edn("1 invoke cas [1 2]; 1 fail cas [1 2]");
+    let as_text =
+        "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n1\t:invoke\t:cas\t[1 2]\n1\t:fail\t:cas\t[1 2]";
+    for text in [&as_edn[..], as_text] {
+        expect_of("fail", text, &[], 0, "1 failed");
+        expect_of("fail", text, &["--fail", "mismatch"], 1, "cas 1 to 2 by c1");
+    }
+    expect_of("fail", &format!("{as_text}\t:node-down"), &["--fail", "mismatch"], 0, "legal");
+    expect_of(
+        "fail",
+        &format!("{as_text}\t:did-not-succeed"),
+        &["--fail", "mismatch"],
+        1,
+        "broken",
+    );
+}
+
+/// One operation of a random history.
+#[derive(Clone, Copy, Debug)]
+struct Operation {
+    is_change: bool,
+    value: u64,
+    call: u64,
+    /// `None` if the outcome is unknown.
+    returned: Option<u64>,
+}
+
+/// A model, written as simply as possible.
+#[derive(Clone, Default)]
+struct Reference {
+    values: VecDeque<u64>,
+    version: u64,
+}
+
+impl Reference {
+    /// Applies an operation; returns its name, its input and its result.
+    fn apply(&mut self, model: Model, operation: Operation) -> (&'static str, String, String) {
+        let (value, nil) = (operation.value.to_string(), || "nil".to_owned());
+        let shown = |value: Option<u64>| value.map_or_else(nil, |value| value.to_string());
+        match (model, operation.is_change) {
+            (Model::Set | Model::Queue, true) => {
+                self.values.push_back(operation.value);
+                (if model == Model::Set { "add" } else { "enqueue" }, value.clone(), value)
+            }
+            (Model::Set, false) => (
+                "read",
+                nil(),
+                format!("{:?}", self.values.iter().collect::<BTreeSet<_>>()).replace('{', "#{"),
+            ),
+            (Model::Queue, false) => ("dequeue", nil(), shown(self.values.pop_front())),
+            (_, true) => {
+                (self.values, self.version) = ([operation.value].into(), self.version + 1);
+                ("write", format!("[nil {value}]"), format!("[{} {value}]", self.version))
+            }
+            (_, false) => (
+                "read",
+                "[nil nil]".to_owned(),
+                format!("[{} {}]", self.version, shown(self.values.front().copied())),
+            ),
+        }
+    }
+}
+
+/// Whether some order of the operations gives their results.
+fn has_order(model: Model, state: &Reference, left: &[(Operation, String)]) -> bool {
+    let Some(first_return) = left.iter().filter_map(|(it, _)| it.returned).min() else {
+        return true;
+    };
+    (0..left.len()).filter(|next| left[*next].0.call < first_return).any(|next| {
+        let (mut state, mut rest) = (state.clone(), left.to_vec());
+        let (operation, result) = rest.remove(next);
+        let fits = state.apply(model, operation).2 == result || operation.returned.is_none();
+        fits && has_order(model, &state, &rest)
+    })
+}
+
+/// Operations with their results, and their log. They take effect near their intervals, so about half are legal.
+fn random(model: Model, seed: u64) -> (Vec<(Operation, String)>, String) {
+    let mut dice = Dice::new(seed);
+    let (mut state, mut all, mut events) = (Reference::default(), Vec::new(), Vec::new());
+    for process in 0..7 {
+        // Times are distinct, since a log has one event after another.
+        let call = 100 * (2 * process + dice.below(6)) + process;
+        let end = call + 100 * dice.below(5) + 50;
+        let returned = (process == 0 || !dice.chance(15)).then_some(end);
+        let value = if seed.is_multiple_of(2) { process } else { dice.below(3) };
+        let operation = Operation { is_change: dice.chance(55), value, call, returned };
+        let (name, input, result) = state.apply(model, operation);
+        events.push((call, format!("{process} invoke {name} {input}")));
+        events.extend(returned.map(|at| (at, format!("{process} ok {name} {result}"))));
+        all.push((operation, result));
+    }
+    events.sort();
+    (all, events.iter().map(|(_, event)| edn(event)).collect())
+}
+
+#[test]
+fn verdicts_are_those_of_trying_every_order() {
+    for model in [Model::Set, Model::Queue, Model::Register] {
+        let mut legal = 0;
+        for seed in 0..1_500 {
+            let (operations, text) = random(model, seed);
+            let settings = Settings { model: Some(model), ..Settings::default() };
+            let bytes = Box::new(std::io::Cursor::new(text.clone()));
+            let log =
+                open_from("random", bytes, None, Limits::default(), &settings).expect("readable");
+            let is_legal = has_order(model, &Reference::default(), &operations);
+            let verdict = mettle_check::check(&log, &Options::default()).verdict;
+            assert_eq!(
+                verdict.name(),
+                if is_legal { "legal" } else { "broken" },
+                "{verdict:?}\n{text}"
+            );
+            legal += u32::from(is_legal);
+        }
+        assert!((150..1_400).contains(&legal), "{model:?}: {legal} are legal");
+    }
+}
