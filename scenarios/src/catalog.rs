@@ -111,7 +111,7 @@ impl<'a> Catalog<'a> {
 
     /// The text of a file, on disk or built in.
     pub fn read(self, path: &Path) -> std::io::Result<String> {
-        self.built_in(path).map_or_else(|| std::fs::read_to_string(path), |it| Ok(it.to_owned()))
+        self.built_in(path).map_or_else(|| crate::file::read_text(path), |it| Ok(it.to_owned()))
     }
 
     fn built_in(self, path: &Path) -> Option<&'a str> {
@@ -182,6 +182,7 @@ mod tests {
     fn every_shipped_scenario_loads() {
         let names: Vec<String> = shipped().into_iter().map(|scenario| scenario.name).collect();
         assert!(names.len() >= 12, "{names:?}");
+        assert_eq!(shipped().into_iter().flat_map(|it| it.warnings).collect::<Vec<_>>(), []);
         for name in ["faults/standard", "faults/leader-partition", "smoke/basic-3"] {
             assert!(names.iter().any(|found| found == name), "{name} is missing");
         }

@@ -6,6 +6,9 @@ use std::ops::Range;
 /// More allowed words than this are not listed as a whole.
 const MANY: usize = 50;
 
+/// The most characters shown of a line.
+const SHOWN: usize = 200;
+
 /// Why a scenario or plan was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
@@ -71,6 +74,8 @@ impl Complaint {
         let begin = source[..start].rfind('\n').map_or(0, |at| at + 1);
         let end = source[start..].find('\n').map_or(source.len(), |at| start + at);
         let stop = floor_char(source, span.end).clamp(start, end.max(start));
+        let problem =
+            if problem.len() > 2 * SHOWN { excerpt(&problem, 0, 2 * SHOWN) } else { problem };
         Complaint {
             file: file.to_owned(),
             line: source[..start].matches('\n').count() + 1,
@@ -128,10 +133,12 @@ impl fmt::Display for Complaint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}:{}:{}: {}", self.file, self.line, self.column, self.problem)?;
         let number = self.line.to_string();
-        writeln!(f, "  {number} | {}", self.text)?;
+        let hidden =
+            if self.text.len() > SHOWN { self.column.saturating_sub(SHOWN / 2) } else { 0 };
+        writeln!(f, "  {number} | {}", excerpt(&self.text, hidden, SHOWN))?;
         let indent = " ".repeat(number.len() + 2);
-        let before = " ".repeat(self.column - 1);
-        write!(f, "{indent} | {before}{}", "^".repeat(self.width))?;
+        let before = " ".repeat(self.column - 1 - hidden + usize::from(hidden > 0));
+        write!(f, "{indent} | {before}{}", "^".repeat(self.width.min(SHOWN / 2)))?;
         if !self.allowed.is_empty() {
             write!(f, "\n  allowed: {}", self.listed())?;
         }
@@ -141,6 +148,15 @@ impl fmt::Display for Complaint {
             None => write!(f, "\n  remedy: {}", self.remedy),
         }
     }
+}
+
+/// At most `most` characters from the character `from` on, with `…` where some are left out.
+pub(crate) fn excerpt(text: &str, from: usize, most: usize) -> String {
+    let mut rest = text.chars().skip(from);
+    let shown: String = rest.by_ref().take(most).collect();
+    let [before, after] =
+        [from > 0, rest.next().is_some()].map(|is_cut| if is_cut { "…" } else { "" });
+    format!("{before}{shown}{after}")
 }
 
 fn floor_char(source: &str, at: usize) -> usize {
@@ -153,7 +169,7 @@ fn floor_char(source: &str, at: usize) -> usize {
 
 /// The word nearest to `wrong`, when it is near: at most a third of it differs.
 pub fn nearest<'w>(wrong: &str, words: &[&'w str]) -> Option<&'w str> {
-    let wrong = wrong.to_lowercase();
+    let wrong = excerpt(wrong, 0, SHOWN).to_lowercase();
     let (distance, word) =
         words.iter().map(|word| (edits(&wrong, &word.to_lowercase()), *word)).min()?;
     let limit = (wrong.chars().count().max(word.chars().count()) / 3).max(1);

@@ -5,6 +5,7 @@
 
 pub mod catalog;
 pub mod fault;
+pub mod file;
 pub mod invocation;
 pub mod number;
 pub mod plan;
@@ -17,6 +18,7 @@ pub mod time;
 
 mod error;
 mod reader;
+mod retired;
 mod template;
 
 pub use error::{Complaint, LoadError, nearest};

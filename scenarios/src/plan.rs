@@ -5,17 +5,23 @@
 //!
 //! There are two versions of the text. Version 1, which reports hold, is complete: a setting that it lacks has the value
 //! that makes the run what it was before the setting existed. Version 2 is for saved plans: it holds only what differs
-//! from the defaults. Both reject unknown keys.
+//! from the defaults. Both reject unknown keys, and ignore retired ones.
 
+mod limits;
 mod saved;
 
+use std::collections::BTreeSet;
+
 pub use saved::{SAVED_BYTES_MAX, SAVED_VERSION};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::LoadError;
-use crate::error::Complaint;
+use crate::error::{Complaint, excerpt};
 use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
+use crate::retired;
 use crate::settings::{
     ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
@@ -73,10 +79,13 @@ pub struct Plan {
     pub tape: Option<Tape>,
 }
 
-/// What every version of a plan has.
+/// The fields that decide how the rest of a plan is read.
 #[derive(Deserialize)]
-struct Version {
+struct Envelope {
     version: u32,
+    /// The build that wrote a report's plan. It does not change the run.
+    build: Option<IgnoredAny>,
+    limits: Option<Value>,
 }
 
 impl Plan {
@@ -121,14 +130,34 @@ impl Plan {
         text
     }
 
+    /// [`Plan::print`] with the build that made the run, as a report has it.
+    pub fn print_with(&self, build: &impl Serialize) -> String {
+        let build = serde_json::to_string(build).expect("all keys are strings");
+        self.print().replacen(
+            "\n  \"scenario\":",
+            &format!("\n  \"build\": {build},\n  \"scenario\":"),
+            1,
+        )
+    }
+
     /// Reads what [`Plan::print`] or [`Plan::print_saved`] wrote, for a server that has these probes; `file` is what
     /// errors call it.
     pub fn parse(file: &str, text: &str, probes: &[&str]) -> Result<Plan, LoadError> {
+        Plan::parse_with_warnings(file, text, probes).map(|(plan, _)| plan)
+    }
+
+    /// [`Plan::parse`], with a warning for each retired key or probe.
+    pub fn parse_with_warnings(
+        file: &str,
+        text: &str,
+        probes: &[&str],
+    ) -> Result<(Plan, Vec<String>), LoadError> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let refuse = |line, column, reason: String, remedy: &str| LoadError::Plan {
             file: file.to_owned(),
             line,
             column,
-            reason,
+            reason: excerpt(&reason, 0, 1_000),
             remedy: remedy.to_owned(),
         };
         let malformed = |error: serde_json::Error| {
@@ -138,13 +167,31 @@ impl Plan {
             refuse(error.line(), error.column(), reason, remedy)
         };
         // First: a plan of another version may hold anything else.
-        let Version { version } = serde_json::from_str(text).map_err(malformed)?;
+        let Envelope { version, build, limits } = serde_json::from_str(text).map_err(malformed)?;
+        let limits = limits.iter().filter_map(Value::as_object).flat_map(|limits| limits.keys());
+        let (retired, mut warnings): (Vec<&String>, Vec<String>) =
+            limits.filter_map(|key| Some((key, retired::key("[limits]", key)?))).unzip();
         let plan: Plan = match version {
-            VERSION => serde_json::from_str(text).map_err(malformed)?,
-            SAVED_VERSION => saved::parse(text).map_err(|error| {
-                let (line, column) = saved::position(text, &error);
-                refuse(line, column, error.to_string(), "correct the plan, or save it again")
-            })?,
+            // This path has the exact place of an error.
+            VERSION if build.is_none() && retired.is_empty() => {
+                serde_json::from_str(text).map_err(malformed)?
+            }
+            VERSION | SAVED_VERSION => {
+                let mut fields: Value = serde_json::from_str(text).map_err(malformed)?;
+                remove(Some(&mut fields), "build");
+                for key in retired {
+                    remove(fields.get_mut("limits"), key);
+                }
+                let plan = if version == VERSION {
+                    serde_json::from_value(fields)
+                } else {
+                    saved::complete(fields)
+                };
+                plan.map_err(|error| {
+                    let (line, column) = saved::position(text, &error);
+                    refuse(line, column, error.to_string(), "correct the plan, or save it again")
+                })?
+            }
             _ => {
                 let reason = format!(
                     "a plan of version {version}; this build reads {VERSION} and {SAVED_VERSION}"
@@ -153,14 +200,22 @@ impl Plan {
             }
         };
         plan.check().map_err(|(reason, remedy)| refuse(1, 1, reason, remedy))?;
+        limits::check(&plan).map_err(|(key, reason)| {
+            let (line, column) = saved::position_of(text, &key);
+            refuse(line, column, reason, "a plan has the limits of a scenario; correct the value")
+        })?;
         plan.check_probes(file, text, probes)?;
-        Ok(plan)
+        let named = plan.faults.iter().flat_map(PlannedFault::probes);
+        warnings
+            .extend(named.filter_map(|(probe, ..)| retired::probe(probe)).collect::<BTreeSet<_>>());
+        Ok((plan, warnings.iter().map(|warning| format!("{file}: {warning}")).collect()))
     }
 
     /// A crash at a probe that the server does not have would never happen.
     fn check_probes(&self, file: &str, text: &str, probes: &[&str]) -> Result<(), LoadError> {
         let mut named = self.faults.iter().flat_map(PlannedFault::probes);
-        let unknown = named.find(|(probe, ..)| !probes.contains(probe));
+        let unknown =
+            named.find(|(probe, ..)| !probes.contains(probe) && retired::probe(probe).is_none());
         let Some((probe, written, key)) = unknown else { return Ok(()) };
         let written = serde_json::to_string(&written).expect("a string is JSON");
         let after_key = |(at, _): &(usize, &str)| {
@@ -201,6 +256,12 @@ impl Plan {
             )),
             None => Ok(()),
         }
+    }
+}
+
+fn remove(object: Option<&mut Value>, key: &str) {
+    if let Some(Value::Object(fields)) = object {
+        fields.remove(key);
     }
 }
 

@@ -1,10 +1,11 @@
-//! A scenario as a person means it, read from its file: what makes no sense is refused.
+//! A scenario as a person means it, read from its file: what cannot run is refused, and what runs in vain gets a warning.
 
 mod in_vain;
 mod possible;
 mod schema;
 mod taped;
 
+use std::cell::RefCell;
 use std::path::Path;
 
 use toml::de::DeTable;
@@ -65,6 +66,8 @@ pub struct Scenario {
     pub service: ServiceSettings,
     /// What a run must reach.
     pub floor: FloorRule,
+    /// Retired keys, and settings with which a run cannot do what the file asks for.
+    pub warnings: Vec<Complaint>,
 }
 
 /// Reads a scenario from a file, for a server that has these probes.
@@ -89,7 +92,7 @@ pub(crate) fn parse_judged(
     guarantees: &[&str],
 ) -> Result<Scenario, LoadError> {
     let file = path.display().to_string();
-    read(Source { file: &file, text, probes }, &name_of(path), Some(guarantees))
+    read(&file, text, probes, &name_of(path), Some(guarantees))
 }
 
 fn read_file(
@@ -98,7 +101,7 @@ fn read_file(
     guarantees: Option<&[&str]>,
 ) -> Result<Scenario, LoadError> {
     let file = path.display().to_string();
-    let bytes = std::fs::read(path).map_err(|reason| LoadError::Unreadable {
+    let bytes = crate::file::read(path).map_err(|reason| LoadError::Unreadable {
         file: file.clone(),
         reason: reason.to_string(),
     })?;
@@ -108,7 +111,7 @@ fn read_file(
         Complaint::at(&file, &text, at..at + 1, "a byte that is no text".to_owned())
             .remedy("save the file as UTF-8")
     })?;
-    read(Source { file: &file, text: &text, probes }, &name_of(path), guarantees)
+    read(&file, &text, probes, &name_of(path), guarantees)
 }
 
 /// The name of a scenario: its folder and its file's name without ending.
@@ -122,15 +125,18 @@ pub fn name_of(path: &Path) -> String {
 
 /// Reads a scenario from its text; `file` is what errors call it.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
-    read(Source { file, text, probes }, name, None)
+    read(file, text, probes, name, None)
 }
 
 fn read(
-    source: Source<'_>,
+    file: &str,
+    text: &str,
+    probes: &[&str],
     name: &str,
     guarantees: Option<&[&str]>,
 ) -> Result<Scenario, LoadError> {
-    let Source { file, text, .. } = source;
+    let warnings = &RefCell::default();
+    let source = Source { file, text, probes, warnings };
     let table = DeTable::parse(text).map_err(|error| {
         Complaint::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
             .remedy("correct the TOML at this place")
@@ -168,13 +174,15 @@ fn read(
         tape: None,
         swarm: swarm.map(|section| Keys::read(Some(&section), Swarm::read)).transpose()?,
         faults,
+        warnings: Vec::new(),
     };
     scenario.tape = taped::read(&root, &scenario, drawn)?;
-    possible::check(&root, &scenario)?;
-    in_vain::check(&root, &scenario)?;
+    root.advise(possible::check(&root, &scenario))?;
+    root.advise(in_vain::check(&root, &scenario))?;
     if let Some(guarantees) = guarantees {
         possible::guarantees(&root, guarantees)?;
     }
+    scenario.warnings = warnings.take();
     Ok(scenario)
 }
 
@@ -187,10 +195,10 @@ fn seeds(root: &Section<'_>) -> Result<Vec<u64>, LoadError> {
             .into());
     }
     if let Some(twice) = (1..seeds.len()).find(|at| seeds[..*at].contains(&seeds[*at])) {
-        return Err(root
-            .complain("seeds", format!("`seeds` holds {} twice", seeds[twice]))
-            .remedy("write three different ones, such as `seeds = [1, 2, 3]`")
-            .into());
+        root.warn(
+            root.complain("seeds", format!("`seeds` holds {} twice", seeds[twice]))
+                .remedy("write three different ones, such as `seeds = [1, 2, 3]`"),
+        );
     }
     Ok(seeds)
 }

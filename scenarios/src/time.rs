@@ -1,4 +1,4 @@
-//! Times as a person writes them: `10s`, `250ms`, and ranges such as `5s..20s`.
+//! Durations in Go's syntax (`250ms`, `1.5s`, `1m30s`), and ranges such as `5s..20s`.
 
 use std::fmt;
 
@@ -7,12 +7,15 @@ pub const SECOND: u64 = 1_000_000_000;
 /// Nanoseconds in a millisecond.
 pub const MILLISECOND: u64 = 1_000_000;
 
+/// Units that are read but not written, with their length in ns.
+const OTHER_UNITS: [(&str, u64); 3] = [("h", 3_600 * SECOND), ("µs", 1_000), ("μs", 1_000)];
+
 /// Units, longest first, with their length in ns.
-pub(crate) const UNITS: [(&str, u64); 5] =
+const UNITS: [(&str, u64); 5] =
     [("m", 60_000_000_000), ("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000), ("ns", 1)];
 
 /// Longest time accepted: a day.
-const LONGEST_NS: u64 = 86_400_000_000_000;
+pub(crate) const LONGEST_NS: u64 = 86_400_000_000_000;
 
 /// A time to be drawn: anywhere from `min_ns` to `max_ns`, both included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,28 +70,50 @@ pub fn written(ns: u64) -> String {
     format!("{}{unit}", ns / length)
 }
 
-fn parse_ns(text: &str) -> Result<u64, String> {
+/// A regular expression for one duration.
+pub(crate) fn pattern() -> String {
+    let units: Vec<&str> = UNITS.iter().chain(&OTHER_UNITS).map(|(unit, _)| *unit).collect();
+    format!(" *\\+?(0|(([0-9]+\\.?[0-9]*|\\.[0-9]+) *({}))+) *", units.join("|"))
+}
+
+/// Reads a duration of at most a day, as Go's `time.ParseDuration` does; the error says what is wrong with it.
+pub fn parse_ns(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.starts_with('-') {
         return Err(format!("negative time `{text}`"));
     }
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = text.split_at(digits);
-    if number.is_empty() {
-        return Err(format!("`{text}` is not a time"));
+    let mut rest = text.strip_prefix('+').unwrap_or(text);
+    if rest == "0" {
+        return Ok(0);
     }
-    let Some((_, length)) = UNITS.into_iter().find(|(word, _)| *word == unit.trim()) else {
-        return Err(match unit {
-            "" => format!("`{text}` has no unit"),
-            _ => format!("unknown unit `{}`", unit.trim()),
-        });
-    };
-    number
-        .parse::<u64>()
-        .ok()
-        .and_then(|number| number.checked_mul(length))
-        .filter(|ns| *ns <= LONGEST_NS)
-        .ok_or_else(|| format!("`{text}` is longer than a day"))
+    let mut total_ns = 0_u128;
+    let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
+    loop {
+        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c)).unwrap_or(rest.len()));
+        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        if whole.len() + fraction.len() == 0 || fraction.contains('.') {
+            return Err(format!("`{text}` is not a time"));
+        }
+        let length =
+            match UNITS.iter().chain(&OTHER_UNITS).find(|(word, _)| *word == unit.trim_start()) {
+                Some((_, length)) => u128::from(*length),
+                None if unit.is_empty() => return Err(format!("`{text}` has no unit")),
+                None => return Err(format!("unknown unit `{}`", unit.trim_start())),
+            };
+        // Further digits are below a nanosecond.
+        let fraction = &fraction[..fraction.len().min(18)];
+        let digits: Option<u128> = format!("{whole}{fraction}").parse().ok();
+        let scaled = digits.and_then(|digits| digits.checked_mul(length));
+        let part_ns = scaled.map_or(u128::MAX, |it| it / 10_u128.pow(fraction.len() as u32));
+        total_ns = total_ns.saturating_add(part_ns);
+        if after.is_empty() {
+            break;
+        }
+        rest = after;
+    }
+    let ns = u64::try_from(total_ns).ok().filter(|ns| *ns <= LONGEST_NS);
+    ns.ok_or_else(|| format!("`{text}` is longer than a day"))
 }
 
 #[cfg(test)]
@@ -108,6 +133,23 @@ mod tests {
     }
 
     #[test]
+    fn durations_are_those_of_go() {
+        for (text, ns) in [
+            ("1.5s", 1_500 * MILLISECOND),
+            (".5s", 500 * MILLISECOND),
+            ("1m30s", 90 * SECOND),
+            ("1h", 3_600 * SECOND),
+            ("500µs", 500_000),
+            ("7.918 s", 7_918 * MILLISECOND),
+            ("1.0000000019s", SECOND + 1),
+            ("0", 0),
+        ] {
+            assert_eq!(parse_ns(text), Ok(ns), "{text}");
+        }
+        assert_eq!(Draw::parse("0.5s..1.5s"), Draw::parse("500ms..1500ms"));
+    }
+
+    #[test]
     fn nonsense_is_refused_by_name() {
         for (text, says) in [
             ("-5s", "negative time `-5s`"),
@@ -117,7 +159,9 @@ mod tests {
             ("soon", "`soon` is not a time"),
             ("", "`` is not a time"),
             ("99999999999999999999s", "`99999999999999999999s` is longer than a day"),
-            ("1.5s", "unknown unit `.5s`"),
+            ("1m30", "`1m30` has no unit"),
+            ("1.2.3s", "`1.2.3s` is not a time"),
+            ("24h1ns", "`24h1ns` is longer than a day"),
         ] {
             assert_eq!(Draw::parse(text), Err(says.to_owned()));
         }

@@ -102,7 +102,7 @@ impl FaultRule {
             then: steps(section, story)?,
         };
         check::target(section, &rule, story, false)?;
-        check::spans(section, &rule, story)?;
+        section.advise(check::spans(section, &rule, story))?;
         check::times(section, &rule, story)?;
         Ok(rule)
     }
@@ -131,7 +131,7 @@ impl FaultRule {
             then: Vec::new(),
         };
         check::target(section, &rule, story, true)?;
-        check::spans(section, &rule, story)?;
+        section.advise(check::spans(section, &rule, story))?;
         Ok(rule)
     }
 

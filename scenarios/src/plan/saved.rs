@@ -55,17 +55,22 @@ impl Plan {
     }
 }
 
-/// Reads a plan of version 2. The result is complete, so it has version 1.
-pub(super) fn parse(text: &str) -> Result<Plan, serde_json::Error> {
+/// Adds the defaults to a plan of version 2. The result is complete, so it has version 1.
+pub(super) fn complete(patch: Value) -> Result<Plan, serde_json::Error> {
     let mut whole = defaults();
-    merge(&mut whole, serde_json::from_str(text)?);
+    merge(&mut whole, patch);
     Ok(Plan { version: VERSION, ..serde_json::from_value(whole)? })
 }
 
-/// Line and column of the key or word that an error of [`parse`] quotes; else the start of the text.
+/// Line and column of the key or word that an error quotes; else the start of the text.
 pub(super) fn position(text: &str, error: &serde_json::Error) -> (usize, usize) {
-    let quoted = error.to_string().split('`').nth(1).map(|word| format!("\"{word}\""));
-    let found = |(line, text): (usize, &str)| Some((line, text.find(quoted.as_ref()?)? + 1));
+    error.to_string().split('`').nth(1).map_or((1, 1), |word| position_of(text, word))
+}
+
+/// Line and column of the first such key or word; else the start of the text.
+pub(super) fn position_of(text: &str, word: &str) -> (usize, usize) {
+    let quoted = format!("\"{word}\"");
+    let found = |(line, text): (usize, &str)| Some((line, text.find(&quoted)? + 1));
     (1..).zip(text.lines()).find_map(found).unwrap_or((1, 1))
 }
 

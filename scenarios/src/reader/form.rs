@@ -136,7 +136,7 @@ pub(crate) fn definitions() -> [(&'static str, Json); 3] {
         json!({ "type": "string", "pattern": pattern, "description": about })
     };
     let units = |units: &[&str]| format!(" *[0-9]+ *({}) *", units.join("|"));
-    let time = units(&time::UNITS.map(|(unit, _)| unit));
+    let time = time::pattern();
     let bytes = units(&number::UNITS.map(|(unit, _)| unit));
     [
         ("time", json!({ "type": "string", "pattern": format!("^{time}$") })),

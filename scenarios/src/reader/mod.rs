@@ -6,12 +6,14 @@ mod keys;
 mod numbers;
 mod words;
 
+use std::cell::RefCell;
 use std::ops::Range;
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::error::{Complaint, LoadError};
+use crate::retired;
 
 pub(crate) use form::{Asked, Form, defined, definitions, table};
 pub(crate) use keys::Keys;
@@ -23,6 +25,8 @@ pub(crate) struct Source<'s> {
     pub(crate) text: &'s str,
     /// Names that a `probe` may have.
     pub(crate) probes: &'s [&'s str],
+    /// What is wrong with the file, but does not keep it from running.
+    pub(crate) warnings: &'s RefCell<Vec<Complaint>>,
 }
 
 impl Source<'_> {
@@ -60,13 +64,31 @@ impl<'s> Section<'s> {
     pub(crate) fn only(&self, allowed: &[&str]) -> Result<(), LoadError> {
         for key in self.table.keys() {
             let word = key.get_ref().as_ref();
-            if !allowed.contains(&word) {
+            if let Some(warning) = retired::key(&self.name, word) {
+                self.warn(self.source.complain(key.span(), warning).remedy("remove it"));
+            } else if !allowed.contains(&word) {
                 let complaint = self
                     .source
                     .complain(key.span(), format!("unknown key `{word}` in {}", self.name));
                 return Err(complaint.allowed(word, allowed).remedy("remove it").into());
             }
         }
+        Ok(())
+    }
+
+    /// Records a warning, once.
+    pub(crate) fn warn(&self, complaint: Complaint) {
+        let mut warnings = self.source.warnings.borrow_mut();
+        if !warnings.contains(&complaint) {
+            warnings.push(complaint);
+        }
+    }
+
+    /// Turns the failure of a plausibility check into a warning. Earlier builds ran such files, and the run's floor
+    /// shows if nothing happened.
+    pub(crate) fn advise(&self, checked: Result<(), LoadError>) -> Result<(), LoadError> {
+        let Err(LoadError::Wrong(complaint)) = checked else { return checked };
+        self.warn(*complaint);
         Ok(())
     }
 

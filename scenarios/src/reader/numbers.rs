@@ -128,7 +128,9 @@ impl Section<'_> {
         Draw::parse(text).map(Some).map_err(|problem| {
             self.source
                 .complain(found.span(), format!("`{key}`: {problem}"))
-                .remedy("write a time such as \"10s\", \"250ms\" or \"5s..20s\" (m, s, ms, us, ns)")
+                .remedy(
+                    "write a time such as \"10s\", \"250ms\" or \"5s..20s\" (h, m, s, ms, us, ns)",
+                )
                 .into()
         })
     }

@@ -30,6 +30,10 @@ impl<'s> Section<'s> {
         if self.source.probes.contains(&found.value) {
             return Ok(());
         }
+        if let Some(warning) = crate::retired::probe(found.value) {
+            self.warn(self.source.complain(found.span.clone(), warning));
+            return Ok(());
+        }
         Err(self.unknown_word("probe", found, self.source.probes))
     }
 

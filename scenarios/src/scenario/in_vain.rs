@@ -1,6 +1,6 @@
 //! Written faults that the rest of the file keeps from happening, whatever the seed.
 //!
-//! What a swarm draws is not looked at: a run counts it as skipped. Nothing is refused where the floor
+//! What a swarm draws is not looked at: a run counts it as skipped. Nothing is reported where the floor
 //! says `faults_fired = 0`, as in every scenario that `shrink` writes.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::reader::Section;
 /// What is wrong, and what to do.
 type Lack = (&'static str, &'static str);
 
-/// Refuses a fault that finds nobody to strike, no copy to damage, or waits for what never comes.
+/// Reports a fault that finds nobody to strike, no copy to damage, or waits for what never comes.
 pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
     if scenario.floor.faults_fired == Some(0) {
         return Ok(());
@@ -85,7 +85,7 @@ fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Lack> {
     }
 }
 
-/// Refuses faults that together damage too many copies. A repair frees a copy, so only faults whose
+/// Reports faults that together damage too many copies. A repair frees a copy, so only faults whose
 /// times overlap count together. Only those count that name their member and wait for nothing.
 fn copies(sections: &[Section<'_>], scenario: &Scenario) -> Result<(), LoadError> {
     if scenario.unrestricted {

@@ -1,4 +1,4 @@
-//! Tables that exclude each other: no run could pass, so none is begun.
+//! Tables that exclude each other, so that no run can pass.
 
 use super::Scenario;
 use crate::error::{Complaint, LoadError};
@@ -6,7 +6,7 @@ use crate::reader::Section;
 use crate::settings::Count;
 use crate::time::{MILLISECOND, written};
 
-/// Refuses what no seed can reach.
+/// Finds what no seed can reach.
 pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
     let Scenario { cluster, network, traffic, floor, swarm, duration_ns, .. } = scenario;
     let complain = |table: &str, key: &str, problem: String| -> Result<Complaint, LoadError> {

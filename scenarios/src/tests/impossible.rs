@@ -7,7 +7,7 @@ use super::refusals::refused;
 use crate::parse;
 
 fn loads(body: &str) -> bool {
-    parse("x", "x", &format!("title = 't'\nwhy = 'w'\n{body}"), &PROBES).is_ok()
+    super::strictly(parse("x", "x", &format!("title = 't'\nwhy = 'w'\n{body}"), &PROBES)).is_ok()
 }
 
 #[test]

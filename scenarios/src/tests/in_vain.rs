@@ -1,4 +1,4 @@
-//! What the rest of a file makes impossible is refused at its line; what may happen is not.
+//! What the rest of a file makes impossible is reported at its line; what may happen is not.
 
 use crate::{LoadError, Scenario, load_judged, parse};
 
@@ -6,7 +6,7 @@ const PROBES: [&str; 4] =
     ["compaction applied", "member added", "snapshot sent", "state defragmented"];
 
 fn read(body: &str) -> Result<Scenario, LoadError> {
-    parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n{body}\n"), &PROBES)
+    super::strictly(parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n{body}\n"), &PROBES))
 }
 
 /// The body is refused at its last line.

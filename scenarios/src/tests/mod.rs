@@ -1,5 +1,6 @@
 //! What a scenario file says is read.
 
+mod earlier;
 mod hostile;
 mod impossible;
 mod in_vain;
@@ -18,6 +19,14 @@ use crate::parse;
 use crate::planted::Plant;
 use crate::settings::{FloorRule, Keep};
 use crate::time::{Draw, MILLISECOND, SECOND};
+
+/// A scenario without warnings, or its error or first warning.
+fn strictly(
+    read: Result<crate::Scenario, crate::LoadError>,
+) -> Result<crate::Scenario, crate::LoadError> {
+    let scenario = read?;
+    scenario.warnings.first().cloned().map_or(Ok(scenario), |warning| Err(warning.into()))
+}
 
 /// The probes of the server that these scenarios are for.
 const PROBES: [&str; 2] = ["wal batch written", "wal synced"];

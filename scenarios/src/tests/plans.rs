@@ -18,13 +18,18 @@ use crate::settings::{
     OpWeights, Random, ServiceSettings, TornFiles, Traffic, Unsynced,
 };
 use crate::tape::{Aim, Step, StepName, Tape, Watch};
-use crate::time::SECOND;
+use crate::time::{LONGEST_NS, SECOND};
 
 /// A plan as it is kept; it has three crashes at a probe.
 const KEPT: &str = include_str!("kept.json");
 
+/// A duration within the limits of a plan.
+fn ns() -> impl Strategy<Value = u64> {
+    0..=LONGEST_NS
+}
+
 fn latency() -> impl Strategy<Value = Latency> {
-    (any::<u64>(), any::<u64>(), 0..=1000u32, any::<u64>()).prop_map(
+    (ns(), ns(), 0..=1000u32, ns()).prop_map(
         |(base_ns, jitter_ns, tail_permille, tail_ns)| Latency {
             base_ns,
             jitter_ns,
@@ -57,10 +62,10 @@ fn any_fault() -> impl Strategy<Value = Fault> {
         ),
         Just(ProcessFault::Pause.into()),
         Just(ProcessFault::Suspend.into()),
-        (".*", any::<u64>()).prop_map(|(probe, down_ns)| crash_at(&probe, down_ns)),
+        (".*", ns()).prop_map(|(probe, down_ns)| crash_at(&probe, down_ns)),
         any::<bool>()
             .prop_map(|sticky| DiskFault::ReadError { files: FileClass::Any, sticky }.into()),
-        any::<u64>().prop_map(|age_ns| ImageFault::Rollback { age_ns }.into()),
+        ns().prop_map(|age_ns| ImageFault::Rollback { age_ns }.into()),
     ]
 }
 
@@ -87,8 +92,8 @@ fn target() -> impl Strategy<Value = Target> {
 }
 
 prop_compose! {
-    fn start()(follows in of(any::<u32>()), after in of(trigger()), delay_ns in any::<u64>(),
-        until_ns in any::<u64>()) -> Start {
+    fn start()(follows in of(any::<u32>()), after in of(trigger()), delay_ns in ns(),
+        until_ns in ns()) -> Start {
         Start { follows, after, delay_ns, until_ns }
     }
 }
@@ -104,7 +109,7 @@ fn trigger() -> impl Strategy<Value = Trigger> {
 
 prop_compose! {
     fn planned()(id in any::<u32>(), fault in any_fault(), target in target(),
-        at_ns in any::<u64>(), duration_ns in any::<u64>(), name in of("[a-z]{1,3}"),
+        at_ns in ns(), duration_ns in ns(), name in of("[a-z]{1,3}"),
         start in of(start())) -> PlannedFault {
         PlannedFault { id, fault, target, at_ns, duration_ns, name, start }
     }

@@ -1,4 +1,4 @@
-//! Wrong scenarios are refused with a complaint a person can act on.
+//! Wrong scenarios get an error or a warning that a person can act on.
 #![allow(clippy::needless_raw_string_hashes, reason = "expect-test writes them so")]
 
 use expect_test::{Expect, expect};
@@ -10,7 +10,7 @@ use crate::{LoadError, parse};
 /// The words of all faults are shown as `FAULTS`.
 pub(super) fn refused(body: &str, says: Expect) {
     let text = format!("title = \"t\"\nwhy = \"w\"\n{body}");
-    let error = parse("scenarios/x.toml", "x", &text, &PROBES).unwrap_err();
+    let error = super::strictly(parse("scenarios/x.toml", "x", &text, &PROBES)).unwrap_err();
     says.assert_eq(&format!("{}\n", error.to_string().replace(&words().join(", "), "FAULTS")));
 }
 
@@ -244,7 +244,7 @@ fn times_that_make_no_sense_are_refused() {
             scenarios/x.toml:7:6: `at`: range runs backwards: 20s is later than 5s
               7 | at = "20s..5s"
                 |      ^^^^^^^^^
-              remedy: write a time such as "10s", "250ms" or "5s..20s" (m, s, ms, us, ns)
+              remedy: write a time such as "10s", "250ms" or "5s..20s" (h, m, s, ms, us, ns)
         "#]],
     );
     refused_fault(
@@ -253,7 +253,7 @@ fn times_that_make_no_sense_are_refused() {
             scenarios/x.toml:7:6: `at`: negative time `-5s`
               7 | at = "-5s"
                 |      ^^^^^
-              remedy: write a time such as "10s", "250ms" or "5s..20s" (m, s, ms, us, ns)
+              remedy: write a time such as "10s", "250ms" or "5s..20s" (h, m, s, ms, us, ns)
         "#]],
     );
     refused_fault(

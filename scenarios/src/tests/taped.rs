@@ -92,8 +92,9 @@ fn what_no_client_can_do_is_refused_at_its_line() {
 
 #[test]
 fn only_a_tape_may_end_before_anybody_leads() {
-    assert!(read("[traffic]\nduration = '500ms'").is_err());
-    assert_eq!(read("[traffic]\nduration = '500ms'\ndrawn = false").err(), None);
+    let warnings = |text| read(text).unwrap().warnings.len();
+    assert_eq!(warnings("[traffic]\nduration = '500ms'"), 1);
+    assert_eq!(warnings("[traffic]\nduration = '500ms'\ndrawn = false"), 0);
 }
 
 #[test]

@@ -56,11 +56,18 @@ pub(super) fn target(
         return Err(complaint.remedy("raise `members` in [cluster]").into());
     }
     if let Some((problem, remedy)) = shape(rule, targets) {
-        return complain(problem, remedy);
+        // A link that the fault cannot take has no meaning. The other shapes only cut nothing.
+        let is_meaningless = matches!(rule.target, Target::Link(_))
+            && (!targets.takes_links || rule.fault.reaches_clients());
+        return if is_meaningless {
+            complain(problem, remedy)
+        } else {
+            section.advise(complain(problem, remedy))
+        };
     }
-    damage(rule, story).map_or(Ok(()), |problem| {
+    section.advise(damage(rule, story).map_or(Ok(()), |problem| {
         complain(problem, "aim at fewer members, or say `unrestricted = true` above all tables")
-    })
+    }))
 }
 
 /// What is wrong with a fault that would damage too many copies, and so be skipped in every run.
@@ -136,7 +143,7 @@ pub(super) fn shape(rule: &FaultRule, targets: Targets) -> Option<(String, &'sta
     }
 }
 
-/// Refuses a fault that outlasts the traffic, and one that is over before it has acted.
+/// Reports a fault that outlasts the traffic, and one that is over before it has acted.
 pub(super) fn spans(section: &Section<'_>, rule: &FaultRule, story: Story) -> Checked {
     let whole = written(story.duration_ns);
     let beyond =
@@ -230,10 +237,14 @@ pub(super) fn times(section: &Section<'_>, rule: &FaultRule, story: Story) -> Ch
     }
     if rule.at.min_ns + every.min_ns >= duration_ns {
         let whole = written(duration_ns);
-        return Err(section
-            .complain("every", format!("repeated every {every}, the fault comes once in {whole}"))
-            .remedy("repeat it sooner, remove `every`, or raise `duration` in [traffic]")
-            .into());
+        section.warn(
+            section
+                .complain(
+                    "every",
+                    format!("repeated every {every}, the fault comes once in {whole}"),
+                )
+                .remedy("repeat it sooner, remove `every`, or raise `duration` in [traffic]"),
+        );
     }
     if every.min_ns <= rule.lasts.max_ns {
         return Err(section

@@ -40,7 +40,7 @@ pub(super) fn check(
                 .remedy("wait for a fault that begins without this one")
                 .into());
         };
-        missed(&all, &all[at])?;
+        section.advise(missed(&all, &all[at]))?;
         if begins_ns >= story.duration_ns {
             let (begins, whole) = (written(begins_ns), written(story.duration_ns));
             let late =
@@ -49,10 +49,11 @@ pub(super) fn check(
                 "{} cannot begin before {begins}, and the traffic lasts {whole}",
                 rule.fault.word()
             );
-            return Err(section
-                .complain(late.unwrap_or("kind"), problem)
-                .remedy("shorten what comes before it, or raise `duration` in [traffic]")
-                .into());
+            section.warn(
+                section
+                    .complain(late.unwrap_or("kind"), problem)
+                    .remedy("shorten what comes before it, or raise `duration` in [traffic]"),
+            );
         }
     }
     Ok(())

@@ -1,0 +1,50 @@
+//! Reads scenario and plan files within their size limits.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+/// The size limit of a scenario.
+pub const SCENARIO_BYTES_MAX: u64 = 16 << 20;
+/// The size limit of a plan, which may list every operation of a run.
+pub const PLAN_BYTES_MAX: u64 = 256 << 20;
+
+/// Whether a file is a plan rather than a scenario.
+pub fn is_plan(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
+}
+
+/// The bytes of a file. A file above its limit is refused, by its length where that is known.
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let limit = if is_plan(path) { PLAN_BYTES_MAX } else { SCENARIO_BYTES_MAX };
+    let file = File::open(path)?;
+    let mut bytes = Vec::new();
+    let fits = file.metadata()?.len() <= limit
+        && file.take(limit + 1).read_to_end(&mut bytes)? as u64 <= limit;
+    if fits {
+        Ok(bytes)
+    } else {
+        Err(io::Error::other(format!("it exceeds the limit of {} MiB", limit >> 20)))
+    }
+}
+
+/// The same as text.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    String::from_utf8(read(path)?).map_err(|_| io::Error::other("it is not UTF-8"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_oversized_file_is_refused() {
+        let path = std::env::temp_dir().join(format!("mettle-{}-large.JSON", std::process::id()));
+        File::create(&path).unwrap().set_len(3 << 30).unwrap();
+        let refused = read(&path).unwrap_err().to_string();
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(refused, "it exceeds the limit of 256 MiB");
+        let endless = read(Path::new("/dev/zero")).unwrap_err().to_string();
+        assert_eq!(endless, "it exceeds the limit of 16 MiB");
+    }
+}

@@ -1,0 +1,24 @@
+//! Keys and probes that earlier builds accepted. A file that has one still loads, with a warning.
+
+/// The table of each key, as errors name it; the key; and why it is ignored.
+const KEYS: [(&str, &str, &str); 2] = [
+    ("the scenario", "catches", "the table of planted bugs names each bug's scenario"),
+    ("[limits]", "journal", "the journal backend was removed"),
+];
+
+const PROBES: [&str; 3] = [
+    "damaged journal written anew",
+    "journal ends before a durable frame",
+    "member without its disk refused to start",
+];
+
+/// The warning for a retired key of a table.
+pub(crate) fn key(table: &str, key: &str) -> Option<String> {
+    let (.., why) = KEYS.iter().find(|(within, known, _)| (*within, *known) == (table, key))?;
+    Some(format!("`{key}` is retired and ignored: {why}"))
+}
+
+/// The warning for a retired probe.
+pub(crate) fn probe(name: &str) -> Option<String> {
+    PROBES.contains(&name).then(|| format!("the probe `{name}` is retired, and is never reached"))
+}
