@@ -87,6 +87,9 @@ pub(crate) fn passed() -> RunSummary {
         leaders: 5,
         trace_hash: "3f2a9c0d5e6b71844aa0192837465bcd".to_owned(),
         plan_hash: "00112233445566778899aabbccddeeff".to_owned(),
+        system: None,
+        build: None,
+        notes: Vec::new(),
     };
     RunSummary {
         commands: commands(&verdict),

@@ -6,10 +6,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use mettle_checker::build::Build;
 use serde::Serialize;
 
 use crate::commands::Commands;
-use crate::verdict::{FaultCount, Operations, Status, Verdict};
+use crate::verdict::{FaultCount, Finding, Operations, Status, Verdict};
 
 pub use course::course;
 pub(crate) use course::operation;
@@ -50,6 +51,10 @@ pub struct Line<'a> {
     trace_hash: &'a str,
     plan_hash: &'a str,
     report: Option<&'a str>,
+    system: Option<&'a str>,
+    build: Option<&'a Build>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notes: &'a [Finding],
 }
 
 impl RunSummary {
@@ -73,6 +78,9 @@ impl RunSummary {
             trace_hash: &verdict.trace_hash,
             plan_hash: &verdict.plan_hash,
             report: self.report.as_deref(),
+            system: verdict.system.as_deref(),
+            build: verdict.build.as_ref(),
+            notes: &verdict.notes,
         }
     }
 }

@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::fmt::Write as _;
+
 use anstyle::{AnsiColor, Style};
 use mettle_checker::CHECKERS;
 use mettle_checker::history::History;
@@ -25,6 +27,8 @@ const MOMENT: usize = 16;
 const VALUE: usize = 13;
 /// The way from a failure to its fix.
 const GUIDE: &str = "ci/nightly/README.md";
+
+const PLAIN: Style = Style::new();
 
 /// The styles of the page.
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +84,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.head(verdict);
     let Some((first, further)) = verdict.findings.split_first() else {
         page.figures(summary);
+        page.further("note", verdict.notes.iter(), FURTHER_MAX);
         page.report(summary);
         return page.text;
     };
@@ -100,7 +105,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
         is_of(first) || seen.is_some_and(is_of)
     };
     let most = FURTHER_MAX - usize::from(seen.is_some());
-    page.further(further.iter().filter(counts).filter(|finding| !told(finding)), most);
+    page.further("also", further.iter().filter(counts).filter(|finding| !told(finding)), most);
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
@@ -113,10 +118,11 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
 pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
     let mut page = Page { text: String::new(), screen };
     page.head(&summary.verdict);
+    let report = summary.report.as_deref().map(words::printable);
     let mut parts = vec![page.text.trim_end()];
     if let Some(first) = summary.verdict.findings.first() {
         parts.push(&first.checker);
-        parts.extend(summary.report.as_deref());
+        parts.extend(report.as_deref());
     }
     parts.join("  ")
 }
@@ -151,9 +157,17 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn line(&mut self, line: &str) {
-        self.text.push_str(line.trim_end());
+    /// A line of parts with their styles. All text of the page passes through here, and is escaped.
+    fn styled(&mut self, parts: &[(Style, &str)]) {
+        for (style, text) in parts {
+            let _ = write!(self.text, "{style}{}{style:#}", words::printable(text));
+        }
+        self.text.truncate(self.text.trim_end_matches(' ').len());
         self.text.push('\n');
+    }
+
+    fn line(&mut self, line: &str) {
+        self.styled(&[(PLAIN, line)]);
     }
 
     /// A name and its value, on as many lines as it needs.
@@ -167,15 +181,17 @@ impl Page<'_> {
 
     /// A name and a value that stays on one line.
     fn whole(&mut self, name: &str, value: &str) {
-        let quiet = self.screen.palette.quiet;
-        self.line(&format!("  {quiet}{name:<11}{quiet:#}{value}"));
+        self.named(name, PLAIN, value);
+    }
+
+    fn named(&mut self, name: &str, style: Style, value: &str) {
+        let name = format!("{name:<11}");
+        self.styled(&[(PLAIN, "  "), (self.screen.palette.quiet, &name), (style, value)]);
     }
 
     /// The verdict in capitals, and something behind it.
-    fn word(&self, verdict: Status, rest: &str) -> String {
-        let style = self.screen.palette.verdict(verdict);
-        let word = capitals(verdict);
-        format!("{style}{word}{style:#}{rest}")
+    fn word(&mut self, verdict: Status, rest: &str) {
+        self.styled(&[(self.screen.palette.verdict(verdict), capitals(verdict)), (PLAIN, rest)]);
     }
 
     fn head(&mut self, verdict: &Verdict) {
@@ -183,14 +199,14 @@ impl Page<'_> {
         if !verdict.plants.is_empty() {
             run = run + "  planted " + &verdict.plants.join(" ");
         }
-        self.line(&self.word(verdict.verdict, &run));
+        self.word(verdict.verdict, &run);
     }
 
     fn finding(&mut self, finding: &Finding) {
         let style = self.screen.palette.verdict(finding.verdict);
         let at = finding.at_ns.map_or_else(String::new, |at| format!(" at {}", words::time(at)));
         self.line("");
-        self.line(&format!("  {style}{}{style:#}{at}", finding.checker));
+        self.styled(&[(PLAIN, "  "), (style, &finding.checker), (PLAIN, &at)]);
         let width = self.screen.width - 2;
         let reason = finding.reason.lines().flat_map(|line| words::folded(line, width));
         let reason: Vec<String> = reason.collect();
@@ -229,12 +245,17 @@ impl Page<'_> {
     fn moment(&mut self, at: &str, what: &str) {
         let quiet = self.screen.palette.quiet;
         let what = words::fitted(what, self.screen.width - MOMENT);
-        self.line(&format!("  {quiet}{at:>12}{quiet:#}  {what}"));
+        self.styled(&[(PLAIN, "  "), (quiet, &format!("{at:>12}")), (PLAIN, &format!("  {what}"))]);
     }
 
     /// What else broke, by who found it: often one cause, seen again and again. What clients felt stands
     /// before what was seen inside the members.
-    fn further<'f>(&mut self, findings: impl Iterator<Item = &'f Finding>, most: usize) {
+    fn further<'f>(
+        &mut self,
+        mut name: &str,
+        findings: impl Iterator<Item = &'f Finding>,
+        most: usize,
+    ) {
         let mut groups: Vec<(&Finding, usize)> = Vec::new();
         for finding in findings {
             match groups.iter_mut().find(|(first, _)| first.checker == finding.checker) {
@@ -243,7 +264,6 @@ impl Page<'_> {
             }
         }
         groups.sort_by_key(|(first, _)| is_observed(&first.checker));
-        let mut name = "also";
         for (first, count) in groups.iter().take(most) {
             let line = brief(first, *count);
             self.whole(name, &words::fitted(&line, self.screen.width - VALUE));
@@ -310,8 +330,11 @@ impl Page<'_> {
         let looked: u64 = held.iter().map(|one| one.examined).sum();
         let guarantees = format!("all {} guarantees, which looked at {looked} things", held.len());
         self.row("held", &guarantees);
-        if !is_real {
-            self.row("hash", &verdict.trace_hash);
+        let build = verdict.build.as_ref().map(|build| format!("build {build}"));
+        match (is_real, build) {
+            (false, Some(build)) => self.row("hash", &format!("{} ({build})", verdict.trace_hash)),
+            (false, None) => self.row("hash", &verdict.trace_hash),
+            (true, build) => build.iter().for_each(|build| self.row("harness", build)),
         }
     }
 
@@ -327,14 +350,14 @@ impl Page<'_> {
         let has_room = capitals(verdict).len() + guided.len() <= self.screen.width;
         let rest =
             if has_room && verdict != Status::Unknown { guided } else { format!(": {checker}") };
-        self.line(&self.word(verdict, &rest));
+        self.word(verdict, &rest);
     }
 
     /// What to do next.
     fn commands(&mut self, summary: &RunSummary) {
         let strong = self.screen.palette.strong;
         let commands = &summary.commands;
-        self.whole("reproduce", &format!("{strong}{}{strong:#}", commands.again));
+        self.named("reproduce", strong, &summary.verdict.with_build(&commands.again));
         let can_go_on = summary.report.is_some() && !commands.why.is_empty();
         if can_go_on && summary.verdict.verdict != Status::Unknown {
             self.whole("smaller", &commands.shrink);

@@ -1,4 +1,4 @@
-//! The verdict on one run, as `verdict.json` holds it: equal bytes for equal seeds.
+//! The verdict on one run, as `verdict.json` holds it: equal bytes for equal builds and seeds.
 //!
 //! It holds no wall time and no path; what a command adds of these stands beside it.
 
@@ -6,6 +6,7 @@ mod bucket;
 
 use std::collections::BTreeMap;
 
+use mettle_checker::build::Build;
 use serde::{Deserialize, Serialize};
 
 pub use bucket::Bucket;
@@ -95,6 +96,15 @@ pub struct Verdict {
     pub trace_hash: String,
     /// Hash over the plan's text without its tape, 32 hex digits.
     pub plan_hash: String,
+    /// What ran: `mettle` for the simulated server. Reports up to commit 4ad87ed3 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
+    /// The build that made the run. Reports up to commit 4ad87ed3 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Build>,
+    /// Findings that do not count, since they concern promises that this system does not make.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Finding>,
 }
 
 /// A line of how a finding came to be.
@@ -158,6 +168,11 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl Verdict {
+    /// A command that reproduces the run, with the build that it needs.
+    pub fn with_build(&self, command: &str) -> String {
+        self.build.as_ref().map_or_else(|| command.to_owned(), |build| build.annotate(command))
+    }
+
     /// As text: pretty JSON with a line feed at its end.
     pub fn print(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a verdict has only string keys");

@@ -49,12 +49,16 @@ pub(super) fn collect<'a>(
         marked,
         changes: Some(&changes),
     };
-    let mut scene = Scene::new(of_history(history, &timeline.placed), stage);
+    let mut scene = Scene::new(of_history(history, &timeline.placed), stage).with_keys(history);
     scene.members = u64::from(plan.members);
     let planted = match &verdict.plants[..] {
         [] => String::new(),
         plants => format!(" · planted {}", plants.join(", ")),
     };
+    let system =
+        verdict.system.iter().map(|system| format!(" · {system}")).collect::<Vec<_>>().concat();
+    let build =
+        verdict.build.iter().map(|build| format!(" · build {build}")).collect::<Vec<_>>().concat();
     let operations = verdict.operations;
     let findings = verdict.findings.iter().map(|finding| Finding {
         verdict: finding.verdict.name(),
@@ -75,10 +79,10 @@ pub(super) fn collect<'a>(
     };
     Page {
         title: plan.title.clone(),
-        subtitle: format!("{} · seed {}{planted}", verdict.scenario, verdict.seed),
+        subtitle: format!("{} · seed {}{planted}{system}{build}", verdict.scenario, verdict.seed),
         verdict: verdict.verdict.name(),
         checker: verdict.checker.as_deref(),
-        repro: commands.again.clone(),
+        repro: verdict.with_build(&commands.again),
         figures: figures(verdict, scene.end),
         operations: [operations.ok, operations.fail, operations.unknown],
         findings: findings.collect(),

@@ -33,7 +33,9 @@ fn the_line_of_a_pass() {
         "leaders":5,
         "trace_hash":"3f2a9c0d5e6b71844aa0192837465bcd",
         "plan_hash":"00112233445566778899aabbccddeeff",
-        "report":"target/reports/faults-leader-partition-7"}"#]]
+        "report":"target/reports/faults-leader-partition-7",
+        "system":null,
+        "build":null}"#]]
     .assert_eq(&line.replace(",\"", ",\n\""));
 }
 

@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use mettle_checker::anomaly;
 use serde::{Deserialize, Serialize};
 
 use super::Finding;
@@ -30,7 +31,10 @@ impl Finding {
     /// The bucket that it belongs to.
     pub fn bucket(&self) -> Bucket {
         let quotes = QUOTING.contains(&self.checker.as_str());
-        Bucket { checker: self.checker.clone(), clause: clause(&self.reason, quotes) }
+        Bucket {
+            checker: self.checker.clone(),
+            clause: clause(anomaly::split(&self.reason).1, quotes),
+        }
     }
 }
 
