@@ -1,14 +1,15 @@
 //! The words that each command takes.
 
 mod real;
+mod seeds;
 mod sweep;
 
-use std::ops::Range;
 use std::path::PathBuf;
 
 use clap::Args;
 use mettle_scenarios::planted::{Bug, Plant};
 pub(crate) use real::RealArgs;
+pub(crate) use seeds::Seeds;
 pub(crate) use sweep::{MergeArgs, SweepArgs};
 
 /// `run`
@@ -16,7 +17,7 @@ pub(crate) use sweep::{MergeArgs, SweepArgs};
 pub(crate) struct RunArgs {
     /// A scenario file, its name such as faults/standard, or a plan (.json) that was kept
     pub(crate) scenario: String,
-    /// The seed; drawn and printed when absent
+    /// The seed [default: that of a plan; else drawn and printed]
     #[arg(long, value_name = "N", value_parser = seed, allow_negative_numbers = true)]
     pub(crate) seed: Option<u64>,
     /// Wake a planted bug, in one member or in all; can be repeated
@@ -31,7 +32,7 @@ pub(crate) struct RunArgs {
     /// After a failure on a terminal, do not look for a smaller run
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    /// One line for the run, and no search for a smaller one
+    /// The seed, then one line for the run, and no search for a smaller one
     #[arg(long, conflicts_with = "json")]
     pub(crate) quiet: bool,
     #[command(flatten)]
@@ -115,16 +116,16 @@ pub(crate) struct SameArgs {
     #[arg(long, value_name = "N", value_parser = seed, allow_negative_numbers = true)]
     #[arg(required_unless_present = "seeds", conflicts_with = "seeds")]
     pub(crate) seed: Option<u64>,
-    /// Seeds from A up to but not including B
-    #[arg(long, value_name = "A..B", value_parser = seeds)]
-    pub(crate) seeds: Option<Range<u64>>,
+    /// Seeds and ranges, such as 0..100 (without 100) or 3,9
+    #[arg(long, value_name = "SEEDS")]
+    pub(crate) seeds: Option<Seeds>,
 }
 
 impl SameArgs {
     /// The seeds that were asked for.
     pub(crate) fn seeds(&self) -> impl Iterator<Item = u64> + Clone + use<> {
-        let several = self.seeds.clone().unwrap_or(0..0);
-        self.seed.into_iter().chain(several)
+        let several = self.seeds.clone().unwrap_or_default();
+        self.seed.into_iter().chain(several.all())
     }
 }
 
@@ -139,6 +140,9 @@ pub(crate) struct ReplayArgs {
     /// One JSON object on standard output, everything else on standard error
     #[arg(long)]
     pub(crate) json: bool,
+    /// Go on even if this build makes another run of the plan than the report recorded
+    #[arg(long)]
+    pub(crate) force: bool,
     #[command(flatten)]
     pub(crate) look: LookArgs,
     #[command(flatten)]
@@ -168,6 +172,9 @@ pub(crate) struct ShrinkArgs {
     /// One JSON object on standard output, everything else on standard error
     #[arg(long)]
     pub(crate) json: bool,
+    /// Go on even if this build makes another run of the plan than the report recorded
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Where to write the result [default: target/shrunk/SCENARIO-SEED]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
@@ -185,6 +192,9 @@ pub(crate) struct WhyArgs {
     /// Answer after so long, with what is known by then
     #[arg(long, value_name = "SECONDS", default_value_t = 110)]
     pub(crate) max_seconds: u64,
+    /// Go on even if this build makes another run of the plan than the report recorded
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Try so many futures of each instant
     #[arg(long, value_name = "N", default_value_t = 8)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -288,38 +298,15 @@ fn seed(text: &str) -> Result<u64, String> {
 
 /// Reads a moment of a run, in seconds if no unit says otherwise; answers nanoseconds.
 fn moment(text: &str) -> Result<u64, String> {
-    let text = text.trim();
-    let (number, unit_ns) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
-        (Some(number), _) => (number, 1e6),
-        (None, Some(number)) => (number, 1e9),
-        (None, None) => (text, 1e9),
-    };
-    let number: Option<f64> = number.trim().parse().ok();
-    match number {
-        Some(number) if (0.0..1e9).contains(&number) => Ok((number * unit_ns).round() as u64),
-        _ => Err("write a moment of the run, such as 5.4s or 870ms".to_owned()),
-    }
+    let unit = if text.trim_end().ends_with(|c: char| c.is_ascii_digit()) { "s" } else { "" };
+    let ns = mettle_scenarios::time::parse_ns(&format!("{}{unit}", text.trim()));
+    ns.map_err(|_| "write a moment of the run, such as 5.4s or 870ms".to_owned())
 }
 
 /// Reads a member: `m2`.
 fn member(text: &str) -> Result<u8, String> {
     let number = text.strip_prefix('m').and_then(|number| number.parse().ok());
     number.filter(|number| *number > 0).ok_or_else(|| "write a member, such as m2".to_owned())
-}
-
-/// Reads a range of seeds.
-fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let wrong = || "write a range of seeds, such as 0..100".to_owned();
-    let (from, to) = text.split_once("..").ok_or_else(wrong)?;
-    let from = seed(from)?;
-    let to = match to.strip_prefix('=') {
-        Some(last) => seed(last)?.checked_add(1).ok_or_else(wrong)?,
-        None => seed(to)?,
-    };
-    if from >= to {
-        return Err(format!("{text} holds no seed; {}", wrong()));
-    }
-    Ok(from..to)
 }
 
 #[cfg(test)]
@@ -333,12 +320,5 @@ mod tests {
         assert!(["-1s", "soon", "s", "NaN"].iter().all(|text| moment(text).is_err()));
         assert_eq!(member("m2"), Ok(2));
         assert!(["2", "m0", "m300"].iter().all(|text| member(text).is_err()));
-    }
-
-    #[test]
-    fn ranges_of_seeds() {
-        assert_eq!(seeds("0..100"), Ok(0..100));
-        assert_eq!(seeds("3..=3"), Ok(3..4));
-        assert!(seeds("9..3").is_err());
     }
 }

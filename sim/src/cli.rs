@@ -4,18 +4,18 @@
 //! of input or of the harness itself.
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use mettle_checker::build::Build;
 use mettle_scenarios::invocation;
 
 use crate::args::{
     FaultsArgs, HuntArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs,
     ReplayArgs, RunArgs, SameArgs, SaveArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
-use crate::console::Console;
+use crate::console::{Console, warn};
 use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::{child, command, sabotage};
@@ -30,7 +30,7 @@ Exit codes: 0 pass, 1 a guarantee is broken, 2 no convergence, 3 unknown, 4 usag
 
 /// Runs whole clusters in a simulated world and judges what their clients saw.
 #[derive(Debug, Parser)]
-#[command(version, max_term_width = 100)]
+#[command(max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -40,9 +40,9 @@ struct Cli {
 enum Command {
     /// Run one scenario with one seed and judge it
     Run(RunArgs),
-    /// Run one scenario on real processes of mettled or etcd, and judge it
+    /// Run a scenario on real processes of mettled or etcd, or check a cluster that runs already
     Real(RealArgs),
-    /// Run scenarios over many seeds; report failures only
+    /// Run scenarios or plans over many seeds; report failures only
     Sweep(SweepArgs),
     /// Put the files together that the shares of a sweep kept
     Merge(MergeArgs),
@@ -77,6 +77,7 @@ enum Command {
 
 /// The program.
 pub fn main() -> ExitCode {
+    crate::name_the_build();
     invocation::set(typed());
     ExitCode::from(start(std::env::args_os()))
 }
@@ -96,7 +97,9 @@ fn typed() -> String {
 /// Reads the words; whatever is not a command is an exit code and something to print.
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Error)> {
     let name = invocation::command();
-    let cli = Cli::command().bin_name(name).after_help(invocation::adapt(AFTER_HELP));
+    let version: &str = Build::current().long().leak();
+    let cli =
+        Cli::command().version(version).bin_name(name).after_help(invocation::adapt(AFTER_HELP));
     let matches = cli.try_get_matches_from(words);
     matches.and_then(|matches| Cli::from_arg_matches(&matches)).map_err(|error| {
         let code = if error.use_stderr() { EXIT_HARNESS } else { 0 };
@@ -111,7 +114,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     };
     if !sabotage::enabled().is_empty() {
         let names = sabotage::enabled().join(", ");
-        let _ = writeln!(anstream::stderr(), "sabotaged, no verdict counts: {names}");
+        warn(&format!("sabotaged, no verdict counts: {names}"));
     }
     let surroundings = match &cli.command {
         // The plain build runs real processes, and nothing else.
@@ -152,8 +155,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         Command::Child(args) => child::child(&args, &Custom::default()),
     });
     end.unwrap_or_else(|error| {
-        // Standard error may be closed; there is nobody left to tell.
-        let _ = writeln!(anstream::stderr(), "error: {error}");
+        warn(&format!("error: {error}"));
         EXIT_HARNESS
     })
 }
@@ -208,6 +210,9 @@ mod tests {
             &["why"],
             &["why", "x", "--futures", "0"],
             &["real"],
+            &["real", "--endpoints", "ftp://x"],
+            &["real", "--endpoints", "x:2379", "--server", "etcd"],
+            &["real", "x", "--cacert", "ca.pem"],
             &["real", "x", "--members", "2"],
             &["planted", "R99"],
             &["planted", "--record"],

@@ -1,9 +1,12 @@
-//! Where commands speak: pages on standard output, or one JSON object there and all else beside it.
+//! The output of commands: pages on standard output, or one JSON object there and all else on standard error.
+//!
+//! All text leaves the program here, and is escaped here. Only a styled page comes escaped already.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use mettle_checker::words::printable;
 use serde::Serialize;
 
 use crate::error::HarnessError;
@@ -36,17 +39,21 @@ impl Console {
         Console { quiet: true, ..Console::silent() }
     }
 
-    /// Says a page, or on a quiet console its short form.
+    /// Prints a styled page of `mettle_reports::text`, or on a quiet console its short form.
     pub(crate) fn say_or(self, page: &str, short: &str) {
         if self.quiet {
-            Console::new(false).say(short);
+            Console::new(false).print(short);
         } else {
-            self.say(page);
+            self.print(page);
         }
     }
 
-    /// Says something to a person.
+    /// Prints text for a person.
     pub(crate) fn say(self, text: &str) {
+        self.print(&printable(text));
+    }
+
+    fn print(self, text: &str) {
         if self.silent {
             return;
         }
@@ -66,7 +73,7 @@ impl Console {
         }
         let line = serde_json::to_string(object).expect("objects have only string keys");
         let mut out = std::io::stdout();
-        match writeln!(out, "{line}").and_then(|()| out.flush()) {
+        match writeln!(out, "{}", printable(&line)).and_then(|()| out.flush()) {
             Err(cause) if cause.kind() != std::io::ErrorKind::BrokenPipe => {
                 Err(HarnessError::ObjectUnwritten { cause })
             }
@@ -77,7 +84,7 @@ impl Console {
 
 /// Says something that is no part of any page.
 pub(crate) fn warn(text: &str) {
-    let _ = writeln!(anstream::stderr(), "{text}");
+    let _ = writeln!(anstream::stderr(), "{}", printable(text));
 }
 
 /// A sign of life for work of unknown length, if a person watches standard error.

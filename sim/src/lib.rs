@@ -22,3 +22,8 @@ use mettle_harness::{child, rule_names, seen};
 #[cfg(madsim)]
 pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
+
+/// Makes results name the commit and the compiler of this crate.
+fn name_the_build() {
+    mettle_build::this_build!().set_current();
+}

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::invariant::Invariant;
-use crate::system::{Mettle, System};
+use crate::system::{METTLE, Mettle, System};
 use crate::workload::Workloads;
 
 /// The parts of a run that are code; by default Mettle's own server and nothing else.
@@ -16,11 +16,32 @@ pub struct Custom {
     pub workloads: Option<Arc<Workloads>>,
     /// What must hold beside what the judges ask for.
     pub invariants: Vec<Arc<dyn Invariant>>,
+    /// Holds another system to Mettle's availability rules too.
+    pub service_rules: bool,
+}
+
+impl Custom {
+    /// Whether the members are Mettle's own server.
+    pub fn is_mettle(&self) -> bool {
+        self.system.name() == METTLE
+    }
+
+    /// What a report calls the system. Only a report of plain [`METTLE`] can be replayed without its test.
+    pub fn system_name(&self) -> String {
+        let has_own_code = self.workloads.is_some() || !self.invariants.is_empty();
+        let own = if has_own_code { ", with a test's own workload or invariants" } else { "" };
+        self.system.name() + own
+    }
 }
 
 impl Default for Custom {
     fn default() -> Custom {
-        Custom { system: Arc::new(Mettle), workloads: None, invariants: Vec::new() }
+        Custom {
+            system: Arc::new(Mettle),
+            workloads: None,
+            invariants: Vec::new(),
+            service_rules: false,
+        }
     }
 }
 

@@ -8,6 +8,7 @@ mod similar;
 use std::io;
 use std::path::PathBuf;
 
+use mettle_checker::build::Build;
 use mettle_scenarios::fault::FAMILIES;
 use mettle_scenarios::invocation::{self, command as sim};
 use mettle_scenarios::plan::SAVED_BYTES_MAX;
@@ -105,7 +106,7 @@ pub enum HarnessError {
     /// Several scenarios were refused.
     #[error("{}", lines(.0))]
     Scenarios(Vec<LoadError>),
-    /// A seed was given beside a plan.
+    /// No command returns this; it remains for programs that match on it.
     #[error("a plan holds its seed\n  remedy: leave out --seed, or name a scenario")]
     SeedBesidePlan,
     /// A plan's file could not be read.
@@ -176,14 +177,37 @@ pub enum HarnessError {
 
     /// A replay came to something else than the report says.
     #[error(
-        "not the same run: {what} was {was}, is {is}\n  reason: another build of simulator or \
-         server wrote the report, or a run is not determined by its plan\n  \
-         remedy: replay with the build that wrote it; `{sim} same` tells the second case", sim = sim())]
+        "not the same run: {what} was {was}, is {is}\n  reason: the report was edited, or a \
+         run is not determined by its plan\n  remedy: `{sim} same` tells the second case", sim = sim())]
     OtherRun { what: &'static str, was: String, is: String },
+    /// This build does not reproduce the run of a report that another build wrote.
+    #[error(
+        "this build does not reproduce the report's run: the event hash was {was}, and is {is}\n  \
+         recorded by: {}\n  this build:  {}\n  remedy: {}; or add --force to go on with the run that this build \
+         makes of the plan",
+        recorded.as_ref().map_or("a build up to commit 4ad87ed3".to_owned(), ToString::to_string),
+        Build::current(),
+        checkout(recorded.as_deref())
+    )]
+    OtherBuild { recorded: Option<Box<Build>>, was: String, is: String },
+    /// A report is of a system that this program cannot run.
+    #[error(
+        "the report is of {system}, and this command runs Mettle's simulated server\n  \
+         remedy: use the command on the report's page; `mettle-check` checks its history again"
+    )]
+    OtherSystem { system: String },
+    /// A test asks for no seed.
+    #[error(
+        "the range of seeds is empty, so nothing would be tested\n  remedy: give a range such as 0..10"
+    )]
+    NoSeeds,
+    /// A cluster that runs already cannot be used.
+    #[error("{reason}\n  remedy: {remedy}")]
+    Endpoints { reason: String, remedy: String },
     /// The plan of a report is not the one that its verdict was recorded with.
     #[error(
         "plan.json is not the plan that verdict.json was recorded with: plan hash was {was}, is {is}\n  \
-         reason: the file was edited or copied here, or another build of the simulator wrote it\n  \
+         reason: the file was edited or copied here\n  \
          remedy: take a report folder as it was written; to try a change, edit the scenario and \
          `{sim} run` it", sim = sim())]
     OtherPlan { was: String, is: String },
@@ -322,6 +346,15 @@ impl HarnessError {
     pub fn of_run(self, repro: &str) -> HarnessError {
         HarnessError::Run { cause: Box::new(self), repro: repro.to_owned() }
     }
+}
+
+/// How to get the build that wrote a report.
+fn checkout(build: Option<&Build>) -> String {
+    let Some((commit, build)) = build.and_then(|build| Some((build.short_commit()?, build))) else {
+        return "use the build that wrote the report".to_owned();
+    };
+    let changes = if build.dirty { ", restore its uncommitted changes," } else { "" };
+    format!("run `git checkout {commit}`{changes} and build with {}", build.compiler)
 }
 
 /// How to get a build with the simulator's cfgs.

@@ -13,6 +13,8 @@ pub mod converge;
 pub mod custom;
 pub mod digest;
 pub mod effects;
+#[cfg(not(madsim))]
+mod endpoints;
 pub mod error;
 pub mod fault;
 pub mod invariant;

@@ -67,6 +67,8 @@ pub struct Outcome {
     pub still: Option<Still>,
     /// The harness failed: nothing is known of the cluster.
     pub harness: Option<HarnessError>,
+    /// Why the history may be incomplete, so that a violation in it proves nothing.
+    pub doubt: Option<String>,
 }
 
 /// The rolling 128-bit hash over every event, whole and per member.

@@ -17,6 +17,7 @@ enum Command {
 
 #[allow(clippy::print_stderr, reason = "the parent shows it")]
 fn main() -> ExitCode {
+    mettle_build::this_build!().set_current();
     let Command::Child(args) = Command::parse();
     if cfg!(madsim) {
         eprintln!("error: mettle-real was built with cfg(madsim): install it without RUSTFLAGS");

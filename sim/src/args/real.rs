@@ -5,15 +5,27 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::seed;
+use crate::error::HarnessError;
+use crate::machine::{Address, Allowed, Endpoints};
 
 /// `real`
 #[derive(Args, Debug)]
 pub(crate) struct RealArgs {
     /// A scenario file, its name such as faults/kill-leader, or the plan.json of a report
-    pub(crate) scenario: String,
+    #[arg(required_unless_present = "endpoints")]
+    pub(crate) scenario: Option<String>,
     /// The server: a mettled or an etcd [default: the installed mettled; under Cargo, built from this source]
     #[arg(long, value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,
+    /// A further flag for each member, such as --server-flag=--quota-backend-bytes=100000000; can be repeated
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    pub(crate) server_flag: Vec<String>,
+    /// Hold another server to Mettle's own promises too, such as its limits on latency and recovery
+    #[arg(long)]
+    pub(crate) mettle_promises: bool,
+    /// How long the clients call, such as 10m [default: as the scenario says; 30s without one]
+    #[arg(long, value_name = "TIME", value_parser = mettle_scenarios::time::parse_ns, requires = "endpoints")]
+    pub(crate) duration: Option<u64>,
     /// How many members [default: as the scenario says]
     #[arg(long, value_name = "N", value_parser = members)]
     pub(crate) members: Option<u32>,
@@ -34,6 +46,85 @@ pub(crate) struct RealArgs {
     /// Where to write the reports [default: target/reports/real-SCENARIO-SEED]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) cluster: EndpointArgs,
+}
+
+/// A cluster that runs already
+#[derive(Args, Debug)]
+#[command(next_help_heading = "A cluster that runs already (you bring the faults)")]
+pub(crate) struct EndpointArgs {
+    /// Its client URLs, separated by commas
+    #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
+    #[arg(conflicts_with_all = ["server", "server_flag", "members", "mettle_promises"])]
+    endpoints: Vec<Url>,
+    /// Verify the servers' certificates with this CA bundle [default: the system's]
+    #[arg(long, value_name = "FILE", requires = "endpoints")]
+    cacert: Option<PathBuf>,
+    /// The client's TLS certificate
+    #[arg(long, value_name = "FILE", requires_all = ["endpoints", "key"])]
+    cert: Option<PathBuf>,
+    /// The client's TLS key
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+    /// Do not verify the servers' certificates
+    #[arg(long, requires = "endpoints")]
+    insecure_skip_tls_verify: bool,
+    /// Each run uses the keys below a new, random name behind this prefix
+    #[arg(long, default_value = "/mettle-real/", requires = "endpoints")]
+    prefix: String,
+    /// Also make these calls, which affect the whole cluster
+    #[arg(long, value_name = "CALLS", value_delimiter = ',', requires = "endpoints")]
+    allow: Vec<Allowed>,
+}
+
+/// The most endpoints.
+const ENDPOINTS_MAX: usize = 16;
+
+/// An endpoint as the user wrote it.
+#[derive(Clone, Debug)]
+struct Url {
+    address: Address,
+    has_scheme: bool,
+}
+
+impl EndpointArgs {
+    /// The cluster, if the user named one. As with etcdctl, an endpoint without a scheme uses TLS if a TLS flag is set.
+    pub(crate) fn cluster(&self) -> Result<Option<Endpoints>, HarnessError> {
+        if self.endpoints.len() > ENDPOINTS_MAX {
+            let reason = format!("{} endpoints are named", self.endpoints.len());
+            return Err(HarnessError::Endpoints {
+                reason,
+                remedy: format!("name at most {ENDPOINTS_MAX}"),
+            });
+        }
+        let has_tls = self.cacert.is_some() || self.cert.is_some() || self.insecure_skip_tls_verify;
+        let address = |Url { address, has_scheme }: &Url| Address {
+            is_tls: if *has_scheme { address.is_tls } else { has_tls },
+            ..address.clone()
+        };
+        Ok((!self.endpoints.is_empty()).then(|| Endpoints {
+            addresses: self.endpoints.iter().map(address).collect(),
+            cacert: self.cacert.clone(),
+            identity: self.cert.clone().zip(self.key.clone()),
+            skip_verify: self.insecure_skip_tls_verify,
+            prefix: self.prefix.clone(),
+            allowed: self.allow.clone(),
+        }))
+    }
+}
+
+fn url(text: &str) -> Result<Url, String> {
+    let wrong = || "write a URL such as https://10.0.0.1:2379".to_owned();
+    let uri: http::Uri = text.trim().parse().map_err(|_| wrong())?;
+    let is_tls = match uri.scheme_str() {
+        None | Some("http") => false,
+        Some("https") => true,
+        Some(_) => return Err(wrong()),
+    };
+    let host = uri.host().ok_or_else(wrong)?.trim_matches(['[', ']']).to_owned();
+    let address = Address { host, port: uri.port_u16().ok_or_else(wrong)?, is_tls };
+    Ok(Url { address, has_scheme: uri.scheme().is_some() })
 }
 
 /// Reads how many members there are.

@@ -1,27 +1,26 @@
 //! The words of `sweep` and `merge`.
 
-use std::ops::Range;
 use std::path::PathBuf;
 
 use clap::Args;
 use mettle_scenarios::planted::Plant;
 
-use super::seeds;
+use super::Seeds;
 use crate::share::{Shard, Share};
 
 /// `sweep`
 #[derive(Args, Debug)]
 pub(crate) struct SweepArgs {
-    /// Scenario files, names, or folders of them
+    /// Scenario files, names or directories of them, or plans (.json)
     #[arg(required = true, value_name = "SCENARIO_OR_FOLDER")]
     pub(crate) scenarios: Vec<String>,
     /// Wake a planted bug in every run, in one member or in all; can be repeated
     #[arg(long, value_name = "BUG[@MEMBER]")]
     pub(crate) plant: Vec<Plant>,
-    /// Seeds from A up to but not including B
-    #[arg(long, value_name = "A..B", value_parser = seeds)]
+    /// Seeds and ranges, such as 0..100 (without 100) or 3,9
+    #[arg(long, value_name = "SEEDS")]
     #[arg(required_unless_present_all = ["fresh", "hours"])]
-    pub(crate) seeds: Option<Range<u64>>,
+    pub(crate) seeds: Option<Seeds>,
     /// Seeds of this day (UTC) that no other day has; --seeds counts from the first of them
     #[arg(long)]
     pub(crate) fresh: bool,

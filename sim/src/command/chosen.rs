@@ -3,16 +3,22 @@
 use std::path::{Path, PathBuf};
 
 use mettle_checker::CHECKERS;
+use mettle_scenarios::file::is_plan;
 use mettle_scenarios::{LoadError, Plan, Scenario};
 use mettle_server::probe::NAMES;
 
 use super::repro;
 use super::shipped::catalog;
+use crate::console::warn;
 use crate::error::HarnessError;
 
 /// Reads a scenario of the [`catalog`].
 pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
-    catalog().load(path, NAMES, &CHECKERS)
+    let scenario = catalog().load(path, NAMES, &CHECKERS)?;
+    for warning in &scenario.warnings {
+        warn(&format!("warning: {warning}"));
+    }
+    Ok(scenario)
 }
 
 /// The one scenario that a word names.
@@ -33,7 +39,16 @@ pub(super) fn kept_plan(file: &str) -> Result<Plan, HarnessError> {
     let text = catalog()
         .read(Path::new(file))
         .map_err(|cause| HarnessError::PlanUnreadable { file: file.to_owned(), cause })?;
-    Ok(Plan::parse(file, &text, NAMES)?)
+    parse_plan(file, &text, NAMES)
+}
+
+/// Parses a plan, and prints its warnings.
+pub(super) fn parse_plan(file: &str, text: &str, probes: &[&str]) -> Result<Plan, HarnessError> {
+    let (plan, warnings) = Plan::parse_with_warnings(file, text, probes)?;
+    for warning in &warnings {
+        warn(&format!("warning: {warning}"));
+    }
+    Ok(plan)
 }
 
 /// Every scenario that the words name, once each.
@@ -53,7 +68,7 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
 /// Refuses a plan where a scenario is needed, which has no seed of its own.
 fn no_plan(word: &str) -> Result<(), HarnessError> {
     let path = Path::new(word);
-    if path.extension().is_none_or(|ending| ending != "json") {
+    if !is_plan(path) {
         return Ok(());
     }
     Err(HarnessError::PlanForScenario { word: word.to_owned(), run: repro::kept(path) })

@@ -8,6 +8,7 @@
 //! | `merge` | the shares of a sweep together |
 //! | `same` | seeds twice, in different surroundings |
 //! | `replay` | the plan of a report again |
+//! | `recorded` | checks that this build reproduces a report |
 //! | `shrink` | the smallest run that fails like another one |
 //! | `why` | since when a failure was certain, and which faults decided it |
 //! | `planted` | every planted bug is caught |
@@ -32,6 +33,7 @@ mod new;
 mod plan;
 mod planted;
 mod real;
+mod recorded;
 mod renew;
 mod replay;
 mod report_folder;

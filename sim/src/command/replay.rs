@@ -2,16 +2,12 @@
 //!
 //! On the way it can list events, one a line, or stop after one and show the world as it stands.
 
-use std::path::Path;
-
 use mettle_reports::verdict::Verdict;
-use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 
-use super::moment;
-use super::repro;
 use super::shown::show;
-use super::shrink::asked;
+use super::shrink::{asked, read};
+use super::{moment, recorded, repro};
 use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
@@ -22,16 +18,15 @@ use crate::trace::{Look, Stop, Topic, Window};
 /// What of the members' log is listed when nobody says.
 const LOG: &str = "mettle_server=info";
 
+const SAME: &str = "same hash and same verdict as recorded";
+
 /// Runs a recorded plan.
 pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let folder = &args.report_dir;
-    let plan_file = folder.join("plan.json");
-    let text = read(&plan_file)?;
-    let plan = Plan::parse(&plan_file.display().to_string(), &text, NAMES)?;
-    let verdict_file = folder.join("verdict.json");
-    let recorded: Verdict = serde_json::from_str(&read(&verdict_file)?)
-        .map_err(|cause| HarnessError::NoVerdict { path: verdict_file, cause })?;
+    recorded::refuse_other_systems(folder)?;
+    let plan = read(&folder.join("plan.json"), NAMES)?;
+    let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);
     let stop = stop(args, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).map(Member::new);
@@ -41,6 +36,8 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     job.says = if job.log.is_some() { Says::Beside } else { Says::Nothing };
     let is_looked_at = look != Look::default();
     if is_looked_at {
+        // A run that stops early has no hash to compare, and a listing is printed before the hash is known.
+        recorded::reproduce(folder, &job.plan, args.force)?;
         job.look = Some(look.argument());
     } else {
         console.say(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
@@ -58,13 +55,18 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
         }
         verdict => verdict.map_err(|cause| cause.of_run(&repro))?,
     };
-    compare(&recorded, &verdict)?;
-    let same = "same hash and same verdict as recorded";
     if is_looked_at {
-        warn(same);
+        if verdict.trace_hash == recorded.trace_hash && verdict.verdict == recorded.verdict {
+            warn(SAME);
+        } else if !args.force {
+            recorded::compare(&recorded, &verdict, false)?;
+        }
     } else {
+        let is_same = recorded::compare(&recorded, &verdict, args.force)?;
         show(&verdict, cost, folder, repro::commands(folder, &repro), console)?;
-        console.say(same);
+        if is_same {
+            console.say(SAME);
+        }
     }
     Ok(verdict.verdict.exit_code())
 }
@@ -91,29 +93,6 @@ fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessEr
     let at_ns = found.at_ns.ok_or(HarnessError::NoViolation)?;
     warn(&format!("before {}: {}", found.checker, found.reason.lines().next().unwrap_or_default()));
     moment::before(&args.report_dir.join("trace.ndjson"), at_ns).map(Some)
-}
-
-fn read(file: &Path) -> Result<String, HarnessError> {
-    std::fs::read_to_string(file)
-        .map_err(|cause| HarnessError::NoReport { path: file.to_owned(), cause })
-}
-
-/// Refuses a run that is not the one recorded.
-fn compare(recorded: &Verdict, now: &Verdict) -> Result<(), HarnessError> {
-    let differs = |what, was: &str, is: &str| {
-        Err(HarnessError::OtherRun { what, was: was.to_owned(), is: is.to_owned() })
-    };
-    if recorded.plan_hash != now.plan_hash {
-        let (was, is) = (recorded.plan_hash.clone(), now.plan_hash.clone());
-        return Err(HarnessError::OtherPlan { was, is });
-    }
-    if recorded.trace_hash != now.trace_hash {
-        return differs("event hash", &recorded.trace_hash, &now.trace_hash);
-    }
-    if recorded != now {
-        return differs("verdict", &recorded.print(), &now.print());
-    }
-    Ok(())
 }
 
 #[cfg(test)]

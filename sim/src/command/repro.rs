@@ -7,6 +7,8 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::invocation::command as sim;
 use mettle_scenarios::planted::Plant;
 
+use crate::args::RealArgs;
+
 /// Names a plan to a test, which then runs it instead of its seeds.
 pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
@@ -21,10 +23,18 @@ pub(super) fn planted(command: String, plants: &[Plant]) -> String {
 }
 
 /// Of a run of real processes.
-pub(super) fn real(file: &Path, server: Option<&Path>, plan: &Plan) -> String {
-    let server = server.map_or_else(String::new, |server| format!(" --server {}", quoted(server)));
-    let Plan { members, seed, .. } = plan;
-    format!("{} real {}{server} --members {members} --seed {seed}", sim(), quoted(file))
+pub(super) fn real(file: &Path, args: &RealArgs, plan: &Plan) -> String {
+    let mut words = vec![format!("{} real {}", sim(), quoted(file))];
+    words.extend(args.server.iter().map(|server| format!("--server {}", quoted(server))));
+    words.extend(args.server_flag.iter().map(|flag| shell_word(&format!("--server-flag={flag}"))));
+    words.extend(args.mettle_promises.then(|| "--mettle-promises".to_owned()));
+    format!("{} --members {} --seed {}", words.join(" "), plan.members, plan.seed)
+}
+
+/// The command of this process.
+pub(super) fn typed() -> String {
+    let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
+    std::iter::once(sim().to_owned()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
 /// Of a plan that was kept.
@@ -74,11 +84,15 @@ pub(crate) fn quoted(path: &Path) -> String {
     if path.starts_with('-') {
         path.insert_str(0, "./");
     }
+    shell_word(&path)
+}
+
+fn shell_word(word: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "/._-+=:,@%".contains(c);
-    if !path.is_empty() && path.chars().all(plain) {
-        return path;
+    if !word.is_empty() && word.chars().all(plain) {
+        return word.to_owned();
     }
-    format!("'{}'", path.replace('\'', r"'\''"))
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
+use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 
 use super::chosen::{kept_plan, one_scenario};
@@ -23,7 +24,7 @@ const SHRINK: Duration = Duration::from_secs(20);
 /// Runs a scenario once, or the plan that a file of JSON holds.
 pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
     let console = if args.quiet { Console::quiet() } else { Console::new(args.json) };
-    if Path::new(&args.scenario).extension().is_some_and(|ending| ending == "json") {
+    if is_plan(Path::new(&args.scenario)) {
         return run_plan(args, console);
     }
     let (path, scenario) = one_scenario(&args.scenario)?;
@@ -31,7 +32,12 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
         Some(seed) => seed,
         None => drawn_seed()?,
     };
-    console.say(&format!("sim=on {} seed={seed}", scenario.name));
+    let begins = format!("sim=on {} seed={seed}", scenario.name);
+    console.say(&begins);
+    if args.quiet && args.seed.is_none() {
+        // If the run is killed, this is the only record of its seed.
+        Console::new(false).say(&begins);
+    }
     if let Some(drawn) = planner::drawn(&scenario, seed) {
         console.say(&format!("drawn: {drawn}"));
     }
@@ -45,19 +51,23 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
 /// Runs a plan that was kept: a regression survives changes of scenario and planner. `--plant` wakes further
 /// bugs in the plan, which shows whether the plan still reaches the bug that it was kept for.
 fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
-    if args.seed.is_some() {
-        return Err(HarnessError::SeedBesidePlan);
-    }
     let file = &args.scenario;
     let mut plan = kept_plan(file)?;
+    plan.seed = args.seed.unwrap_or(plan.seed);
     plan.plants.extend(&args.plant);
     plan.plants.sort_unstable();
     plan.plants.dedup();
     check_plants(&plan)?;
     console.say(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
     let file = Path::new(file);
-    let report = args.report_dir.clone().unwrap_or_else(|| kept_report_folder(file, &args.plant));
-    finish(plan, &report, &repro::planted(repro::kept(file), &args.plant), args, console)
+    let (mut report, mut again) = (kept_report_folder(file, &args.plant), repro::kept(file));
+    if let Some(seed) = args.seed {
+        // Another seed is another run, which must not replace the plan's own report.
+        report.as_mut_os_string().push(format!("-seed-{seed}"));
+        again = format!("{again} --seed {seed}");
+    }
+    let report = args.report_dir.clone().unwrap_or(report);
+    finish(plan, &report, &repro::planted(again, &args.plant), args, console)
 }
 
 /// Runs a plan, shows its verdict, and says how the process should exit.

@@ -48,6 +48,7 @@ pub(super) fn show(
 /// console takes the link out together with the colours.
 fn linked(page: &str, report: &Path, folder: &Path) -> String {
     let shown = format!("{}/index.html", report.display().to_string().trim_end_matches('/'));
+    let shown = &*mettle_checker::words::printable(&shown);
     let escaped = |byte: &u8| {
         if byte.is_ascii_alphanumeric() || b"/-._~".contains(byte) {
             char::from(*byte).to_string()
@@ -57,7 +58,7 @@ fn linked(page: &str, report: &Path, folder: &Path) -> String {
     };
     let file = folder.join("index.html");
     let address: String = file.as_os_str().as_encoded_bytes().iter().map(escaped).collect();
-    page.replace(&shown, &format!("\x1b]8;;file://{address}\x1b\\{shown}\x1b]8;;\x1b\\"))
+    page.replace(shown, &format!("\x1b]8;;file://{address}\x1b\\{shown}\x1b]8;;\x1b\\"))
 }
 
 #[cfg(test)]

@@ -1,22 +1,31 @@
 //! Starts one child, gives it a plan, and takes back its answer and the times it used.
 
 use std::ffi::OsString;
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, ChildStderr, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use super::program::myself;
-use super::{Answer, Judged, Program};
+use super::{Answer, Interrupt, Judged, Program};
+use crate::console::{Console, warn};
 use crate::error::HarnessError;
+use crate::machine::end_with_parent;
 use crate::stream::Fork;
 
 /// How much of a failed child's standard error is shown.
 const STDERR_LINES: usize = 40;
+
+/// How often the parent looks for an interrupt to pass on.
+const INTERRUPT_POLL: Duration = Duration::from_millis(50);
 
 /// `ru_maxrss` counts bytes on macOS, and KiB elsewhere.
 const MAXRSS_PER_MB: f64 = if cfg!(target_os = "macos") { 1024.0 * 1024.0 } else { 1024.0 };
@@ -52,6 +61,8 @@ pub(crate) struct RunJob {
     pub(crate) says: Says,
     /// Who plays the child.
     pub(crate) program: Program,
+    /// Passed on to the child as SIGTERM, for a child that cleans up before it ends.
+    pub(crate) interrupt: Option<Interrupt>,
 }
 
 /// Where a child's standard error goes.
@@ -88,6 +99,7 @@ impl RunJob {
             env: Vec::new(),
             folder: None,
             says: Says::Nothing,
+            interrupt: None,
         }
     }
 }
@@ -161,12 +173,9 @@ fn words(job: &RunJob) -> Vec<OsString> {
 fn start(job: &RunJob) -> Result<Child, HarnessError> {
     let program = job.runner.clone().map_or_else(myself, Ok)?;
     let mut command = job.program.command(&program, &words(job));
-    command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    command.stderr(match job.says {
-        Says::Nothing => Stdio::piped(),
-        Says::Beside => Stdio::inherit(),
-        Says::Aloud => Stdio::from(std::io::stdout()),
-    });
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    // The thread that starts a child also waits for it.
+    end_with_parent(&mut command, libc::SIGTERM);
     if let Some(folder) = &job.folder {
         command.current_dir(folder);
     }
@@ -188,24 +197,46 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
     let plan = job.plan.print();
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let mut stdout = child.stdout.take().expect("stdout is piped");
-    let stderr = child.stderr.take();
+    let stderr = child.stderr.take().expect("stderr is piped");
+    let pid = Pid::from_raw(child.id() as i32);
     let mut said = Vec::new();
     // A child that ends before it has read or said everything shows in its exit.
     let complained = std::thread::scope(|scope| {
         scope.spawn(move || stdin.write_all(plan.as_bytes()));
-        let complaints = scope.spawn(|| {
-            let mut complained = Vec::new();
-            if let Some(mut stderr) = stderr {
-                let _ = stderr.read_to_end(&mut complained);
-            }
-            complained
-        });
+        let complaints = scope.spawn(|| forward(stderr, job.says));
+        let (running, ended) = mpsc::channel::<()>();
+        if let Some(interrupt) = &job.interrupt {
+            scope.spawn(move || {
+                while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
+                    if interrupt.asked() {
+                        // The child is not reaped yet, so the number is still its own.
+                        let _ = kill(pid, Signal::SIGTERM);
+                        return;
+                    }
+                }
+            });
+        }
         let _ = stdout.read_to_end(&mut said);
+        drop(running);
         complaints.join().unwrap_or_default()
     });
     let (exit, used) = reap(&child);
     let complained = String::from_utf8_lossy(&complained).into_owned();
     Finished { judged: answer(&said, exit, &complained), used, complained }
+}
+
+/// Prints a child's standard error, or returns it.
+fn forward(mut stderr: ChildStderr, says: Says) -> Vec<u8> {
+    let mut kept = Vec::new();
+    if says == Says::Nothing {
+        let _ = stderr.read_to_end(&mut kept);
+        return kept;
+    }
+    for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        if says == Says::Aloud { Console::new(false).say(&line) } else { warn(&line) }
+    }
+    kept
 }
 
 fn answer(said: &[u8], exit: Exit, complained: &str) -> Result<Judged, HarnessError> {

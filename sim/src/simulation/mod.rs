@@ -13,6 +13,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use mettle_checker::words::printable;
+
 use crate::child;
 use crate::custom::Custom;
 use crate::invariant::Invariant;
@@ -72,9 +74,20 @@ impl Simulation {
         Simulation { seeds, ..self }
     }
 
-    /// Runs another server than Mettle's own.
+    /// Runs another server than Mettle's own. It is not held to the [service rules](Simulation::service_rules), and
+    /// clients compact only if the scenario sets `compact_every`.
+    ///
+    /// Only I/O through its `Platform` is simulated. `std::fs` and `std::net` use the real disk and network: a power
+    /// loss does not touch such files, so a store that never syncs them passes.
     pub fn system(mut self, system: impl System) -> Simulation {
         self.custom.system = Arc::new(system);
+        self
+    }
+
+    /// Holds another server to the rules about availability too: the `service.*` checks, the trials after the last
+    /// fault, and rules such as that a leader without a quorum steps down.
+    pub fn service_rules(mut self) -> Simulation {
+        self.custom.service_rules = true;
         self
     }
 
@@ -103,7 +116,7 @@ impl Simulation {
     /// Runs the seeds, and panics with the first failure, made small.
     ///
     /// # Panics
-    /// When a run fails, and when there is none: the scenario cannot be read, the build is not
+    /// When a run fails, and when there is none: the range of seeds is empty, the scenario cannot be read, the build is not
     /// simulated, or this is no test.
     pub fn run(self) {
         if let Some(failure) = self.find() {
@@ -116,12 +129,13 @@ impl Simulation {
     /// # Panics
     /// When a run comes to no verdict at all, as [`Simulation::run`] does.
     pub fn find(self) -> Option<Failure> {
+        crate::name_the_build();
         if let Some(words) = parent::words_of_a_test() {
             child::child_of_test(words, &self.custom);
         }
         match search::first_failure(&self) {
             Ok(failure) => failure,
-            Err(error) => panic!("{error}"),
+            Err(error) => panic!("{}", printable(&error.to_string())),
         }
     }
 }

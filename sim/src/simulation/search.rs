@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use mettle_reports::verdict::{Status, Verdict};
+use mettle_scenarios::settings::Traffic;
+use mettle_scenarios::time::Draw;
 use mettle_scenarios::{Plan, Scenario};
 
 use super::Simulation;
 use super::failure::{Failure, Smallest};
 use crate::command;
+use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 use crate::planner;
@@ -19,6 +22,9 @@ const FOLDER: &str = "simulations";
 
 /// The first failure in the order of the seeds.
 pub(super) fn first_failure(simulation: &Simulation) -> Result<Option<Failure>, HarnessError> {
+    if simulation.seeds.is_empty() {
+        return Err(HarnessError::NoSeeds);
+    }
     if !cfg!(madsim) {
         return Err(HarnessError::TestNotSimulated);
     }
@@ -64,7 +70,14 @@ fn first(
     program: Program,
     folder: &Path,
 ) -> Result<Option<Failing>, HarnessError> {
-    let scenario = scenario(&simulation.source, program.probes)?;
+    let mut scenario = scenario(&simulation.source, program.probes)?;
+    scenario.warnings.iter().for_each(|warning| warn(&format!("warning: {warning}")));
+    if !simulation.custom.is_mettle() {
+        scenario.service.trials &= simulation.custom.service_rules;
+        if scenario.traffic.compact_every_ns == Traffic::<Draw>::default().compact_every_ns {
+            scenario.traffic.compact_every_ns = Draw::exactly(0);
+        }
+    }
     let plan = |seed| planner::plan(&scenario, seed, &[]);
     let mut ends: Vec<(usize, Result<Verdict, HarnessError>)> = Vec::new();
     parent::each(

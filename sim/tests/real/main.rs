@@ -8,6 +8,8 @@
 #[macro_use]
 extern crate mettle_testing;
 
+mod endpoints;
+
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -92,6 +94,7 @@ fn members_and_runs_can_be_chosen() {
 #[test(needs(ETCD))]
 fn a_real_etcd_is_struck_and_stays_linearizable() {
     let (mut command, folder) = real("etcd", SHORT, Path::new("etcd"));
+    command.args(["--server-flag", "--snapshot-count=123456789"]);
     let Output { status, stderr, .. } = command.output().unwrap();
     let said = String::from_utf8_lossy(&stderr);
     assert!(matches!(status.code(), Some(0..=3)), "the harness failed: {status}\n{said}");
@@ -100,7 +103,14 @@ fn a_real_etcd_is_struck_and_stays_linearizable() {
     assert_eq!(faults(&verdict), FAULTS);
     assert!(verdict["examined"]["linearizability"].as_u64().unwrap() > 0, "{said}");
     let findings = verdict["findings"].as_array().unwrap();
-    assert!(findings.iter().all(|found| found["checker"] != "linearizability"), "{said}");
+    let is_of_watches = |found: &Value| found["checker"].as_str().unwrap().starts_with("watch.");
+    assert!(findings.iter().all(is_of_watches), "Mettle's own promises do not count: {said}");
+    assert!(
+        verdict["examined"]["service.pending"].is_null() && said.contains("only etcd's documented")
+    );
+    let log = std::fs::read_to_string(folder.join("report/m1.log")).unwrap();
+    assert!(log.contains("123456789"), "the flag is passed on: {log}");
+    assert!(verdict["system"].as_str().unwrap().starts_with("real processes of "));
 }
 
 #[test]

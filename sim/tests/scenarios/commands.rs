@@ -162,9 +162,13 @@ const BOUNDS: &[Line] = &[
         ],
     },
     Line {
-        words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --jobs 1 --json",
+        words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --jobs 1 --json --junit j.xml",
         code: 1,
-        signs: &[Json("/stopped/max_failures", "1"), Json("/failures/0/seed", "1")],
+        signs: &[
+            Json("/stopped/max_failures", "1"),
+            Json("/failures/0/seed", "1"),
+            File("j.xml", "stopped after"),
+        ],
     },
 ];
 

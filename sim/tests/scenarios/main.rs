@@ -8,6 +8,7 @@
     reason = "this program is not simulated; it starts those that are"
 )]
 
+mod builds;
 mod commands;
 mod guide;
 mod kept;
@@ -44,6 +45,13 @@ fn main() -> ExitCode {
 fn fast() -> Vec<Test> {
     let mut tests = vec![
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
+        Test::new("build::results name it", builds::are_named),
+        Test::new("build::a report of another run is refused", builds::another_run_is_refused),
+        Test::new(
+            "commands::a killed run leaves no child",
+            builds::a_killed_run_leaves_its_seed_and_no_child,
+        ),
+        Test::new("commands::control characters stay text", builds::control_characters_stay_text),
         Test::new("commands::all that the manual names is run", named::all_are_run),
         Test::new("commands::the first scenario of its guide runs", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),

@@ -8,9 +8,13 @@ use super::commands::{SEARCHES, SESSIONS};
 use super::simulated::root;
 
 /// Command lines that are left to other tests.
-const ELSEWHERE: [&str; 2] = [
+const ELSEWHERE: [&str; 5] = [
     // `sim/tests/real` runs these.
-    "real --server --members --seed --runs",
+    "real --server --members --seed --runs --server-flag --endpoints --cacert --cert --key --duration --allow",
+    // `builds` runs these.
+    "replay --force",
+    "why --force",
+    "shrink --force",
     // These work on files that are checked in; the tests of the track record and of kept plans cover them.
     "planted --kept --renew --record",
 ];

@@ -39,6 +39,10 @@ impl Workspace {
         Ok(Said { out: text(&output.stdout), err: text(&output.stderr) })
     }
 
+    pub(super) fn path(&self) -> &std::path::Path {
+        &self.0
+    }
+
     /// The text of a file, if a command has written it.
     pub(super) fn read(&self, file: &str) -> Option<String> {
         std::fs::read_to_string(self.0.join(file)).ok()

@@ -117,4 +117,33 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
     // The message tells the fault with its time, and the page is there.
     assert!(failure.to_string().contains(" s  power_loss"), "{failure}");
     assert!(failure.report.join("index.html").is_file(), "{failure}");
+    let verdict = std::fs::read_to_string(failure.report.join("verdict.json")).unwrap();
+    assert!(verdict.contains("::Members, with a test's own workload"), "{verdict}");
+}
+
+#[test]
+#[should_panic(expected = "the range of seeds is empty")]
+fn an_empty_range_of_seeds_fails() {
+    mettle_sim::scenario(POWER).system(Members { forget_to_sync: false }).seeds(5..5).run();
+}
+
+/// The register has no compaction, and a run this long would have one by default.
+#[test]
+fn nothing_compacts_unless_the_scenario_says_so() {
+    let long = POWER.replace("\"6s\"", "\"20s\"");
+    let simulation = mettle_sim::scenario(&long).system(Members { forget_to_sync: false });
+    simulation.workload(|_| PutsAndGets).invariant(NoCompaction).seeds(0..1).run();
+}
+
+struct NoCompaction;
+
+impl Invariant for NoCompaction {
+    fn name(&self) -> &'static str {
+        "nothing compacts"
+    }
+
+    fn check(&self, run: &Evidence<'_>) -> Option<Broken> {
+        let record = run.records.iter().find(|it| matches!(it.request, Request::Compact(_)))?;
+        Some(Broken { at_ns: record.call_ns, reason: "a client compacts".to_owned() })
+    }
 }

@@ -1,4 +1,4 @@
-//! Writes the report folder. All files but the page are equal bytes for equal seeds.
+//! Writes the report folder. All files but the page are equal bytes for equal builds and seeds.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -34,7 +34,7 @@ pub(super) fn write(
         };
         write().map_err(|why| wrong(&path, why))
     };
-    file("plan.json", &|out| out.write_all(plan.print().as_bytes()))?;
+    file("plan.json", &|out| out.write_all(plan.print_with(&verdict.build).as_bytes()))?;
     file("history.ndjson", &|out| history.write_to(out).map(drop))?;
     file("trace.ndjson", &|out| {
         for line in &outcome.trace {

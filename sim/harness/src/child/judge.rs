@@ -10,6 +10,7 @@ mod counts;
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 
+use mettle_checker::build::Build;
 use mettle_checker::history::Record;
 use mettle_checker::service::ServiceCheck;
 use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
@@ -18,10 +19,11 @@ use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
 use mettle_scenarios::Plan;
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
+use super::scope::Scope;
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
 use crate::outcome::{Convergence, Outcome};
-use crate::rule_names;
+use crate::rule_names::{self, anomaly};
 use crate::sabotage::sabotaged;
 use crate::seen::seen;
 
@@ -36,6 +38,10 @@ pub(super) struct Judged<'a> {
     pub(super) records: &'a [Record],
     /// Whether members tell facts that the observer needs.
     pub(super) tells_facts: bool,
+    /// The checks that count.
+    pub(super) scope: Scope,
+    /// The name of the system.
+    pub(super) system: &'a str,
 }
 
 /// The verdict on a run.
@@ -44,7 +50,7 @@ pub(super) fn verdict(
     outcome: &Outcome,
     judged: &Judged<'_>,
 ) -> Result<Verdict, HarnessError> {
-    let Judged { judgement, service, records, tells_facts: _ } = judged;
+    let Judged { judgement, service, records, scope, system, .. } = judged;
     if let Some(panic) = outcome.panic.as_ref().filter(|panic| panic.member.is_none()) {
         let (location, message) = (panic.location.clone(), panic.message.clone());
         return Err(HarnessError::Panic { location, message });
@@ -57,8 +63,19 @@ pub(super) fn verdict(
     findings.extend(convergence(outcome));
     findings.extend(served(service));
     findings.extend(doubts(judgement));
+    if let Some(doubt) = &outcome.doubt {
+        for finding in findings.iter_mut().filter(|it| it.verdict == Status::Broken) {
+            (finding.verdict, finding.reason) =
+                (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
+        }
+    }
     findings.extend(floor(plan, outcome, judged, &faults));
     findings.sort_by_key(|finding| finding.verdict);
+    findings.iter_mut().for_each(name);
+    let (findings, notes): (Vec<_>, Vec<_>) =
+        findings.into_iter().partition(|it| scope.counts(&it.checker));
+    let mut examined = examined(outcome, judged);
+    examined.retain(|check, _| scope.counts(check));
     let first = findings.first();
     Ok(Verdict {
         version: VERSION,
@@ -74,13 +91,24 @@ pub(super) fn verdict(
         faults,
         probes: outcome.probes.clone(),
         course: first.map_or_else(Vec::new, |first| course(first, &outcome.timeline, records)),
-        examined: examined(outcome, judged),
+        examined,
         seen: seen(records).into_iter().chain(consequences(outcome)).collect(),
         leaders: outcome.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", outcome.hash.global),
         plan_hash: plan_hash(plan),
         findings,
+        system: Some((*system).to_owned()),
+        build: Some(Build::current()),
+        notes,
     })
+}
+
+/// Begins a failure with the name of its anomaly.
+fn name(finding: &mut Finding) {
+    if let Some(name) = anomaly::of(&finding.checker).filter(|_| finding.verdict != Status::Unknown)
+    {
+        finding.reason = format!("{name}: {}", finding.reason);
+    }
 }
 
 /// Hash of a plan's printed form, 32 hex digits. The tape is left out: a run that draws its operations

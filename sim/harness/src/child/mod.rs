@@ -7,6 +7,7 @@
 mod answer;
 mod folder;
 mod judge;
+mod scope;
 mod served;
 mod watchdog;
 
@@ -19,16 +20,20 @@ use clap::{Args, Parser};
 use mettle_checker::ClusterSettings;
 use mettle_checker::history::{History, Origin, Record};
 use mettle_reports::commands::Commands;
+use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{ClockFault, DiskFault, Fault, OperatorAct};
 
 use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::invariant::{Broken, Evidence, Invariant, Told};
+use crate::machine::{Real, Servers};
 use crate::outcome::{Convergence, Outcome, Violation};
+use crate::rule_names;
 use crate::stream::Fork;
 use crate::trace::{Keep, Look, Trace};
 pub use answer::{Answer, Judged, Strike};
+use scope::Scope;
 use watchdog::Watchdog;
 
 /// `child`
@@ -58,21 +63,9 @@ pub struct ChildArgs {
     /// Give up after so many real seconds
     #[arg(long)]
     seconds: Option<u64>,
-    #[command(flatten)]
-    real: Option<RealArgs>,
-}
-
-/// Members as real processes
-#[derive(Args, Clone, Debug)]
-#[cfg_attr(madsim, allow(dead_code, reason = "only a plain build starts real processes"))]
-#[group(requires_all = ["server", "data"])]
-struct RealArgs {
-    /// Start this server for each member; only a plain build can
-    #[arg(long, required = false)]
-    server: PathBuf,
-    /// Where the members keep their data and logs
-    #[arg(long, required = false)]
-    data: PathBuf,
+    /// Run on real servers, as this JSON says; only a plain build can
+    #[arg(long, value_parser = real)]
+    real: Option<Real>,
 }
 
 impl ChildArgs {
@@ -83,6 +76,10 @@ impl ChildArgs {
 }
 
 fn commands(text: &str) -> Result<Commands, serde_json::Error> {
+    serde_json::from_str(text)
+}
+
+fn real(text: &str) -> Result<Real, serde_json::Error> {
     serde_json::from_str(text)
 }
 
@@ -160,32 +157,8 @@ fn live(
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let broken = own_rules(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
-    let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
-    let service =
-        if has_epochs { Vec::new() } else { served::service_of(plan, &outcome, &history) };
-    let is_broken = !outcome.violations.is_empty() || service.iter().any(|it| it.finding.is_some());
-    let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
-    let judgement = if has_epochs {
-        // A run that ended early has no list of resets.
-        let is_whole =
-            !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
-        mettle_checker::epochs::check(
-            if is_whole { &history.records } else { &[] },
-            &outcome.resets,
-        )
-    } else {
-        mettle_checker::check(&history, &options(plan, args.steps.min(most)))
-    };
-    let judged = judge::Judged {
-        judgement: &judgement,
-        service: &service,
-        records: &history.records,
-        tells_facts: !outcome.is_from_outside
-            && !has_epochs
-            && custom.system.log_reader().is_some(),
-    };
-    let verdict = judge::verdict(plan, &outcome, &judged)?;
-    outcome.timeline.placed = judgement.placed;
+    let (verdict, placed) = check(plan, args, custom, &outcome, &history)?;
+    outcome.timeline.placed = placed;
     let unwritten = args.report.as_ref().and_then(|report| {
         let usual = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(usual);
@@ -200,6 +173,65 @@ fn live(
     let unwritten = unwritten.map(|error| error.to_string());
     let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
     Ok(Answer::Judged(Box::new(Judged { verdict, strikes: strikes.collect(), unwritten, tape })))
+}
+
+/// The verdict, and the revisions of the writes of unknown outcome.
+fn check(
+    plan: &Plan,
+    args: &ChildArgs,
+    custom: &Custom,
+    outcome: &Outcome,
+    history: &History,
+) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
+    let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
+    let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
+    // The service rules need to know the faults.
+    let service = if has_epochs || is_shared {
+        Vec::new()
+    } else {
+        served::service_of(plan, outcome, history)
+    };
+    let (scope, system) = match &args.real {
+        Some(real) => (if real.promises { Scope::All } else { Scope::Etcd }, real.system()),
+        None if custom.is_mettle() || custom.service_rules => (Scope::All, custom.system_name()),
+        None => (Scope::Safety, custom.system_name()),
+    };
+    let is_broken = outcome.violations.iter().any(|it| scope.counts(&rule_names::checker(it.rule)))
+        || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
+    let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
+    let mut options = options(plan, args.steps.min(most));
+    let judgement = if has_epochs {
+        // A run that ended early has no list of resets.
+        let is_whole =
+            !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
+        mettle_checker::epochs::check(
+            if is_whole { &history.records } else { &[] },
+            &outcome.resets,
+        )
+    } else {
+        if is_shared {
+            // Nothing is known of the cluster's settings, alarms and clocks.
+            options.cluster = ClusterSettings {
+                auth: true,
+                quota: true,
+                corrupt: true,
+                every_grant: true,
+                ..ClusterSettings::default()
+            };
+        }
+        mettle_checker::check(history, &options)
+    };
+    let judged = judge::Judged {
+        judgement: &judgement,
+        service: &service,
+        records: &history.records,
+        tells_facts: !outcome.is_from_outside
+            && !has_epochs
+            && custom.system.log_reader().is_some(),
+        scope,
+        system: &system,
+    };
+    Ok((judge::verdict(plan, outcome, &judged)?, judgement.placed))
 }
 
 /// What breaks the rules that a test brings.
@@ -275,10 +307,16 @@ fn simulate(
     custom: &Custom,
     trace: Trace,
 ) -> Result<Outcome, HarnessError> {
-    let RealArgs { server: program, data } = args.real.clone().ok_or(HarnessError::NoRuntime)?;
-    let server = crate::machine::Server { program, data };
-    crate::run::run(plan, custom.clone(), server, trace)
-        .map_err(|cause| HarnessError::NoCluster { cause })
+    match args.real.clone().ok_or(HarnessError::NoRuntime)?.servers {
+        Servers::Started { program, flags, data } => {
+            let server = crate::machine::Server { program, data };
+            crate::run::run_with_flags(plan, custom.clone(), server, flags, trace)
+                .map_err(|cause| HarnessError::NoCluster { cause })
+        }
+        Servers::Running(cluster) => {
+            crate::endpoints::run(plan, &cluster, args.report.as_deref(), trace)
+        }
+    }
 }
 
 /// Gives the parent its line.

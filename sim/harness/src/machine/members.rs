@@ -38,6 +38,8 @@ pub struct Cluster(Arc<Inner>);
 struct Inner {
     environment: Environment,
     server: Server,
+    /// The user's further flags.
+    flags: Vec<String>,
     /// `--initial-cluster`.
     initial: String,
     settings: ClusterSettings,
@@ -66,11 +68,23 @@ impl Cluster {
         server: Server,
         proxies: Vec<(Member, TcpListener)>,
     ) -> io::Result<Cluster> {
+        Cluster::start_with_flags(plan, environment, server, Vec::new(), proxies)
+    }
+
+    /// The same, with further flags for each member.
+    pub fn start_with_flags(
+        plan: &Plan,
+        environment: &Environment,
+        server: Server,
+        flags: Vec<String>,
+        proxies: Vec<(Member, TcpListener)>,
+    ) -> io::Result<Cluster> {
         let urls = environment.doors.iter();
         let urls = urls.map(|(member, doors)| format!("{member}=http://{}", doors.proxy));
         let cluster = Cluster(Arc::new(Inner {
             environment: environment.clone(),
             server,
+            flags,
             initial: urls.collect::<Vec<_>>().join(","),
             settings: plan.cluster.clone(),
             members: Mutex::default(),
@@ -103,13 +117,13 @@ impl Cluster {
 
     /// Starts a member's process if it is down and no fault keeps it so.
     fn boot(&self, member: Member) -> io::Result<()> {
-        let Inner { environment, server, initial, settings, .. } = &*self.0;
+        let Inner { environment, server, flags, initial, settings, .. } = &*self.0;
         self.with(member, |process| {
             if process.child.is_some() || !process.held_by.is_empty() {
                 return Ok(());
             }
             let doors = &environment.doors[&member];
-            process.child = Some(server.start(member, doors, initial, settings)?);
+            process.child = Some(server.start(member, doors, initial, settings, flags)?);
             process.frozen_by.clear();
             process.is_told = false;
             self.note(member, format_args!("starts"));

@@ -29,12 +29,14 @@ mod links;
 mod lookout;
 #[cfg(not(madsim))]
 mod members;
+mod orphans;
 #[cfg(not(madsim))]
 mod process;
 #[cfg(not(madsim))]
 mod proxy;
 #[cfg(not(madsim))]
 mod queued;
+mod real;
 #[cfg(not(madsim))]
 mod relay;
 #[cfg(not(madsim))]
@@ -49,7 +51,9 @@ pub use links::Links;
 pub use lookout::Observer;
 #[cfg(not(madsim))]
 pub use members::Cluster;
+pub use orphans::end_with_parent;
 #[cfg(not(madsim))]
 pub use process::Server;
+pub use real::{Address, Allowed, Endpoints, Real, Servers};
 #[cfg(not(madsim))]
 pub use stalls::Stalls;

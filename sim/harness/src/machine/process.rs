@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use mettle_scenarios::settings::ClusterSettings;
 
 use super::doors::Doors;
+use super::orphans::end_with_parent;
 use crate::member::Member;
 
 /// What is started for each member, and where.
@@ -39,13 +40,14 @@ impl Server {
 
     /// Starts a member's process, which the kernel kills when this one ends.
     ///
-    /// The flags are those that etcd 3.4 and all later ones share.
+    /// The flags are those that etcd 3.4 and all later ones share. The user's `flags` come last, so they win.
     pub(super) fn start(
         &self,
         member: Member,
         doors: &Doors,
         cluster: &str,
         settings: &ClusterSettings,
+        flags: &[String],
     ) -> io::Result<Child> {
         let log = OpenOptions::new().create(true).append(true).open(self.log(member))?;
         let (client, peer) = (format!("http://{}", doors.client), format!("http://{}", doors.peer));
@@ -64,42 +66,14 @@ impl Server {
             .args(["--snapshot-count", &settings.snapshot_count.to_string()])
             // Our clients ping every 2 s. Without this etcd hangs up on an idle one, after three pings.
             .args(["--grpc-keepalive-min-time", "1s"])
+            .args(flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
             .process_group(0);
-        die_with_parent(&mut command);
+        end_with_parent(&mut command, libc::SIGKILL);
         command.spawn()
     }
-}
-
-/// Has the kernel kill the process that a command starts when the thread that started it ends.
-#[allow(unsafe_code, reason = "std has no way to ask the kernel for it")]
-pub(super) fn die_with_parent(command: &mut Command) {
-    let parent = std::process::id();
-    // SAFETY: both calls are safe between fork and exec, and nothing is allocated.
-    unsafe {
-        command.pre_exec(move || {
-            signal_when_parent_ends(libc::SIGKILL)?;
-            // It may have ended before the kernel was asked.
-            if libc::getppid() as u32 == parent { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
-        });
-    }
-}
-
-/// Has the kernel send a signal to this process when its parent ends.
-#[cfg(target_os = "linux")]
-#[allow(unsafe_code, reason = "std has no way to ask the kernel for it")]
-pub(super) fn signal_when_parent_ends(signal: libc::c_int) -> io::Result<()> {
-    // SAFETY: no memory is touched.
-    let failed = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) } != 0;
-    if failed { Err(io::Error::last_os_error()) } else { Ok(()) }
-}
-
-/// Members could outlive their run, and the proxy could not identify them without `/proc`.
-#[cfg(not(target_os = "linux"))]
-pub(super) fn signal_when_parent_ends(_: libc::c_int) -> io::Result<()> {
-    Err(io::Error::new(io::ErrorKind::Unsupported, "runs of real processes need Linux"))
 }
 
 /// Sends a signal to a process of ours that was not waited for yet.

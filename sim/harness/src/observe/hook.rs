@@ -190,6 +190,10 @@ impl Hook for Observer {
         wait::tell(due);
     }
 
+    fn state_parts(&self, parts: &[(&'static str, u32)]) {
+        self.state().rules.state_parts(parts);
+    }
+
     fn talk(&self, talk: &Talk<'_>) {
         let Some(member) = self.speaker() else { return };
         let now_ns = self.0.environment.now_ns();

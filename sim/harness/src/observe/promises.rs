@@ -110,8 +110,8 @@ impl Promises {
             return None;
         }
         let reason = format!(
-            "{member} gave its vote in term {term} to {candidate:x}, and its disk says term \
-             {durable_term} and a vote for {durable_vote:x}"
+            "{member} gave its vote in term {term} to {candidate:016x}, and its disk says term \
+             {durable_term} and a vote for {durable_vote:016x}"
         );
         Some((VOTE_DURABLE, reason))
     }
@@ -187,7 +187,7 @@ impl Promises {
         }
         let told = |log: LogState| {
             format!(
-                "term {}, a vote for {:x}, and entries after {} up to {} ({:08x})",
+                "term {}, a vote for {:016x}, and entries after {} up to {} ({:08x})",
                 log.term, log.vote, log.start, log.last, log.digest
             )
         };
@@ -244,7 +244,7 @@ impl Promise {
         }
         if term == self.term && self.vote != 0 && vote != self.vote {
             return Some(format!(
-                "it had voted for {:x} in term {term}, and read a vote for {vote:x}",
+                "it had voted for {:016x} in term {term}, and read a vote for {vote:016x}",
                 self.vote
             ));
         }

@@ -37,6 +37,9 @@ use crate::member::Member;
 use crate::outcome::Violation;
 use crate::system::LogReader;
 
+/// Name and checksum of each part of a state.
+type StateParts = Vec<(&'static str, u32)>;
+
 /// What members have said so far.
 #[derive(Debug, Default)]
 pub struct Rules {
@@ -48,7 +51,9 @@ pub struct Rules {
     /// Up to where each member has known entries to be committed since it started.
     committed_by: BTreeMap<Member, u64>,
     hashed: BTreeMap<(i64, i64), (u32, Member)>,
-    digested: BTreeMap<u64, (u32, Member)>,
+    digested: BTreeMap<u64, (u32, Member, StateParts)>,
+    /// The parts of the state whose digest comes next.
+    next_parts: StateParts,
     durable: Durable,
     promises: Promises,
     care: Care,

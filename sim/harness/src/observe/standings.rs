@@ -65,12 +65,20 @@ impl Standings {
         std::mem::take(&mut self.progress)
     }
 
-    /// A sentence with the members' names in place of their ids.
+    /// A sentence with the members' names in place of their ids. An id is a word of 16 hex digits, so a system whose
+    /// ids are 1, 2 and 3 keeps its terms and counts.
     pub fn named(&self, sentence: &str) -> String {
-        let name = |sentence: String, (id, member): (&u64, &Member)| {
-            sentence.replace(&format!("{id:x}"), &member.to_string())
+        let is_separator = |c: char| !c.is_ascii_alphanumeric();
+        let name = |piece: &str| {
+            let (word, separator) = piece.split_at(piece.trim_end_matches(is_separator).len());
+            match u64::from_str_radix(word, 16) {
+                Ok(id) if word.len() == 16 && (id == 0 || self.names.contains_key(&id)) => {
+                    self.called(id) + separator
+                }
+                _ => piece.to_owned(),
+            }
         };
-        self.names.iter().fold(sentence.to_owned(), name)
+        sentence.split_inclusive(is_separator).map(name).collect()
     }
 
     /// A message in words: `m1→m3 t7 Append 41@7..+3 commit 40`, or `m3←m1 …` where it arrives.
@@ -200,7 +208,11 @@ mod tests {
 
     #[test]
     fn a_sentence_has_names_for_ids() {
-        assert_eq!(named().named("m1 voted for a1 and for a2"), "m1 voted for m1 and for m2");
+        let voted = format!("m1 voted for {:016x}, and for {:016x}", 0xa1, 0xa2);
+        assert_eq!(named().named(&voted), "m1 voted for m1, and for m2");
+        let mut small = Standings::default();
+        small.name(1, Member::new(1));
+        assert_eq!(small.named("m1 leads term 1 for 1000 ms"), "m1 leads term 1 for 1000 ms");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! Each rule counts the cases that it looks at. A rule without a case has shown nothing, and leaves no count either.
 //! So a sweep holds its counts against these lists.
 
+pub mod anomaly;
 mod inside;
 mod outside;
 

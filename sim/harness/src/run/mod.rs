@@ -43,6 +43,6 @@ mod watchers;
 mod wrong_questions;
 
 #[cfg(not(madsim))]
-pub use processes::run;
+pub use processes::{run, run_with_flags};
 #[cfg(madsim)]
 pub use thread::{RunOptions, run};

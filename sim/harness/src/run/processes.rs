@@ -35,8 +35,19 @@ const PATIENCE_NS: u64 = 500_000_000;
 ///
 /// The thread that calls it must live as long as this process: the members die with it.
 pub fn run(plan: &Plan, custom: Custom, server: Server, trace: Trace) -> io::Result<Outcome> {
+    run_with_flags(plan, custom, server, Vec::new(), trace)
+}
+
+/// The same, with further flags for each member.
+pub fn run_with_flags(
+    plan: &Plan,
+    custom: Custom,
+    server: Server,
+    flags: Vec<String>,
+    trace: Trace,
+) -> io::Result<Outcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome = runtime.block_on(stages(Arc::new(plan.clone()), custom, server, trace));
+    let outcome = runtime.block_on(stages(Arc::new(plan.clone()), custom, server, flags, trace));
     // What relays still hold is not waited for.
     runtime.shutdown_background();
     outcome
@@ -46,13 +57,14 @@ async fn stages(
     plan: Arc<Plan>,
     custom: Custom,
     server: Server,
+    flags: Vec<String>,
     trace: Trace,
 ) -> io::Result<Outcome> {
     let streams = Streams::new(plan.seed);
     let (environment, proxies) =
         Environment::new(streams, trace, plan.members, &server.data.join("clients"))?;
     let data = server.data.clone();
-    let cluster = Cluster::start(&plan, &environment, server, proxies)?;
+    let cluster = Cluster::start_with_flags(&plan, &environment, server, flags, proxies)?;
     let members = cluster.clone();
     let stalls = Stalls::watch(environment.now(), &data, move || {
         let members = members.processes().into_iter().map(|(_, process)| process);

@@ -22,11 +22,18 @@ use crate::member::Member;
 /// A leader notes this often what long leases have left: a run does not last five minutes.
 pub const NOTE_AFTER: Duration = Duration::from_secs(10);
 
+/// The name of [`Mettle`] in reports.
+pub const METTLE: &str = "mettle";
+
 /// Mettle's own server.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mettle;
 
 impl System for Mettle {
+    fn name(&self) -> String {
+        METTLE.to_owned()
+    }
+
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);

@@ -7,7 +7,7 @@ mod command_line;
 mod mettle;
 
 pub use command_line::CommandLine;
-pub use mettle::{Mettle, NOTE_AFTER, config};
+pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -26,6 +26,11 @@ pub trait System: Send + Sync + 'static {
     /// Runs a member from a start of its process to the end of it. `stop` completes when the process is
     /// told to end well. A kill drops the future, at any of its awaits.
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process;
+
+    /// The name of the system in reports.
+    fn name(&self) -> String {
+        std::any::type_name::<Self>().to_owned()
+    }
 
     /// What a member calls itself in the facts that it tells.
     fn id(&self, seat: &Seat) -> u64 {

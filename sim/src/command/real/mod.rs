@@ -1,15 +1,18 @@
-//! `real`: a scenario on real processes of mettled or etcd, with the same clients, faults and judge.
+//! `real`: a scenario on real processes of mettled or etcd, with the same clients, faults and checker.
+//! `running` has the same command for a cluster that runs already.
 //!
 //! The simulated build cannot open a real socket, so each run is a child process of `mettle-real`.
 
 mod programs;
+mod running;
 
-use std::ffi::OsString;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Fault;
+use mettle_scenarios::file::is_plan;
 
 use super::chosen::{kept_plan, one_scenario};
 use super::report_folder::{absolute, report_folder};
@@ -20,27 +23,51 @@ use super::sweep::count;
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::machine::can_do;
+use crate::machine::{Real, Servers, can_do};
 use crate::parent::{self, Cost, RunEnd, RunJob};
 use crate::planner;
-use programs::Programs;
 
 /// Runs a scenario on real processes, once or with several seeds.
 pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let (path, plans) = plans(args)?;
-    let programs = programs::programs(args.server.as_deref(), console)?;
+    if let Some(cluster) = args.cluster.cluster()? {
+        return running::check(args, cluster, console);
+    }
+    let (path, plans) = plans(args, args.scenario.as_deref().expect("clap requires it"))?;
+    let server = programs::server(args.server.as_deref(), console)?;
+    let promises = args.mettle_promises || programs::is_mettled(&server);
+    let programs = Programs { runner: programs::runner(console)?, server, promises };
     let first = plans.first().expect("there is a run at least");
     console.say(&format!(
-        "sim=off {} on {} members of {}, seeds from {}",
+        "sim=off {} on {} members of {}, seeds from {}{}",
         first.scenario,
         first.members,
         programs.server.display(),
-        first.seed
+        first.seed,
+        if promises { "" } else { "; only etcd's documented guarantees count" }
     ));
     let left_out = left_out(&plans);
+    Ok(each(args, plans, |plan| Run::make(args, &path, plan, &programs), &left_out, console))
+}
+
+/// What is started for a run.
+struct Programs {
+    /// Runs the clients and the checker; this program itself when absent.
+    runner: Option<PathBuf>,
+    server: PathBuf,
+    /// Whether the server is held to Mettle's own promises.
+    promises: bool,
+}
+
+/// Makes and shows the runs, and returns the worst exit code.
+fn each(
+    args: &RealArgs,
+    plans: impl IntoIterator<Item = Plan, IntoIter: Send>,
+    run: impl Fn(Plan) -> Result<Run, HarnessError> + Sync,
+    left_out: &[String],
+    console: Console,
+) -> u8 {
     let mut codes = Vec::new();
-    let run = |plan: Plan| Run::make(args, &path, plan, &programs);
     parent::each(plans, args.jobs.into(), run, |_, run| {
         let code = match run.and_then(|run| run.tell(args.runs == 1, console)) {
             Ok(code) => code,
@@ -58,7 +85,7 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     if args.runs > 1 {
         console.say(&sum(&codes));
     }
-    Ok(codes.into_iter().max_by_key(|code| severity(*code)).unwrap_or(EXIT_HARNESS))
+    codes.into_iter().max_by_key(|code| severity(*code)).unwrap_or(EXIT_HARNESS)
 }
 
 /// The verdicts of all runs in one line, from their exit codes.
@@ -88,18 +115,18 @@ fn severity(code: u8) -> (u8, u8) {
 }
 
 /// The plan of each run, and the file that they come from.
-fn plans(args: &RealArgs) -> Result<(PathBuf, Vec<Plan>), HarnessError> {
-    let file = Path::new(&args.scenario);
+fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessError> {
+    let file = Path::new(word);
     let with_members =
         |plan: Plan| attainable(Plan { members: args.members.unwrap_or(plan.members), ..plan });
-    if file.extension().is_some_and(|ending| ending == "json") {
-        let plan = kept_plan(&args.scenario)?;
+    if is_plan(file) {
+        let plan = kept_plan(word)?;
         let seed = args.seed.unwrap_or(plan.seed);
         let seeds = seed..seed.saturating_add(args.runs);
         let plans = seeds.map(|seed| with_members(Plan { seed, ..plan.clone() }));
         return Ok((file.to_owned(), plans.collect()));
     }
-    let (path, scenario) = one_scenario(&args.scenario)?;
+    let (path, scenario) = one_scenario(word)?;
     let seed = match args.seed {
         Some(seed) => seed,
         None => drawn_seed()?,
@@ -133,24 +160,22 @@ impl Run {
         plan: Plan,
         programs: &Programs,
     ) -> Result<Run, HarnessError> {
-        let repro = repro::real(path, args.server.as_deref(), &plan);
+        let repro = repro::real(path, args, &plan);
         let report = report(args, &plan);
         let name = format!("mettle-real-{}-{}", std::process::id(), plan.seed);
         let data = std::env::temp_dir().join(name);
         let wrong = |cause| HarnessError::DataFolder { path: data.clone(), cause };
         std::fs::create_dir_all(&data).map_err(wrong)?;
-        let mut job = RunJob::new(plan);
-        job.report = Some(absolute(&report)?);
-        job.commands = Some(repro::only(&repro));
-        job.runner.clone_from(&programs.runner);
-        let server = programs.server.as_os_str();
-        let words = ["--server".as_ref(), server, "--data".as_ref(), data.as_os_str()];
-        job.words = words.into_iter().map(OsString::from).collect();
+        let (program, flags) = (programs.server.clone(), args.server_flag.clone());
+        let servers = Servers::Started { program, flags, data: data.clone() };
+        let real = Real { servers, promises: programs.promises };
+        let job = job(plan, &real, programs.runner.clone(), &report, &repro)?;
         let RunEnd { verdict, cost } = parent::run(&job);
         let verdict = verdict.map_err(|cause| {
             cause.of_run(&format!("{repro}\n  the members' data and logs: {}", data.display()))
         })?;
         let passed = verdict.verdict == Status::Pass;
+        keep_logs(&data, &report, job.plan.members)?;
         if passed {
             std::fs::remove_dir_all(&data).map_err(wrong)?;
         }
@@ -161,7 +186,7 @@ impl Run {
     /// Shows the run: as a page if it is the only one or no pass, and as a line otherwise.
     fn tell(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let Run { verdict, cost, report, repro, data } = self;
-        if is_only || data.is_some() {
+        if is_only || verdict.verdict != Status::Pass {
             show(verdict, *cost, report, repro::only(repro), console)?;
         } else {
             console.say(&line(verdict));
@@ -174,6 +199,34 @@ impl Run {
     }
 }
 
+/// The job of a child that makes a run on real servers.
+fn job(
+    plan: Plan,
+    real: &Real,
+    runner: Option<PathBuf>,
+    report: &Path,
+    repro: &str,
+) -> Result<RunJob, HarnessError> {
+    let real = serde_json::to_string(real)
+        .map_err(|cause| HarnessError::NoCluster { cause: cause.into() })?;
+    let mut job = RunJob::new(plan);
+    job.report = Some(absolute(report)?);
+    job.commands = Some(repro::only(repro));
+    job.runner = runner;
+    job.words = vec!["--real".into(), real.into()];
+    Ok(job)
+}
+
+/// Copies the members' logs into the report, since the data of a run that passes is removed.
+fn keep_logs(data: &Path, report: &Path, members: u32) -> Result<(), HarnessError> {
+    (1..=members).try_for_each(|member| {
+        let (name, path) = (format!("m{member}.log"), report.join(format!("m{member}.log")));
+        std::fs::copy(data.join(name), &path)
+            .map(drop)
+            .map_err(|cause| HarnessError::ReportUnwritten { path, cause })
+    })
+}
+
 /// `seed 7 pass: 812 ok, 3 fail, 0 unknown, kill 3/3, 4 leaders`.
 fn line(verdict: &Verdict) -> String {
     let Verdict { seed, operations, faults, leaders, .. } = verdict;
@@ -181,7 +234,11 @@ fn line(verdict: &Verdict) -> String {
     let faults = faults.map(|fault| format!("{} {}/{}, ", fault.name, fault.effect, fault.fired));
     let faults = faults.collect::<Vec<_>>().concat();
     let (ok, fail, unknown) = (operations.ok, operations.fail, operations.unknown);
-    format!("seed {seed} pass: {ok} ok, {fail} fail, {unknown} unknown, {faults}{leaders} leaders")
+    let notes: BTreeSet<&str> = verdict.notes.iter().map(|note| &note.checker[..]).collect();
+    let notes = notes.iter().map(|check| format!("; note: {check}")).collect::<Vec<_>>().concat();
+    format!(
+        "seed {seed} pass: {ok} ok, {fail} fail, {unknown} unknown, {faults}{leaders} leaders{notes}"
+    )
 }
 
 /// The folder of a run's report.

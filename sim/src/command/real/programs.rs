@@ -10,15 +10,6 @@ use mettle_scenarios::invocation;
 use crate::console::Console;
 use crate::error::HarnessError;
 
-/// What is started for a run.
-#[derive(Clone, Debug)]
-pub(super) struct Programs {
-    /// Runs the clients and the checker; this program itself when absent.
-    pub(super) runner: Option<PathBuf>,
-    /// The server, absolute.
-    pub(super) server: PathBuf,
-}
-
 /// A program of this project.
 struct Ours {
     program: &'static str,
@@ -31,13 +22,24 @@ const RUNNER: Ours = Ours { program: "mettle-real", package: "mettle-real", or: 
 const SERVER: Ours =
     Ours { program: "mettled", package: "mettle-server", or: ", or name a server with --server" };
 
-/// Finds the programs. `server` is what `--server` says.
-pub(super) fn programs(server: Option<&Path>, console: Console) -> Result<Programs, HarnessError> {
-    let named = server.map(named_server).transpose()?;
-    let find =
-        |ours: &Ours| if invocation::is_cargo() { built(ours, console) } else { installed(ours) };
-    let runner = cfg!(madsim).then(|| find(&RUNNER)).transpose()?;
-    Ok(Programs { runner, server: named.map_or_else(|| find(&SERVER), Ok)? })
+/// The program that runs the clients and the checker; `None` if it is this one.
+pub(super) fn runner(console: Console) -> Result<Option<PathBuf>, HarnessError> {
+    cfg!(madsim).then(|| find(&RUNNER, console)).transpose()
+}
+
+/// The server, absolute. `named` is what `--server` says.
+pub(super) fn server(named: Option<&Path>, console: Console) -> Result<PathBuf, HarnessError> {
+    named.map_or_else(|| find(&SERVER, console), named_server)
+}
+
+/// Whether a server is `mettled`, whatever its file is called.
+pub(super) fn is_mettled(server: &Path) -> bool {
+    let version = Command::new(server).arg("--version").stdin(Stdio::null()).output();
+    version.is_ok_and(|it| it.stdout.starts_with(b"mettled "))
+}
+
+fn find(ours: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
+    if invocation::is_cargo() { built(ours, console) } else { installed(ours) }
 }
 
 /// A path, or a bare name on `PATH`.

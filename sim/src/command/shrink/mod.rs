@@ -36,6 +36,8 @@ use std::time::Duration;
 use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 
+use super::chosen::parse_plan;
+use super::recorded;
 use super::report_folder::{folder_of, report_folder};
 use super::shipped::catalog;
 use crate::args::ShrinkArgs;
@@ -60,7 +62,9 @@ pub(super) const TIME: Duration = Duration::from_secs(110);
 
 /// Looks for the smallest run that fails like the one of a report or a plan.
 pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
+    recorded::refuse_other_systems(&args.plan)?;
     let plan = read(&args.plan, NAMES)?;
+    recorded::reproduce(&args.plan, &plan, args.force)?;
     let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan));
     let bounds = Bounds {
         jobs: args.jobs.map_or_else(parent::cores, usize::from),
@@ -141,7 +145,7 @@ pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
     let text = catalog()
         .read(&file)
         .map_err(|cause| HarnessError::NoReport { path: file.clone(), cause })?;
-    Ok(Plan::parse(&file.display().to_string(), &text, probes)?)
+    parse_plan(&file.display().to_string(), &text, probes)
 }
 
 /// Where the result goes when nobody says.

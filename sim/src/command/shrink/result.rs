@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use mettle_checker::history::{self, Limits, Op, Record};
+use mettle_checker::build::Build;
+use mettle_checker::history::{self, Limits, Record};
 use mettle_checker::words;
 use mettle_reports::html::Lesson;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
@@ -22,8 +23,8 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, Judged, Program, RunJob, Strike};
 
-/// The most operations that are told one by one.
-const TOLD: usize = 20;
+/// The most operations that are listed while the search is incomplete.
+const TOLD: usize = 40;
 
 /// How a search ended.
 pub(super) struct Ending<'a> {
@@ -53,6 +54,7 @@ struct Object<'a> {
     repro: String,
     /// Runs a scenario that fails alike, if there is one.
     scenario_repro: Option<String>,
+    build: Build,
 }
 
 /// What a search came to, for a command that shrinks as one of several things.
@@ -138,7 +140,7 @@ impl Ending<'_> {
         page += &story;
         let took = format!("{:.0} s, {} runs", runs.clock.elapsed().as_secs_f64(), runs.started);
         row(&mut page, "took", &took);
-        row(&mut page, "reproduce", &repro);
+        row(&mut page, "reproduce", &verdict.with_build(&repro));
         row(&mut page, "scenario", scenario.as_ref().unwrap_or_else(|why| why));
         if let Some(test) = test {
             row(&mut page, "test", &test.display().to_string());
@@ -180,6 +182,7 @@ impl Ending<'_> {
             report: folder.display().to_string(),
             repro,
             scenario_repro: scenario.ok(),
+            build: Build::current(),
         })?;
         Ok(shrunk)
     }
@@ -243,7 +246,8 @@ impl Ending<'_> {
         row(&mut text, "left", &Left::of(&self.smallest).to_string());
         let mut lines = faults(plan, strikes);
         let operations = operations(self.folder, plan);
-        if operations.len() <= TOLD {
+        // A complete search has left only what is needed.
+        if operations.len() <= TOLD || self.stopped.is_none() {
             lines.extend(operations);
         }
         lines.sort();
@@ -294,8 +298,7 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
     let records = history.map(|history| history.records).unwrap_or_default();
     let is_traffic = |record: &Record| {
         let op = record.request.op();
-        record.call_ns < plan.duration_ns
-            && matches!(op, Op::Range | Op::Put | Op::DeleteRange | Op::Txn)
+        record.call_ns < plan.duration_ns && op.is_operation()
     };
     let line = |record: Record| {
         let (asked, answer) = (words::describe(&record), words::answer(&record));

@@ -17,6 +17,7 @@ use super::found::Found;
 use super::journal::Journal;
 use super::left::Left;
 use super::search::{Candidate, Hit, Smallest, Stop, Trials};
+use super::story::is_readable;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
@@ -43,6 +44,8 @@ pub(super) struct Bounds {
 pub(super) struct Runs {
     bucket: Bucket,
     bounds: Bounds,
+    /// Whether the first plan can be written as a scenario. Then every candidate has to be.
+    is_readable: bool,
     journal: Journal,
     folder: PathBuf,
     pub(super) clock: Clock,
@@ -76,6 +79,7 @@ impl Runs {
         Ok(Runs {
             journal: Journal::open(folder, &hash(plan.print().as_bytes()), bucket)?,
             bucket: bucket.clone(),
+            is_readable: is_readable(plan, bucket, bounds.program.probes),
             bounds,
             folder: folder.to_owned(),
             clock,
@@ -164,6 +168,8 @@ impl Trials for Runs {
         plan: Candidate<'_>,
         beyond_ns: Option<u64>,
     ) -> Result<Option<Hit>, Stop> {
+        let (must, bucket, probes) = (self.is_readable, self.bucket.clone(), self.program().probes);
+        let plan = &|place| plan(place).filter(|plan| !must || is_readable(plan, &bucket, probes));
         let hit = self.first_failing(candidates, plan, beyond_ns)?;
         if let Some(hit) = &hit {
             self.keep(&hit.smallest);

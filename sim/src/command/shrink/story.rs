@@ -3,8 +3,8 @@
 //! The scenario holds the tape, exact times and the ids of the faults. So with the plan's seed it is
 //! nearly always the same run. It cannot say skipped starts, calls after the end of the traffic, or a
 //! fault that gives up waiting before that end. So a few more seeds are tried, and it is written with
-//! the first one that fails in the same way. Where no seed does, or where the reader refuses what the
-//! plan says, there is none.
+//! the first one that fails in the same way. Where no seed does, there is none. The search keeps to plans
+//! whose scenario the reader accepts.
 
 mod keys;
 mod tables;
@@ -59,8 +59,13 @@ pub(super) fn write(
     }))
 }
 
-/// The scenario as text and as it is read. The reader refuses a fault that needs more time than the
-/// traffic has; then the traffic lasts longer than in the plan.
+/// Whether the scenario reader accepts the settings and the faults of a plan.
+pub(super) fn is_readable(plan: &Plan, bucket: &Bucket, probes: &[&str]) -> bool {
+    told(&Plan { tape: None, ..plan.clone() }, bucket, "scenario", probes).is_ok()
+}
+
+/// The scenario as text and as it is read. The reader refuses a fault that begins after the
+/// traffic; then the traffic lasts longer than in the plan.
 fn told(
     plan: &Plan,
     bucket: &Bucket,
@@ -80,10 +85,10 @@ fn told(
     }
 }
 
-/// Whether longer traffic may mend a refusal. A fault's `for` counts, since it is cut to the time of the traffic.
+/// Whether longer traffic may resolve a refusal.
 fn asks_for_time(refusal: &LoadError) -> bool {
     let LoadError::Wrong(complaint) = refusal else { return false };
-    ["raise `duration`", "raise `for`"].iter().any(|words| complaint.remedy.contains(words))
+    complaint.remedy.contains("raise `duration`")
 }
 
 #[cfg(test)]

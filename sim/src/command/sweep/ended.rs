@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use mettle_checker::build::Build;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 use mettle_scenarios::Plan;
 use serde::{Deserialize, Serialize};
 
-use super::super::repro;
 use crate::error::HarnessError;
 use crate::parent::RunEnd;
 
@@ -48,7 +48,7 @@ pub(super) enum Judged {
 impl Ended {
     /// From the ends of the processes that made the run: one, or two when a failure was run again
     /// for its `report` or a pass was run again for comparison.
-    pub(super) fn of(path: &Path, plan: &Plan, report: &Path, ends: Vec<RunEnd>) -> Ended {
+    pub(super) fn of(repro: String, plan: &Plan, report: &Path, ends: Vec<RunEnd>) -> Ended {
         let cpu_seconds = ends.iter().map(|end| end.cost.cpu_seconds).sum();
         let peak_mb = ends.iter().map(|end| end.cost.peak_mb).fold(0.0, f64::max);
         let passed = |end: &RunEnd| {
@@ -74,7 +74,7 @@ impl Ended {
             cpu_seconds,
             peak_mb,
             report: reported.then(|| report.display().to_string()),
-            repro: repro::scenario(path, plan),
+            repro,
         }
     }
 
@@ -102,6 +102,7 @@ impl Ended {
         let report = self.report.as_ref();
         let shown =
             report.map_or_else(String::new, |folder| format!("; report {folder}/index.html"));
+        let repro = Build::current().annotate(repro);
         Some(format!("{word}: {scenario} seed {seed}: {checker}: {brief}{shown}; {repro}"))
     }
 }

@@ -10,26 +10,26 @@ use std::time::SystemTime;
 use siphasher::sip::SipHasher13;
 
 use super::kept;
-use crate::args::SweepArgs;
+use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 
 /// How many seeds a day or a text has.
 const EACH: u64 = 1_000_000;
 
 /// The seeds of a sweep. With `--fresh`, `--seeds` counts from the first seed of the day or the text.
-pub(super) fn seeds(args: &SweepArgs) -> Result<Range<u64>, HarnessError> {
-    let seeds = args.seeds.clone().unwrap_or(0..EACH);
+pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
+    let seeds = args.seeds.clone().unwrap_or_else(|| (0..EACH).into());
     if !args.fresh {
         return Ok(seeds);
     }
-    if seeds.end > EACH {
+    if seeds.span().end > EACH {
         return Err(HarnessError::TooManyFresh { most: EACH });
     }
     let base = match &args.seed_base {
         Some(text) => of_text(text),
-        None => begun(args, &seeds).unwrap_or_else(|| of_day(today())),
+        None => begun(args, &seeds.span()).unwrap_or_else(|| of_day(today())),
     };
-    Ok(base + seeds.start..base + seeds.end)
+    Ok(seeds.plus(base))
 }
 
 /// The first seed of the day on which a kept sweep began, if the sweep is to go on.

@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use mettle_checker::build::Build;
+use mettle_checker::words::xml;
+
 use super::ended::Ended;
 
 /// Every run so far, by scenario and seed.
@@ -35,20 +38,42 @@ impl Junit {
             element: if word == "error" { "error" } else { "failure" },
             checker: finding.checker,
             reason: finding.reason,
-            repro: ended.repro.clone(),
+            repro: Build::current().annotate(&ended.repro),
         });
         let case = Case { seconds: ended.cpu_seconds, failure };
         self.0.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
     }
 
-    /// The file's text.
-    pub(super) fn print(&self) -> String {
+    /// The file's text. A `shortfall` of the whole sweep is an error of its own, so that the file is not green.
+    pub(super) fn print(&self, shortfall: Option<&str>) -> String {
         let mut text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".to_owned();
-        let all = totals(self.0.values().flat_map(BTreeMap::values));
+        let whole = shortfall.map(|reason| {
+            let (checker, reason) = ("incomplete".to_owned(), reason.to_owned());
+            Case {
+                seconds: 0.0,
+                failure: Some(Failure { element: "error", checker, reason, repro: String::new() }),
+            }
+        });
+        let all = totals(self.0.values().flat_map(BTreeMap::values).chain(&whole));
         let _ = writeln!(text, "<testsuites name=\"cargo sim sweep\" {all}>");
+        let build = xml(&Build::current().long());
+        let build =
+            format!("    <properties><property name=\"build\" value=\"{build}\"/></properties>");
+        if let Some(case @ Case { failure: Some(failure), .. }) = &whole {
+            let _ = writeln!(
+                text,
+                "  <testsuite name=\"sweep\" {}>\n{build}",
+                totals([case].into_iter())
+            );
+            let _ = writeln!(
+                text,
+                "    <testcase classname=\"sweep\" name=\"complete\"{}  </testsuite>",
+                failure.print()
+            );
+        }
         for (scenario, cases) in &self.0 {
-            let (name, sums) = (escaped(scenario), totals(cases.values()));
-            let _ = writeln!(text, "  <testsuite name=\"{name}\" {sums}>");
+            let (name, sums) = (xml(scenario), totals(cases.values()));
+            let _ = writeln!(text, "  <testsuite name=\"{name}\" {sums}>\n{build}");
             for (seed, case) in cases {
                 let seconds = case.seconds;
                 let _ = write!(
@@ -67,8 +92,8 @@ impl Failure {
     /// The rest of a test case that failed.
     fn print(&self) -> String {
         let Failure { element, checker, reason, repro } = self;
-        let brief = escaped(reason.lines().next().unwrap_or_default());
-        let (checker, reason, repro) = (escaped(checker), escaped(reason), escaped(repro));
+        let brief = xml(reason.lines().next().unwrap_or_default());
+        let (checker, reason, repro) = (xml(checker), xml(reason), xml(repro));
         format!(
             ">\n      <{element} type=\"{checker}\" message=\"{brief}\">{reason}\n{repro}</{element}>\n    \
              </testcase>\n"
@@ -89,25 +114,6 @@ fn totals<'a>(cases: impl Iterator<Item = &'a Case>) -> String {
         }
     }
     format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{seconds:.3}\"")
-}
-
-/// Text as XML holds it, between tags and between quotes. XML has no way to write most control
-/// characters: `\u{fffd}` stands for them.
-fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped += "&amp;",
-            '<' => escaped += "&lt;",
-            '>' => escaped += "&gt;",
-            '"' => escaped += "&quot;",
-            '\r' => escaped += "&#13;",
-            '\n' | '\t' => escaped.push(c),
-            '\0'..' ' | '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
 }
 
 #[cfg(test)]
@@ -131,16 +137,24 @@ mod tests {
         });
         expect_test::expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
-            <testsuites name="cargo sim sweep" tests="1" failures="0" errors="1" time="0.250">
+            <testsuites name="cargo sim sweep" tests="2" failures="0" errors="2" time="0.250">
+              <testsuite name="sweep" tests="1" failures="0" errors="1" time="0.000">
+                <properties><property name="build" value="0.1.0 (unknown commit, unknown compiler)"/></properties>
+                <testcase classname="sweep" name="complete">
+                  <error type="incomplete" message="the sweep was stopped after 1 of 9 runs">the sweep was stopped after 1 of 9 runs
+            </error>
+                </testcase>
+              </testsuite>
               <testsuite name="test/x" tests="1" failures="0" errors="1" time="0.250">
+                <properties><property name="build" value="0.1.0 (unknown commit, unknown compiler)"/></properties>
                 <testcase classname="test/x" name="seed 7" time="0.250">
-                  <error type="harness" message="a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u{fffd}[0m">a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u{fffd}[0m
+                  <error type="harness" message="a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m">a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m
             more
-            cargo sim run 'x&gt;y'</error>
+            cargo sim run 'x&gt;y'  # build unknown commit, unknown compiler</error>
                 </testcase>
               </testsuite>
             </testsuites>
         "#]]
-        .assert_eq(&junit.print().replace('\u{fffd}', r"\u{fffd}"));
+        .assert_eq(&junit.print(Some("the sweep was stopped after 1 of 9 runs")));
     }
 }

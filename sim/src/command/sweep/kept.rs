@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::super::shipped::catalog;
 use super::bounds::Stopped;
 use super::ended::Ended;
-use crate::args::SweepArgs;
+use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 use crate::share::Shard;
 
@@ -37,6 +37,9 @@ pub(super) struct Head {
     pub(super) from: u64,
     /// The seed after the last one.
     pub(super) to: u64,
+    /// The seeds, if they are not all of those from `from` to `to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) listed: Option<Seeds>,
     /// The share of the runs.
     pub(super) shard: Shard,
     /// How many of 1000 passes are run a second time.
@@ -50,13 +53,24 @@ impl Head {
     /// The head of a sweep of this program.
     pub(super) fn new(
         scenarios: BTreeMap<String, String>,
-        seeds: &std::ops::Range<u64>,
+        seeds: &Seeds,
         args: &SweepArgs,
     ) -> Result<Head, HarnessError> {
         let build = hash_of_build()?;
-        let (from, to) = (seeds.start, seeds.end);
+        let (from, to) = (seeds.span().start, seeds.span().end);
+        let listed = seeds.has_gaps().then(|| seeds.clone());
         let (shard, same_permille, plants) = (args.shard, args.same.permille(), args.plant.clone());
-        Ok(Head { version: VERSION, build, scenarios, from, to, shard, same_permille, plants })
+        Ok(Head {
+            version: VERSION,
+            build,
+            scenarios,
+            from,
+            to,
+            listed,
+            shard,
+            same_permille,
+            plants,
+        })
     }
 
     /// The same sweep, whatever the share.
@@ -67,7 +81,8 @@ impl Head {
 
     /// How many runs the share has.
     pub(super) fn runs(&self) -> u64 {
-        self.shard.share((self.to - self.from).saturating_mul(self.scenarios.len() as u64))
+        let seeds = self.listed.as_ref().map_or(self.to - self.from, Seeds::count);
+        self.shard.share(seeds.saturating_mul(self.scenarios.len() as u64))
     }
 }
 

@@ -12,25 +12,21 @@ mod junit;
 mod kept;
 mod merge;
 mod shrunk;
+mod story;
 mod tally;
 mod unreached;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
-use std::path::PathBuf;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
-use mettle_scenarios::Scenario;
 
-use super::chosen::scenarios;
 use super::report_folder::{absolute, report_below};
 use super::{repro, twice};
-use crate::args::SweepArgs;
+use crate::args::{Seeds, SweepArgs};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, RunEnd, RunJob};
-use crate::planner;
 use crate::share::Shard;
 use bounds::{Bounds, Stopped};
 use ended::Ended;
@@ -38,23 +34,21 @@ use kept::{Head, Keeper};
 pub(super) use kept::{hash, hash_of, hash_of_build};
 pub(crate) use merge::merge;
 use shrunk::{Done, Waiting, Work};
+use story::Story;
 use tally::Tally;
 pub(super) use tally::count;
-
-/// A scenario and where it was read from.
-type Story = (PathBuf, Scenario);
 
 /// Runs all seeds of all scenarios, or a share of these runs.
 pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let mut stories = scenarios(&args.scenarios)?;
-    // Whatever the order of the words: shares of one sweep, and a sweep that goes on, number its
-    // runs alike.
-    stories.sort_by(|(_, a), (_, b)| a.name.cmp(&b.name));
-    stories.dedup_by(|(_, a), (_, b)| a.name == b.name);
+    let stories = story::stories(&args.scenarios)?;
     let seeds = fresh::seeds(args)?;
-    let all = (seeds.end - seeds.start).saturating_mul(stories.len() as u64);
-    let mut tally = Tally::new(args.shard.share(all), seeds.start).with_junit(args.junit.as_ref());
+    let all = seeds.count().saturating_mul(stories.len() as u64);
+    let mut tally =
+        Tally::new(args.shard.share(all), seeds.span().start).with_junit(args.junit.as_ref());
+    tally.listed = seeds.has_gaps().then(|| seeds.to_string());
+    // A sweep that is killed must not leave an earlier, green file behind.
+    tally.write_junit(args.junit.as_ref())?;
     let mut done = BTreeSet::new();
     let mut keeper = None;
     if let Some(file) = &args.keep {
@@ -73,14 +67,12 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} hours"));
     console.say(&format!(
-        "sim=on {}, seeds {}..{}, {}{time}, {jobs} at a time",
+        "sim=on {}, seeds {seeds}, {}{time}, {jobs} at a time",
         count(stories.len() as u64, "scenario"),
-        seeds.start,
-        seeds.end,
         count(tally.left(), "run"),
     ));
     let runs = pairs(stories.len(), seeds, args.shard)
-        .filter(|(story, seed)| !done.contains(&(stories[*story].1.name.clone(), *seed)));
+        .filter(|(story, seed)| !done.contains(&(stories[*story].name.clone(), *seed)));
     let unkept = run_all(args, &stories, runs, &mut tally, keeper.as_mut(), console);
     let mut summary = tally.summary();
     if args.shrink && unkept.is_ok() && !tally.was_asked_to_stop() {
@@ -93,9 +85,9 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     for group in &summary.buckets {
         console.say(&group.entry());
     }
+    tally.write_junit(args.junit.as_ref())?;
     unkept?;
     console.object(&summary)?;
-    tally.write_junit(args.junit.as_ref())?;
     Ok(tally.exit_code())
 }
 
@@ -185,25 +177,21 @@ fn sort_in(tally: &mut Tally, ended: &mut Ended) -> bool {
 
 /// The names of the scenarios, each with the hash over its file.
 fn files(stories: &[Story]) -> Result<BTreeMap<String, String>, HarnessError> {
-    let hashed = |(path, scenario): &Story| Ok((scenario.name.clone(), kept::hash_of(path)?));
+    let hashed = |story: &Story| Ok((story.name.clone(), kept::hash_of(&story.path)?));
     stories.iter().map(hashed).collect()
 }
 
 /// Every seed of every scenario, seed by seed, so that an early end has seen all scenarios.
-fn pairs(
-    stories: usize,
-    seeds: Range<u64>,
-    shard: Shard,
-) -> impl Iterator<Item = (usize, u64)> + Send {
-    let all = seeds.flat_map(move |seed| (0..stories).map(move |story| (story, seed)));
+fn pairs(stories: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
+    let all = seeds.all().flat_map(move |seed| (0..stories).map(move |story| (story, seed)));
     let own = (0..).zip(all).filter(move |(place, _)| shard.has(*place));
     own.map(|(_, run)| run)
 }
 
 /// One run; a second one with a report when the first is no pass, and a second one in other
 /// surroundings when the first is a pass and its turn has come.
-fn one((path, scenario): &Story, seed: u64, args: &SweepArgs) -> Ended {
-    let plan = planner::plan(scenario, seed, &args.plant);
+fn one(story: &Story, seed: u64, args: &SweepArgs) -> Ended {
+    let (plan, again) = story.plan(seed, &args.plant);
     let report = report_below(args.report_dir.as_deref(), &plan);
     let mut job = RunJob::new(plan);
     let first = parent::run(&job);
@@ -213,12 +201,12 @@ fn one((path, scenario): &Story, seed: u64, args: &SweepArgs) -> Ended {
         (true, true) => repeated(&job.plan, first),
         (false, _) => {
             job.report = absolute(&report).ok();
-            job.commands = Some(repro::commands(&report, &repro::scenario(path, &job.plan)));
+            job.commands = Some(repro::commands(&report, &again));
             let second = parent::run(&job);
             vec![first, second]
         }
     };
-    Ended::of(path, &job.plan, &report, ends)
+    Ended::of(again, &job.plan, &report, ends)
 }
 
 /// The run and its repetition in other surroundings. If these differ, both are made again with
@@ -249,7 +237,7 @@ mod tests {
 
     #[test]
     fn seeds_are_spread_over_scenarios() {
-        let pairs = |shard| pairs(2, 3..5, shard).collect::<Vec<_>>();
+        let pairs = |shard| pairs(2, (3..5).into(), shard).collect::<Vec<_>>();
         assert_eq!(pairs(Shard::WHOLE), [(0, 3), (1, 3), (0, 4), (1, 4)]);
         assert_eq!(pairs(Shard { number: 2, of: 3 }), [(1, 3)]);
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use mettle_checker::build::Build;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 
 use super::bounds::Stopped;
@@ -33,6 +34,8 @@ pub(super) struct Tally {
     wanted: u64,
     /// From the first seed up to, but not including, the end of those that were run.
     seeds: Range<u64>,
+    /// `--seeds`, if it is no range.
+    pub(super) listed: Option<String>,
     stopped: Option<Stopped>,
     repeated: u64,
     ok_operations: u64,
@@ -109,8 +112,21 @@ impl Tally {
     /// Writes the file of all runs, if there is to be one.
     pub(super) fn write_junit(&self, path: Option<&PathBuf>) -> Result<(), HarnessError> {
         let (Some(path), Some(junit)) = (path, &self.junit) else { return Ok(()) };
-        std::fs::write(path, junit.print())
+        std::fs::write(path, junit.print(self.shortfall().as_deref()))
             .map_err(|cause| HarnessError::Path { path: path.clone(), cause })
+    }
+
+    /// Why the sweep is no pass even if each of its runs is.
+    fn shortfall(&self) -> Option<String> {
+        let (missing, without_effect) = (self.missing(), self.without_effect());
+        if self.left() > 0 {
+            Some(format!("the sweep was stopped after {} of {} runs", self.runs, self.wanted))
+        } else if !missing.is_empty() {
+            Some(format!("had to occur in this sweep and did not: {}", missing.join(", ")))
+        } else {
+            (!without_effect.is_empty())
+                .then(|| format!("no effect in the whole sweep: {}", without_effect.join(", ")))
+        }
     }
 
     fn count(&mut self, verdict: &Verdict) {
@@ -194,7 +210,10 @@ impl Tally {
         Summary {
             runs: self.runs,
             left: self.left(),
-            seeds: format!("{}..{}", self.seeds.start, self.seeds.end),
+            seeds: self
+                .listed
+                .clone()
+                .unwrap_or_else(|| format!("{}..{}", self.seeds.start, self.seeds.end)),
             stopped: self.stopped,
             repeated: self.repeated,
             pass: self.word(Status::Pass),
@@ -215,6 +234,7 @@ impl Tally {
             seen: self.seen.clone(),
             unreached: self.unreached(),
             missing: self.missing(),
+            build: Build::current(),
         }
     }
 }

@@ -36,6 +36,7 @@ use std::time::{Duration, Instant};
 
 use mettle_server::probe::NAMES;
 
+use super::recorded;
 use super::shrink::{others, read};
 use crate::args::WhyArgs;
 use crate::console::Console;
@@ -57,7 +58,9 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     // Whoever has waited long enough is told what is known by then.
     let stop = Interrupt::heard()?;
+    recorded::refuse_other_systems(&args.report_dir)?;
     let plan = read(&args.report_dir, NAMES)?;
+    recorded::reproduce(&args.report_dir, &plan, args.force)?;
     console.say(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
     let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref())?;
     let subject = subject.small_enough(jobs, left() / 2, console);

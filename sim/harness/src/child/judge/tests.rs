@@ -38,7 +38,18 @@ fn check(verdict: Ruling) -> Check {
 
 /// The verdict on a run without records, whose service is what it has to be.
 fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError> {
-    verdict(&plan(), outcome, &Judged { judgement, service: &[], records: &[], tells_facts: true })
+    verdict(
+        &plan(),
+        outcome,
+        &Judged {
+            judgement,
+            service: &[],
+            records: &[],
+            tells_facts: true,
+            scope: Scope::All,
+            system: "mettle",
+        },
+    )
 }
 
 fn word(outcome: &Outcome, report: &Report) -> (Status, String) {
@@ -100,8 +111,14 @@ fn the_cause_comes_before_what_came_of_it_and_the_service_last() {
     let mut names = |at_ns: u64| {
         let reason = "two leaders".to_owned();
         outcome.violations = vec![Violation { rule: "one leader per term", reason, at_ns }];
-        let judged =
-            Judged { judgement: &report, service: &service, records: &records, tells_facts: true };
+        let judged = Judged {
+            judgement: &report,
+            service: &service,
+            records: &records,
+            tells_facts: true,
+            scope: Scope::All,
+            system: "mettle",
+        };
         let findings = verdict(&plan(), &outcome, &judged).unwrap().findings;
         findings.into_iter().map(|finding| finding.checker).collect::<Vec<_>>()
     };

@@ -112,7 +112,7 @@ impl Operator<'_> {
         if is_listed == Some(false) {
             let id = alarm.id;
             let reason = format!(
-                "{at} lists no alarm of {id:x}, which nobody disarmed: only that of {disarmed:x} was"
+                "{at} lists no alarm of {id:016x}, which nobody disarmed: only that of {disarmed:016x} was"
             );
             self.run.broken(ONE_ALARM, reason);
         }
@@ -136,7 +136,7 @@ impl Operator<'_> {
             run.looked(TOLD);
             if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
                 let reason =
-                    format!("{id:x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
+                    format!("{id:016x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
                 run.broken(TOLD, reason);
             }
         }
@@ -146,7 +146,7 @@ impl Operator<'_> {
         if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&words)) {
             run.broken(
                 TOLD,
-                format!("{id:x} has {kind:?}, and the status of {at} does not say so"),
+                format!("{id:016x} has {kind:?}, and the status of {at} does not say so"),
             );
         }
     }
@@ -174,7 +174,7 @@ impl Operator<'_> {
             }
             if called.error().is_none() && self.lists(at, alarm).await == Some(true) {
                 self.run.looked(rule);
-                self.run.broken(rule, format!("{member} took a write while {id:x} {why}"));
+                self.run.broken(rule, format!("{member} took a write while {id:016x} {why}"));
             }
         }
     }

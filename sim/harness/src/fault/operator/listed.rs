@@ -52,10 +52,12 @@ impl Operator<'_> {
             self.run.looked(RULE);
             if !changed.is_in(&listed.members) {
                 let (changed, listed) = match changed {
-                    Changed::Added(id) => (format!("the addition of {id:x}"), "does not list it"),
-                    Changed::Removed(id) => (format!("the removal of {id:x}"), "lists it"),
+                    Changed::Added(id) => {
+                        (format!("the addition of {id:016x}"), "does not list it")
+                    }
+                    Changed::Removed(id) => (format!("the removal of {id:016x}"), "lists it"),
                     Changed::Moved(id, url) => {
-                        (format!("the move of {id:x} to {url}"), "lists it elsewhere")
+                        (format!("the move of {id:016x} to {url}"), "lists it elsewhere")
                     }
                 };
                 let reason = format!(

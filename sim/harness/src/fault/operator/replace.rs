@@ -210,7 +210,7 @@ impl Operator<'_> {
         };
         self.run.looked(PROMOTED);
         if self.client.member_promote(at, learner.id, SECOND_NS).await.is_ok() {
-            let reason = format!("{at} promoted {:x}, which has not begun", learner.id);
+            let reason = format!("{at} promoted {:016x}, which has not begun", learner.id);
             self.run.broken(PROMOTED, reason);
         }
     }

@@ -60,7 +60,7 @@ impl Operator<'_> {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
                 self.run.looked(PROMOTED);
                 if members.iter().any(|member| member.id == id && member.is_learner) {
-                    let reason = format!("{at} promoted {id:x}, and answered with {members:?}");
+                    let reason = format!("{at} promoted {id:016x}, and answered with {members:?}");
                     self.run.broken(PROMOTED, reason);
                 }
                 return;

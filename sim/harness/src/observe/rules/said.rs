@@ -44,15 +44,25 @@ impl Rules {
         })
     }
 
+    /// Notes the parts of the state whose digest comes next.
+    pub fn state_parts(&mut self, parts: &[(&'static str, u32)]) {
+        self.next_parts = parts.to_vec();
+    }
+
     pub(super) fn digest(&mut self, member: Member, index: u64, digest: u32) -> Broken {
-        let (first_digest, first) = *self.digested.entry(index).or_insert((digest, member));
-        (first_digest != digest).then(|| {
-            let reason = if first == member {
-                format!("{member} knew something else after entry {index} than it knows now")
+        let parts = std::mem::take(&mut self.next_parts);
+        let (first_digest, first, first_parts) =
+            self.digested.entry(index).or_insert_with(|| (digest, member, parts.clone()));
+        (*first_digest != digest).then(|| {
+            let states = if *first == member {
+                format!("{member} has another state after entry {index} than it had there earlier")
             } else {
-                format!("after entry {index} {first} and {member} know different things")
+                format!("{first} and {member} have different states after entry {index}")
             };
-            (STATES_EQUAL, reason)
+            let differing = parts.iter().filter(|part| !first_parts.contains(part));
+            let names: Vec<&str> = differing.map(|(name, _)| *name).collect();
+            let which = if names.is_empty() { "" } else { "; they differ in: " };
+            (STATES_EQUAL, format!("{states}{which}{}", names.join(", ")))
         })
     }
 
@@ -76,7 +86,7 @@ impl Rules {
         let first = *self.vote_of.entry((member, term)).or_insert(candidate);
         (first != candidate).then(|| {
             let reason =
-                format!("{member} voted for {first:x} and for {candidate:x} in term {term}");
+                format!("{member} voted for {first:016x} and for {candidate:016x} in term {term}");
             (ONE_VOTE, reason)
         })
     }

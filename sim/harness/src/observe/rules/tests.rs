@@ -102,6 +102,16 @@ fn a_state_is_another_after_a_restart() {
 }
 
 #[test]
+fn states_that_differ_name_the_part() {
+    let mut rules = Rules::default();
+    rules.state_parts(&[("keys", 1), ("leases", 2)]);
+    assert_eq!(rules.digest(Member::new(1), 7, 1), None);
+    rules.state_parts(&[("keys", 1), ("leases", 3)]);
+    let (_, reason) = rules.digest(Member::new(2), 7, 2).unwrap();
+    assert_eq!(reason, "m1 and m2 have different states after entry 7; they differ in: leases");
+}
+
+#[test]
 fn members_hold_something_else() {
     let facts = [
         (1, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),

@@ -202,7 +202,8 @@ impl Leading {
         let is_fit = own.voters.contains(&heir) && self.answers(own, heir);
         cases.heir_alive += 1;
         (!is_fit).then(|| {
-            let reason = format!("chooses {heir:x}: no voter, or silent for an election timeout");
+            let reason =
+                format!("chooses {heir:016x}: no voter, or silent for an election timeout");
             (HEIR_ALIVE, reason)
         })
     }

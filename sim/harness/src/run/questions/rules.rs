@@ -129,10 +129,10 @@ impl Rules {
         let first = *self.ids.entry(id).or_insert(member);
         let ids = self.ids.iter().filter(|(_, whose)| **whose == member).count();
         if first != member {
-            return Some((IDS, format!("{first} and {member} both answer under the id {id:x}")));
+            return Some((IDS, format!("{first} and {member} both answer under the id {id:016x}")));
         }
         (ids > 1 && !self.replaced)
-            .then(|| (IDS, format!("{member} answers under the id {id:x}, and did not before")))
+            .then(|| (IDS, format!("{member} answers under the id {id:016x}, and did not before")))
     }
 
     fn members(&mut self, member: Member, answer: &pb::MemberListResponse) -> Broken {
@@ -195,14 +195,15 @@ impl Rules {
         let said = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
         if let Some((first, whose)) = said.filter(|(first, _)| *first != leader) {
             let reason = format!(
-                "{member} says that {leader:x} leads term {term}, and {whose} said that {first:x} does"
+                "{member} says that {leader:016x} leads term {term}, and {whose} said that {first:016x} does"
             );
             return Some((STATUS, reason));
         }
         let whole = self.ids.len() == self.members as usize && !self.replaced;
         let unknown = answer.leader != 0 && whole && !self.ids.contains_key(&answer.leader);
-        unknown
-            .then(|| (STATUS, format!("{member} follows {:x}, which is no member", answer.leader)))
+        unknown.then(|| {
+            (STATUS, format!("{member} follows {:016x}, which is no member", answer.leader))
+        })
     }
 
     /// In the same term, and in less time than an election takes, nobody came and went between the questions.

@@ -41,20 +41,16 @@ fn a_short_run_without_operations_keeps_its_times() {
 
 #[test]
 fn traffic_lasts_longer_where_the_reader_asks_for_it() {
-    let text = format!("{HEAD}[[fault]]\nkind = 'rollback'\nat = '1s'\nage = '7s'\n");
+    let text = format!("{HEAD}[[fault]]\nkind = 'kill'\nat = '7s'\n");
     let short = Plan { duration_ns: 2 * SECOND, ..plan(&text).unwrap() };
     assert_eq!(again(&short).unwrap().duration_ns, 8 * SECOND);
 }
 
 #[test]
-fn only_a_refusal_for_lack_of_time_makes_the_traffic_longer() {
-    let asks = |fault: &str| {
-        let text = format!("{HEAD}[traffic]\nduration = '2s'\n[[fault]]\nat = '1s'\n{fault}");
-        asks_for_time(&mettle_scenarios::parse("x", "x", &text, NAMES).unwrap_err())
-    };
-    assert!(asks("kind = 'rollback'\nage = '7s'"));
-    assert!(asks("kind = 'flap'\nfor = '1s'\ncut = '1s'"));
-    assert!(!asks("kind = 'kill'\ntarget = 'm5'"));
+fn a_fault_that_one_member_cannot_have_is_not_readable() {
+    let three = plan(&format!("{HEAD}[[fault]]\nkind = 'kill'\ntarget = 'follower'\n")).unwrap();
+    assert!(is_readable(&three, &bucket(), NAMES));
+    assert!(!is_readable(&Plan { members: 1, ..three }, &bucket(), NAMES));
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn one_report_a_bucket_is_left() {
     assert_eq!(groups.iter().map(|group| group.count).collect::<Vec<_>>(), [3, 1, 1]);
     assert_eq!(
         groups[0].entry(),
-        "\nerror  3 runs  harness: stuck\n\
+        "\nerror  3 runs  harness: no event in …\n\
          \x20 faults     kill\n\
          \x20 first      test/x seed 4\n\
          \x20 reason     stuck: no event in 10 s\n\

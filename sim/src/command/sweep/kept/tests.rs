@@ -7,7 +7,7 @@ fn head(to: u64) -> Head {
     let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
     let (version, build) = (VERSION, "b".to_owned());
     let (from, shard, plants) = (0, Shard::WHOLE, Vec::new());
-    Head { version, build, scenarios, from, to, shard, same_permille: 0, plants }
+    Head { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
 }
 
 fn ended(seed: u64) -> Ended {

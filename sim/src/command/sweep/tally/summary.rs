@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_checker::build::Build;
 use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
@@ -45,6 +46,7 @@ pub(in super::super) struct Summary {
     pub(super) unreached: Unreached,
     /// What had to occur in a sweep of this size and did not; the sweep is unknown then.
     pub(super) missing: Vec<String>,
+    pub(super) build: Build,
 }
 
 impl Summary {
@@ -59,7 +61,7 @@ impl Summary {
             self.unknown,
             self.error,
         )];
-        lines.push(format!("  seeds {}", self.seeds));
+        lines.push(format!("  seeds {}, build {}", self.seeds, self.build));
         if let Some(stopped) = self.stopped {
             lines.push(format!("  stopped {stopped}"));
         }

@@ -13,7 +13,7 @@ use crate::planner;
 fn ended(ends: Vec<RunEnd>) -> Ended {
     let text = "title='t'\nwhy='w'\n[cluster]\n";
     let plan = planner::plan(&parse("x", "test/x", text, &[]).unwrap(), 7, &[]);
-    Ended::of(Path::new("x.toml"), &plan, Path::new("target/reports/test-x-7"), ends)
+    Ended::of("cargo sim run x.toml --seed 7".to_owned(), &plan, Path::new("target/reports/test-x-7"), ends)
 }
 
 fn verdict(word: Status, effect: u64) -> Verdict {
@@ -44,6 +44,9 @@ fn verdict(word: Status, effect: u64) -> Verdict {
         leaders: 1,
         trace_hash: "0".repeat(32),
         plan_hash: "0".repeat(32),
+        system: None,
+        build: None,
+        notes: Vec::new(),
     }
 }
 
@@ -93,7 +96,7 @@ fn a_sweep_that_had_no_more_time_is_a_pass() {
     assert_eq!((tally.left(), tally.exit_code()), (0, 0));
     let page = tally.summary().page();
     assert!(page.starts_with("1 run: 1 pass"), "{page}");
-    assert!(page.contains("\n  seeds 5..8\n  stopped by --hours 0.5\n"), "{page}");
+    assert!(page.contains("\n  seeds 5..8, build ") && page.contains("\n  stopped by --hours 0.5\n"), "{page}");
     assert!(!page.contains("not made"), "{page}");
 }
 
@@ -105,7 +108,7 @@ fn figures_count_every_process_and_failures_carry_their_command() {
     assert_eq!(
         broken.failure_line().unwrap(),
         "broken: test/x seed 7: kv: why; report target/reports/test-x-7/index.html; \
-         cargo sim run x.toml --seed 7"
+         cargo sim run x.toml --seed 7  # build unknown commit, unknown compiler"
     );
     tally.add(&broken);
     let summary = tally.summary();

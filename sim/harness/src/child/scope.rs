@@ -1,0 +1,54 @@
+//! Which checks count for a system. The findings of the others become notes.
+
+use mettle_checker::CHECKERS;
+
+use crate::rule_names::anomaly::{self, UNAVAILABILITY};
+
+/// Checks of a history that go beyond etcd's documentation.
+const BEYOND_ETCD: [&str; 2] = ["session", "watch.live"];
+
+/// The checks that decide a verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// etcd's guarantees and Mettle's own promises.
+    All,
+    /// All but the availability rules, for another system in the simulator.
+    Safety,
+    /// What etcd's API documentation guarantees, for real processes of another server.
+    Etcd,
+}
+
+impl Scope {
+    pub(super) fn counts(self, check: &str) -> bool {
+        // Without these, a run in which nothing worked would pass.
+        let is_basic = matches!(check, "floor" | "examined" | "converge");
+        let is_of_service =
+            check.starts_with("service.") || anomaly::of(check) == Some(UNAVAILABILITY);
+        match self {
+            _ if is_basic => true,
+            Scope::All => true,
+            Scope::Safety => !is_of_service,
+            Scope::Etcd => {
+                check == "hashes_agree"
+                    || (CHECKERS.contains(&check) && !BEYOND_ETCD.contains(&check))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_system_is_held_only_to_what_it_promises() {
+        let counted = |check| [Scope::All, Scope::Safety, Scope::Etcd].map(|it| it.counts(check));
+        assert_eq!(counted("linearizability"), [true; 3]);
+        assert_eq!(counted("watch.bookmarkable"), [true; 3]);
+        assert_eq!(counted("floor"), [true; 3]);
+        assert_eq!(counted("observe.one_leader_per_term"), [true, true, false]);
+        assert_eq!(counted("members_stay_up"), [true, true, false]);
+        assert_eq!(counted("service.pending"), [true, false, false]);
+        assert_eq!(counted("observe.a_leader_hears_a_quorum"), [true, false, false]);
+    }
+}

@@ -1,0 +1,42 @@
+//! The calls that affect the whole cluster. None is made unless the user allows it, and none is in the history.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use mettle_checker::history::{CompactRequest, Request};
+use mettle_scenarios::time::SECOND;
+
+use super::Shared;
+use crate::machine::Allowed;
+
+/// Pause between two calls, and the timeout of each (ns).
+const PERIOD_NS: u64 = 3 * SECOND;
+
+/// Makes the allowed calls in turn. The user's faults may fail any of them.
+pub(super) async fn run(run: Arc<Shared>, allowed: Vec<Allowed>) {
+    let mut client = run.unrecorded();
+    let members =
+        run.members().cycle().flat_map(|member| std::iter::repeat_n(member, allowed.len().max(1)));
+    for (call, member) in allowed.iter().cycle().zip(members) {
+        client.pause(PERIOD_NS).await;
+        match call {
+            Allowed::Compact => {
+                let revision = run.delivered.load(Ordering::Relaxed);
+                client
+                    .call(
+                        member,
+                        Request::Compact(CompactRequest { revision, physical: false }),
+                        PERIOD_NS,
+                    )
+                    .await;
+            }
+            Allowed::Defragment => drop(client.defragment(member, PERIOD_NS).await),
+            // Only the leader takes the call.
+            Allowed::MoveLeader => {
+                for leader in run.members().filter(|other| *other != member) {
+                    let _ = client.hand_over(leader, member, PERIOD_NS).await;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! A run against a cluster that runs already, and that other clients may use. The user brings the faults.
+//!
+//! The run reads, writes and watches only keys under a new prefix, and uses only leases that it granted. Revisions
+//! that others made are removed from the history before it is checked (`renumber`).
+
+mod connect;
+mod maintenance;
+mod renumber;
+mod workload;
+
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use mettle_checker::history::{
+    Blob, DeleteRangeRequest, History, LeaseRequest, Origin, PutRequest, RangeRequest, Request,
+    Response, WatchCreateRequest,
+};
+use mettle_reports::timeline::Timeline;
+use mettle_scenarios::Plan;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
+use signal_hook::consts::SIGTERM;
+
+use crate::client::{Client, Heard, Listen, Place, WatchOver};
+use crate::error::HarnessError;
+use crate::host::ClientNumber;
+use crate::machine::Endpoints;
+use crate::member::Member;
+use crate::outcome::{Convergence, Outcome};
+use crate::recorder::Recorder;
+use crate::trace::Trace;
+
+/// Pause before a call or a watch is tried again (ns).
+const RETRY_NS: u64 = 200 * MILLISECOND;
+/// How long the first read is retried (ns).
+const CONNECT_NS: u64 = 5 * SECOND;
+/// How long the calls after the traffic are retried, once the user has asked to stop (ns).
+const STOPPING_NS: u64 = 10 * SECOND;
+/// A watch is opened again after this time, so that a stream that hangs does not stay (ns).
+const WATCH_NS: u64 = 5 * SECOND;
+
+/// What the tasks of a run share.
+struct Shared {
+    plan: Plan,
+    place: Place,
+    recorder: Recorder,
+    endpoints: u32,
+    /// Ends with `/`.
+    prefix: String,
+    /// The leases that this run may have granted, and has not seen revoked.
+    leases: Mutex<BTreeSet<i64>>,
+    /// Some watcher has delivered all events up to this revision.
+    delivered: AtomicI64,
+    /// A compaction has kept the watchers from seeing some revisions.
+    has_gap: AtomicBool,
+    is_stopped: Arc<AtomicBool>,
+}
+
+/// Runs the plan's clients. The report's directory also gets the history with the cluster's own revisions.
+pub(crate) fn run(
+    plan: &Plan,
+    cluster: &Endpoints,
+    report: Option<&Path>,
+    trace: Trace,
+) -> Result<Outcome, HarnessError> {
+    let failed = |cause| HarnessError::NoCluster { cause };
+    let is_stopped = Arc::new(AtomicBool::new(false));
+    signal_hook::flag::register(SIGTERM, is_stopped.clone()).map_err(failed)?;
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    let (outcome, base) = runtime.block_on(async {
+        let place = connect::place(cluster, trace)?;
+        let shared = Arc::new(Shared {
+            plan: plan.clone(),
+            place,
+            recorder: Recorder::default(),
+            endpoints: cluster.addresses.len() as u32,
+            prefix: format!("{}{:08x}/", cluster.prefix, unique() as u32),
+            leases: Mutex::default(),
+            delivered: AtomicI64::new(0),
+            has_gap: AtomicBool::new(false),
+            is_stopped,
+        });
+        stages(shared, cluster).await
+    })?;
+    runtime.shutdown_background();
+    let raw = History { origin: Origin::default(), records: outcome.records.clone() };
+    if let Some(report) = report {
+        let path = report.join("history.raw.ndjson");
+        std::fs::create_dir_all(report)
+            .and_then(|()| raw.write_to(std::io::BufWriter::new(std::fs::File::create(&path)?)))
+            .map_err(|cause| HarnessError::ReportUnwritten { path, cause })?;
+    }
+    let doubt = renumber::intrusion(&raw.records).or(outcome.doubt.clone());
+    Ok(Outcome { records: renumber::renumbered(raw.records, base), doubt, ..outcome })
+}
+
+/// A number that does not depend on the seed: two runs with one seed may share a cluster.
+#[allow(clippy::disallowed_methods, reason = "a run on a shared cluster is not reproducible")]
+fn unique() -> u64 {
+    rand::random()
+}
+
+/// The outcome, and the revision at which the prefix was empty.
+async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64), HarnessError> {
+    let base = run.first_read().await?;
+    run.delivered.store(base, Ordering::Relaxed);
+    let watchers: Vec<_> =
+        run.members().map(|member| tokio::spawn(run.clone().watch(member, base))).collect();
+    let maintenance = tokio::spawn(maintenance::run(run.clone(), cluster.allowed.clone()));
+    let clients =
+        (1..=run.plan.traffic.clients as u16).map(|number| workload::client(run.clone(), number));
+    futures_util::future::join_all(clients).await;
+    maintenance.abort();
+    let convergence = run.last_write().await;
+    watchers.iter().for_each(tokio::task::JoinHandle::abort);
+    let may_lack_writes = run.has_gap.load(Ordering::Relaxed)
+        || !matches!(convergence, Convergence::Converged { .. });
+    let outcome = Outcome {
+        is_from_outside: true,
+        doubt: may_lack_writes.then(|| {
+            "the watchers missed some revisions, so the history may lack writes".to_owned()
+        }),
+        operations: run.recorder.operations(),
+        records: run.recorder.take(),
+        timeline: Timeline { end_ns: run.now_ns(), ..Timeline::default() },
+        convergence,
+        ..Outcome::default()
+    };
+    if let Err(error) = run.clean_up().await {
+        // The verdict stands. The parent passes this on.
+        let _ = writeln!(std::io::stderr(), "warning: {error}");
+    }
+    Ok((outcome, base))
+}
+
+impl Shared {
+    fn now_ns(&self) -> u64 {
+        (self.place.now_ns)()
+    }
+
+    fn members(&self) -> impl Iterator<Item = Member> + Clone + use<> {
+        Member::all(self.endpoints)
+    }
+
+    fn client(&self, number: ClientNumber) -> Client {
+        Client::new(self.place.clone(), number, self.endpoints, self.recorder.clone())
+    }
+
+    /// A client whose calls are not in the history.
+    fn unrecorded(&self) -> Client {
+        Client::new(self.place.clone(), ClientNumber::OPERATOR, self.endpoints, Recorder::default())
+    }
+
+    fn leases(&self) -> MutexGuard<'_, BTreeSet<i64>> {
+        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn has_traffic(&self) -> bool {
+        self.now_ns() < self.plan.duration_ns && !self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    /// The first key and the end of the prefix.
+    fn span(&self) -> (Blob, Blob) {
+        let end = format!("{}0", &self.prefix[..self.prefix.len() - 1]);
+        (Blob::from(&self.prefix[..]), Blob::from(end))
+    }
+
+    fn list(&self) -> RangeRequest {
+        let (key, range_end) = self.span();
+        RangeRequest { key, range_end, ..RangeRequest::default() }
+    }
+
+    /// The time until which a call after the traffic is retried.
+    fn final_deadline_ns(&self, from_ns: u64) -> u64 {
+        let is_stopped = self.is_stopped.load(Ordering::Relaxed);
+        from_ns
+            + if is_stopped {
+                STOPPING_NS.min(self.plan.converge_ns)
+            } else {
+                self.plan.converge_ns
+            }
+    }
+
+    /// Calls the endpoints in turn until one responds; the error is the last one.
+    async fn insist(
+        &self,
+        client: &mut Client,
+        request: impl Fn() -> Request,
+        until_ns: impl Fn() -> u64,
+    ) -> Result<Response, String> {
+        let mut members = self.members().cycle();
+        loop {
+            let member = members.next().expect("there is an endpoint");
+            let called = client.call(member, request(), self.plan.traffic.deadline_ns).await;
+            match (called.response(), called.error()) {
+                (Some(response), _) => return Ok(response.clone()),
+                (None, Some(error))
+                    if self.now_ns() >= until_ns() || error.starts_with("NotFound") =>
+                {
+                    return Err(error);
+                }
+                _ => client.pause(RETRY_NS).await,
+            }
+        }
+    }
+
+    async fn first_read(&self) -> Result<i64, HarnessError> {
+        let read = self
+            .insist(&mut self.unrecorded(), || Request::Range(self.list()), || CONNECT_NS)
+            .await;
+        let (reason, remedy) = match read {
+            Ok(Response::Range(range)) if range.count == 0 => {
+                return Ok(range.header.unwrap_or_default().revision);
+            }
+            Ok(_) => (format!("keys exist under {} already", self.prefix), "run it again"),
+            Err(error) => (
+                format!("no endpoint serves a read of {}: {error}", self.prefix),
+                "check --endpoints and the TLS flags, as with `etcdctl endpoint health`",
+            ),
+        };
+        Err(HarnessError::Endpoints { reason, remedy: remedy.to_owned() })
+    }
+
+    /// Watches the prefix at one endpoint to the end of the run. The events show which revisions are this run's.
+    async fn watch(self: Arc<Self>, member: Member, base: i64) {
+        let mut client = self.client(ClientNumber::evidence(member));
+        let mut start_revision = base + 1;
+        loop {
+            let (key, range_end) = self.span();
+            // Without `prev_kv`, which another client's compaction could take away.
+            let request = WatchCreateRequest {
+                key,
+                range_end,
+                start_revision,
+                ..WatchCreateRequest::default()
+            };
+            let listen = Listen {
+                member,
+                requests: vec![request],
+                acts: Vec::new(),
+                until_ns: self.now_ns() + WATCH_NS,
+                cancel: false,
+                needs_leader: false,
+                deadline_ns: self.plan.traffic.deadline_ns,
+            };
+            let delivered = |heard: &[Heard]| {
+                self.delivered.fetch_max(heard[0].revision, Ordering::Relaxed);
+            };
+            let heard = client.listen(listen, delivered).await[0];
+            start_revision = start_revision.max(heard.revision + 1);
+            if let WatchOver::Canceled(compacted) = heard.over {
+                self.has_gap.fetch_or(
+                    compacted > self.delivered.load(Ordering::Relaxed) + 1,
+                    Ordering::Relaxed,
+                );
+                start_revision = start_revision.max(compacted);
+            }
+            if heard.over != WatchOver::Left {
+                client.pause(RETRY_NS).await;
+            }
+        }
+    }
+
+    /// Reads all keys, makes a last write, and waits until a watcher has delivered that write.
+    async fn last_write(&self) -> Convergence {
+        let (mut client, from_ns) = (self.client(ClientNumber::CONVERGER), self.now_ns());
+        let until_ns = || self.final_deadline_ns(from_ns);
+        let put = || {
+            let (key, value) =
+                (Blob::from(format!("{}end", self.prefix)), Blob::from(self.now_ns().to_string()));
+            Request::Put(PutRequest { key, value, ..PutRequest::default() })
+        };
+        let read = self.insist(&mut client, || Request::Range(self.list()), until_ns).await;
+        let revision = match read.and(self.insist(&mut client, put, until_ns).await) {
+            Ok(response) => response.header().unwrap_or_default().revision,
+            Err(error) => {
+                return Convergence::Missed {
+                    reason: format!("no endpoint served the last calls: {error}"),
+                };
+            }
+        };
+        while self.delivered.load(Ordering::Relaxed) < revision {
+            if self.now_ns() >= until_ns() {
+                return Convergence::Missed {
+                    reason: "no watcher delivered the last write".to_owned(),
+                };
+            }
+            client.pause(10 * MILLISECOND).await;
+        }
+        Convergence::Converged { after_ns: self.now_ns() - from_ns, revision }
+    }
+
+    /// Revokes the run's leases and deletes its keys.
+    async fn clean_up(&self) -> Result<(), HarnessError> {
+        let (mut client, from_ns) = (self.unrecorded(), self.now_ns());
+        let until_ns = || self.final_deadline_ns(from_ns);
+        let delete = || {
+            let (key, range_end) = self.span();
+            Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
+        };
+        let leases = std::mem::take(&mut *self.leases());
+        for id in leases {
+            // A lease that stays expires by itself.
+            let _ = self
+                .insist(&mut client, || Request::LeaseRevoke(LeaseRequest { id }), until_ns)
+                .await;
+        }
+        self.insist(&mut client, delete, until_ns).await.map(drop).map_err(|error| {
+            HarnessError::Endpoints {
+                reason: format!("the keys under {} could not be deleted: {error}", self.prefix),
+                remedy: format!("run `etcdctl del --prefix {}`", self.prefix),
+            }
+        })
+    }
+}

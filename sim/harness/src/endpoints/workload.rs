@@ -1,0 +1,124 @@
+//! The requests of one client. Each names only keys under the run's prefix, leases of this client, and revisions at
+//! which the run itself wrote.
+
+use std::sync::Arc;
+
+use mettle_checker::history::{
+    Blob, Compare, CompareResult, DeleteRangeRequest, LeaseGrantRequest, LeaseRequest, Operand,
+    Outcome, PutRequest, RangeRequest, Request, RequestOp, Response, TxnRequest,
+};
+use mettle_scenarios::time::SECOND;
+
+use super::{Shared, unique};
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::stream::{Stream, Streams};
+
+/// A lease outlives the run by this long, so none expires during it, and one that is left over still goes.
+const LEASE_MARGIN_S: u64 = 300;
+
+/// What a client remembers between its calls.
+struct Workload<'a> {
+    run: &'a Shared,
+    number: u16,
+    random: Stream,
+    writes: u64,
+    /// The key that it read last, and the revision of that key.
+    seen: Option<(Blob, i64)>,
+    /// A lease whose grant was acknowledged.
+    lease: Option<i64>,
+}
+
+/// Calls until the traffic ends.
+pub(super) async fn client(run: Arc<Shared>, number: u16) {
+    let mut client = run.client(ClientNumber::traffic(number));
+    let random = Streams::new(run.plan.seed).open("endpoints", number.into(), 0);
+    let mut workload = Workload { run: &run, number, random, writes: 0, seen: None, lease: None };
+    let traffic = &run.plan.traffic;
+    while run.has_traffic() {
+        let member =
+            Member::first().later(workload.random.below(run.endpoints.into()), run.endpoints);
+        let request = workload.next();
+        let called = client.call(member, request.clone(), traffic.deadline_ns).await;
+        match (&request, called.response()) {
+            (_, Some(Response::Range(range))) => {
+                workload.seen = range.kvs.last().map(|kv| (kv.key.clone(), kv.mod_revision));
+            }
+            (_, Some(Response::LeaseGrant(granted))) => workload.lease = Some(granted.id),
+            (Request::LeaseRevoke(LeaseRequest { id }), Some(_)) => {
+                run.leases().remove(id);
+            }
+            // The id may be that of another client's lease.
+            (Request::LeaseGrant(grant), None) if called.outcome == Outcome::Fail => {
+                run.leases().remove(&grant.id);
+            }
+            _ => {}
+        }
+        client.pause(workload.random.below(2 * traffic.pace_ns + 1)).await;
+    }
+}
+
+impl Workload<'_> {
+    fn next(&mut self) -> Request {
+        let key = Blob::from(format!(
+            "{}k{}",
+            self.run.prefix,
+            self.random.below(self.run.plan.traffic.keys)
+        ));
+        let get = RangeRequest { key: key.clone(), ..RangeRequest::default() };
+        match (self.random.below(20), self.seen.clone()) {
+            (0..6, _) => Request::Put(self.put(key)),
+            (6..8, _) => Request::Range(self.run.list()),
+            (8, _) => Request::Range(RangeRequest { serializable: true, ..self.run.list() }),
+            (9, Some((_, revision))) => {
+                Request::Range(RangeRequest { revision, ..self.run.list() })
+            }
+            (10..13, seen) => {
+                let (key, revision) = seen.unwrap_or((key, 0));
+                self.compare_and_put(key, revision)
+            }
+            (13, _) => Request::DeleteRange(DeleteRangeRequest {
+                key,
+                range_end: Blob::default(),
+                prev_kv: true,
+            }),
+            (14, _) => self.grant_or_revoke(),
+            _ => Request::Range(get),
+        }
+    }
+
+    fn put(&mut self, key: Blob) -> PutRequest {
+        self.writes += 1;
+        let value = Blob::from(format!("{}.{}", self.number, self.writes));
+        let lease = self.lease.filter(|_| self.random.below(3) == 0).unwrap_or(0);
+        PutRequest { key, value, lease, prev_kv: true, ..PutRequest::default() }
+    }
+
+    fn compare_and_put(&mut self, key: Blob, revision: i64) -> Request {
+        let (result, operand) = (CompareResult::Equal, Operand::ModRevision(revision));
+        Request::Txn(TxnRequest {
+            compare: vec![Compare {
+                key: key.clone(),
+                range_end: Blob::default(),
+                result,
+                operand,
+            }],
+            failure: vec![RequestOp::Range(RangeRequest {
+                key: key.clone(),
+                ..RangeRequest::default()
+            })],
+            success: vec![RequestOp::Put(self.put(key))],
+        })
+    }
+
+    fn grant_or_revoke(&mut self) -> Request {
+        if let Some(id) = self.lease.take() {
+            return Request::LeaseRevoke(LeaseRequest { id });
+        }
+        // The client chooses the id, so that it can revoke a lease whose grant got no response.
+        let id = (unique() >> 1 | 1) as i64;
+        self.run.leases().insert(id);
+        let ttl = (self.run.plan.duration_ns + self.run.plan.converge_ns) / SECOND + LEASE_MARGIN_S;
+        Request::LeaseGrant(LeaseGrantRequest { id, ttl: ttl as i64 })
+    }
+}

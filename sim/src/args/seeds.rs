@@ -1,0 +1,99 @@
+//! The value of `--seeds`.
+
+use std::fmt;
+use std::ops::Range;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::seed;
+
+/// Ranges of seeds: ascending, not empty, and apart from each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Seeds(Vec<Range<u64>>);
+
+impl Seeds {
+    /// Every seed, ascending.
+    pub(crate) fn all(self) -> impl Iterator<Item = u64> + Clone + Send + use<> {
+        self.0.into_iter().flatten()
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.0.iter().map(|range| range.end - range.start).sum()
+    }
+
+    /// From the first seed to behind the last.
+    pub(crate) fn span(&self) -> Range<u64> {
+        self.0.first().map_or(0, |range| range.start)..self.0.last().map_or(0, |range| range.end)
+    }
+
+    /// Whether the seeds are not one range.
+    pub(crate) fn has_gaps(&self) -> bool {
+        self.0.len() > 1
+    }
+
+    /// The same seeds, counted from `base`.
+    pub(crate) fn plus(self, base: u64) -> Seeds {
+        Seeds(self.0.into_iter().map(|range| base + range.start..base + range.end).collect())
+    }
+}
+
+impl From<Range<u64>> for Seeds {
+    fn from(range: Range<u64>) -> Seeds {
+        Seeds(vec![range])
+    }
+}
+
+impl FromStr for Seeds {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Seeds, String> {
+        let mut ranges =
+            text.split(',').map(|part| range(part.trim())).collect::<Result<Vec<_>, _>>()?;
+        ranges.sort_by_key(|range| range.start);
+        ranges.dedup_by(|next, before| {
+            let touches = next.start <= before.end;
+            if touches {
+                before.end = before.end.max(next.end);
+            }
+            touches
+        });
+        Ok(Seeds(ranges))
+    }
+}
+
+fn range(text: &str) -> Result<Range<u64>, String> {
+    let wrong = || "write seeds or ranges of them, such as 0..100 or 3,9".to_owned();
+    let after = |last| seed(last)?.checked_add(1).ok_or_else(wrong);
+    let (from, to) = match text.split_once("..") {
+        None => (seed(text).map_err(|_| wrong())?, after(text)?),
+        Some((from, to)) => (seed(from)?, to.strip_prefix('=').map_or_else(|| seed(to), after)?),
+    };
+    if from < to { Ok(from..to) } else { Err(format!("{text} holds no seed; {}", wrong())) }
+}
+
+impl fmt::Display for Seeds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let one = |range: &Range<u64>| match range.end - range.start {
+            1 if self.has_gaps() => range.start.to_string(),
+            _ => format!("{}..{}", range.start, range.end),
+        };
+        f.write_str(&self.0.iter().map(one).collect::<Vec<_>>().join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_ranges_and_lists() {
+        let read =
+            |text: &str| text.parse::<Seeds>().map(|seeds| (seeds.to_string(), seeds.count()));
+        assert_eq!(read("0..100"), Ok(("0..100".to_owned(), 100)));
+        assert_eq!(read("3..=3"), Ok(("3..4".to_owned(), 1)));
+        assert_eq!(read("9,3"), Ok(("3,9".to_owned(), 2)));
+        assert_eq!(read("1..5, 3, 5, 20"), Ok(("1..6,20".to_owned(), 6)));
+        assert!(["9..3", "", "3,", "five"].iter().all(|text| read(text).is_err()));
+    }
+}

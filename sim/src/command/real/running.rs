@@ -1,0 +1,68 @@
+//! `real --endpoints`: checks a cluster that runs already.
+
+use mettle_scenarios::Plan;
+use mettle_scenarios::settings::Floor;
+
+use super::super::report_folder::is_free;
+use super::super::repro;
+use super::super::run::drawn_seed;
+use super::{Run, each, job, plans, programs, report};
+use crate::args::RealArgs;
+use crate::console::Console;
+use crate::error::HarnessError;
+use crate::machine::{Endpoints, Real, Servers};
+use crate::parent::{self, Interrupt, RunEnd, Says};
+use crate::planner;
+
+/// The scenario of a command that names none.
+const DEFAULT: &str = "title = 'A cluster that runs already'\nwhy = 'Its operator brings the faults.'\n[cluster]\n\
+                       [traffic]\npace = '20ms'";
+
+/// Checks that a run on a shared cluster gives nothing to look at.
+const NOT_EXAMINED: [&str; 3] = ["session", "watch.live", "watch.prev_kv"];
+
+pub(super) fn check(
+    args: &RealArgs,
+    cluster: Endpoints,
+    console: Console,
+) -> Result<u8, HarnessError> {
+    let plans = if let Some(word) = &args.scenario {
+        plans(args, word)?.1
+    } else {
+        let scenario = mettle_scenarios::parse("the default scenario", "endpoints", DEFAULT, &[])?;
+        let first = args.seed.map_or_else(drawn_seed, Ok)?;
+        (first..first.saturating_add(args.runs))
+            .map(|seed| planner::plan(&scenario, seed, &[]))
+            .collect()
+    };
+    let has_faults = plans.iter().any(|plan| !plan.faults.is_empty());
+    let left_out =
+        Vec::from_iter(has_faults.then(|| "all faults: --endpoints injects none".to_owned()));
+    let plans: Vec<Plan> =
+        plans.into_iter().map(|plan| without_faults(plan, args.duration)).collect();
+    let (runner, repro) = (programs::runner(console)?, repro::typed());
+    let under = format!("keys under {}", cluster.prefix);
+    let real = Real { servers: Servers::Running(cluster), promises: false };
+    let seconds = plans.first().map_or(0.0, |plan| plan.duration_ns as f64 / 1e9);
+    console.say(&format!(
+        "sim=off {}, {under}, for {seconds} s; Ctrl-C ends the traffic early",
+        real.system()
+    ));
+    let interrupt = Interrupt::heard()?;
+    let run = |plan: Plan| {
+        let report = report(args, &plan);
+        is_free(&report)?;
+        let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
+        (job.says, job.interrupt) = (Says::Beside, Some(interrupt.clone()));
+        let RunEnd { verdict, cost } = parent::run(&job);
+        Ok(Run { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
+    };
+    Ok(each(args, plans.into_iter().take_while(|_| !interrupt.asked()), run, &left_out, console))
+}
+
+/// Of a scenario only the duration, the number of clients and keys, the pace and the deadlines apply.
+fn without_faults(plan: Plan, duration_ns: Option<u64>) -> Plan {
+    let floor = Floor { not_examined: NOT_EXAMINED.map(str::to_owned).into(), ..Floor::default() };
+    let duration_ns = duration_ns.unwrap_or(plan.duration_ns);
+    Plan { faults: Vec::new(), dropped: Vec::new(), tape: None, floor, duration_ns, ..plan }
+}

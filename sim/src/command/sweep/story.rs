@@ -1,0 +1,67 @@
+//! What a sweep runs with each seed: a scenario, or a plan.
+
+use std::path::{Path, PathBuf};
+
+use mettle_scenarios::file::is_plan;
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::{Plan, Scenario, name_of};
+
+use super::super::chosen::{kept_plan, scenarios};
+use super::super::repro;
+use crate::error::HarnessError;
+use crate::planner;
+
+/// A scenario or a plan, with its file.
+pub(super) struct Story {
+    pub(super) path: PathBuf,
+    /// Its name in the sweep.
+    pub(super) name: String,
+    source: Source,
+}
+
+enum Source {
+    Scenario(Box<Scenario>),
+    /// Its faults and listed operations stay. A seed changes the timing, and all that the run still draws.
+    Plan(Box<Plan>),
+}
+
+/// Everything that the words name, in the order of the names, so that all shards number the runs alike.
+pub(super) fn stories(words: &[String]) -> Result<Vec<Story>, HarnessError> {
+    let (plans, others): (Vec<String>, Vec<String>) =
+        words.iter().cloned().partition(|word| is_plan(Path::new(word)));
+    let mut all: Vec<Story> = scenarios(&others)?
+        .into_iter()
+        .map(|(path, it)| Story {
+            path,
+            name: it.name.clone(),
+            source: Source::Scenario(Box::new(it)),
+        })
+        .collect();
+    for file in plans {
+        let (source, path) = (Source::Plan(Box::new(kept_plan(&file)?)), PathBuf::from(file));
+        all.push(Story { name: name_of(&path), path, source });
+    }
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all.dedup_by(|a, b| a.name == b.name);
+    Ok(all)
+}
+
+impl Story {
+    /// The plan of one run, and the command that makes this run again.
+    pub(super) fn plan(&self, seed: u64, plants: &[Plant]) -> (Plan, String) {
+        match &self.source {
+            Source::Scenario(scenario) => {
+                let plan = planner::plan(scenario, seed, plants);
+                let again = repro::scenario(&self.path, &plan);
+                (plan, again)
+            }
+            Source::Plan(plan) => {
+                let mut plan = Plan { seed, scenario: self.name.clone(), ..Plan::clone(plan) };
+                plan.plants.extend(plants);
+                plan.plants.sort_unstable();
+                plan.plants.dedup();
+                (plan, repro::planted(format!("{} --seed {seed}", repro::kept(&self.path)), plants))
+            }
+        }
+    }
+}
