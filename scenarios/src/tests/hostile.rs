@@ -4,24 +4,28 @@ use super::PROBES;
 use crate::parse;
 
 /// Each text, with a part of its error. A text that an earlier build accepted loads with a warning instead.
-fn refused(head: &str, texts: &[(&str, &str)]) {
+fn reported(head: &str, texts: &[(&str, &str)]) {
     for (text, says) in texts {
         let text = format!("title = 't'\nwhy = 'w'\n{head}{text}\n");
-        let (error, says) = match (parse("x.toml", "test/x", &text, &PROBES), says.strip_prefix("warning: ")) {
-            (Ok(scenario), Some(says)) => (scenario.warnings.iter().map(ToString::to_string).collect(), says),
-            (Err(error), None) => (error.to_string(), *says),
-            (Ok(s), None) => { println!("WARNS {says} {}", s.warnings.iter().any(|w| w.to_string().contains(says))); continue }
-            (other, _) => panic!("{text}\nhas to say: {says}\n{:?}", other.map(|it| it.warnings)),
-        };
+        let (error, says) =
+            match (parse("x.toml", "test/x", &text, &PROBES), says.strip_prefix("warning: ")) {
+                (Ok(scenario), Some(says)) => {
+                    (scenario.warnings.iter().map(ToString::to_string).collect(), says)
+                }
+                (Err(error), None) => (error.to_string(), *says),
+                (other, _) => {
+                    panic!("{text}\nhas to say: {says}\n{:?}", other.map(|it| it.warnings))
+                }
+            };
         assert!(error.contains(says), "{text}\nhas to say: {says}\n{error}");
         assert!(error.starts_with("x.toml:") && error.contains("\n  remedy: "), "{error}");
     }
 }
 
 #[test]
-fn faults_that_never_come_are_refused() {
+fn faults_that_never_come_are_reported() {
     let cut = "kind = 'partition'\nname = 'cut'\n";
-    refused(
+    reported(
         "[cluster]\n[[fault]]\n",
         &[
             ("kind = 'kill'\nname = 'a'\nafter = 'fault:a'", "the fault waits for itself"),
@@ -31,29 +35,32 @@ fn faults_that_never_come_are_refused() {
             ),
             (
                 &format!("{cut}[[fault.then]]\nkind = 'kill'\nafter = 'fault:cut'"),
-                "`cut` has begun before this step",
+                "warning: `cut` has begun before this step",
             ),
             (
                 &format!(
                     "{cut}at = '2s..4s'\n[[fault]]\nkind = 'kill'\nafter = 'fault:cut'\nat = '9s'"
                 ),
-                "`cut` has begun by 4s, and this fault waits from 9s on",
+                "warning: `cut` has begun by 4s, and this fault waits from 9s on",
             ),
             (
                 "kind = 'kill'\nat = '9s'\nafter = 'leader_elected'\ndelay = '25s'",
-                "kill cannot begin before 34s, and the traffic lasts 30s",
+                "warning: kill cannot begin before 34s, and the traffic lasts 30s",
             ),
             (
                 "kind = 'kill'\nat = '9s'\nfor = '20s'\n[[fault.then]]\nkind = 'pause'\ndelay = '2s'",
-                "pause cannot begin before 31s",
+                "warning: pause cannot begin before 31s",
             ),
             (
                 "kind = 'kill'\nat = '9s'\nevery = '25s'",
-                "repeated every 25s, the fault comes once in 30s",
+                "warning: repeated every 25s, the fault comes once in 30s",
             ),
-            ("kind = 'wipe'\ntarget = 'all'", "would damage 3 of 3 copies, and 1 may be damaged"),
-            ("kind = 'bit_rot'\ntarget = 'majority'", "would damage 2 of 3 copies"),
-            ("kind = 'swap'", "would damage 2 of 3 copies"),
+            (
+                "kind = 'wipe'\ntarget = 'all'",
+                "warning: would damage 3 of 3 copies, and 1 may be damaged",
+            ),
+            ("kind = 'bit_rot'\ntarget = 'majority'", "warning: would damage 2 of 3 copies"),
+            ("kind = 'swap'", "warning: would damage 2 of 3 copies"),
             ("kind = 'kill'\nafter = 'revision:soon'", "unknown trigger `revision:soon`"),
             ("kind = 'kill'\nname = 'a'\nafter_fault = 'a'\ndelay = '1s'", "waits for itself"),
             ("kind = 'kill'\nafter_fault = 'b'", "no fault is called `b`"),
@@ -61,19 +68,19 @@ fn faults_that_never_come_are_refused() {
             ("kind = 'kill'\nafter = 'fault:'", "unknown trigger `fault:`"),
         ],
     );
-    refused(
+    reported(
         "[cluster]\nmembers = 1\n[[fault]]\n",
         &[
             ("kind = 'kill'\ntarget = 'follower'", "a cluster of one has no follower"),
             ("kind = 'swap'", "this fault acts between members, and there is only one"),
-            ("kind = 'wipe'", "would damage 1 of 1 copies, and 0 may be damaged"),
+            ("kind = 'wipe'", "warning: would damage 1 of 1 copies, and 0 may be damaged"),
         ],
     );
 }
 
 #[test]
-fn faults_that_do_nothing_are_refused() {
-    refused(
+fn faults_that_do_nothing_are_reported() {
+    reported(
         "[cluster]\n[[fault]]\n",
         &[
             ("kind = 'loss'\npermille = 0", "`permille` is out of range"),
@@ -83,18 +90,24 @@ fn faults_that_do_nothing_are_refused() {
             ("kind = 'stale_sector'\npermille = [1, 0]", "`permille` is out of range"),
             ("kind = 'clock_drift'\nppm = 'much'", "`ppm` is a string"),
             ("kind = 'kill'\nfor = '0s'", "`for` is zero"),
-            ("kind = 'pause'\nfor = '10m'", "`for` is 10m, and the traffic lasts 30s"),
-            ("kind = 'rollback'\nage = '1m'", "`age` is 1m, and the traffic lasts 30s"),
-            ("kind = 'crash_at'\nprobe = 'wal synced'\ndown = '1m'", "`down` is 1m"),
+            ("kind = 'pause'\nfor = '10m'", "warning: `for` is 10m, and the traffic lasts 30s"),
+            ("kind = 'rollback'\nage = '1m'", "warning: `age` is 1m, and the traffic lasts 30s"),
+            ("kind = 'crash_at'\nprobe = 'wal synced'\ndown = '1m'", "warning: `down` is 1m"),
             (
                 "kind = 'slow_cpu'\nperiod = '5s'\nfor = '2s'",
-                "the fault lasts 2s, and needs 5s to act once",
+                "warning: the fault lasts 2s, and needs 5s to act once",
             ),
-            ("kind = 'flap'\nfor = '100ms'", "the fault lasts 100ms, and needs 500ms to act once"),
-            ("kind = 'partition'\ntarget = ['leader', 'leader']", "the target names leader twice"),
+            (
+                "kind = 'flap'\nfor = '100ms'",
+                "warning: the fault lasts 100ms, and needs 500ms to act once",
+            ),
+            (
+                "kind = 'partition'\ntarget = ['leader', 'leader']",
+                "warning: the target names leader twice",
+            ),
             (
                 "kind = 'partition'\ntarget = ['all', 'm1']",
-                "nobody is left on the other side of `all`",
+                "warning: nobody is left on the other side of `all`",
             ),
             ("kind = 'partition'\ntarget = 3", "`target` is a number"),
             ("kind = 'crash_at'", "`probe` is missing in [[fault]]"),
@@ -107,13 +120,13 @@ fn faults_that_do_nothing_are_refused() {
 }
 
 #[test]
-fn settings_that_no_run_could_pass_are_refused() {
-    refused(
+fn settings_that_no_run_could_pass_are_reported() {
+    reported(
         "",
         &[
             (
                 "[cluster]\nelection = '40s'",
-                "no leader is elected before 40s, and the traffic lasts 30s",
+                "warning: no leader is elected before 40s, and the traffic lasts 30s",
             ),
             (
                 "[cluster]\nheartbeat = '1500us'",
@@ -123,23 +136,26 @@ fn settings_that_no_run_could_pass_are_refused() {
             ("[cluster]\nmembers = []", "`members` is a list"),
             (
                 "[cluster]\n[network]\nbase = '1s'",
-                "no answer comes within 2s, and the deadline is 2s",
+                "warning: no answer comes within 2s, and the deadline is 2s",
             ),
-            ("seeds = [1, 1, 2]\n[cluster]", "`seeds` holds 1 twice"),
+            ("seeds = [1, 1, 2]\n[cluster]", "warning: `seeds` holds 1 twice"),
             (
                 "[cluster]\n[traffic]\nkeys = 5\nkey_space = { hot_keys = 9 }",
                 "9 keys are to be hot, and there are 5",
             ),
             ("[cluster]\n[traffic]\nduration = '0s'", "`duration` is zero"),
             ("[cluster]\n[traffic]\nduration = '2 days'", "unknown unit `days`"),
-            ("[cluster]\n[floor]\nfaults_fired = 1", "1 faults are to fire, and 0 can at most"),
+            (
+                "[cluster]\n[floor]\nfaults_fired = 1",
+                "warning: 1 faults are to fire, and 0 can at most",
+            ),
             (
                 "[cluster]\n[traffic]\nwatchers = 0\nevidence = false\n[floor]\nwatch_events = 5",
-                "events are to be delivered, and nobody watches",
+                "warning: events are to be delivered, and nobody watches",
             ),
             (
                 "[cluster]\n[floor.traffic]\npages_read = 5",
-                "`pages_read` counts nothing while `weights.paged` is 0",
+                "warning: `pages_read` counts nothing while `weights.paged` is 0",
             ),
             ("[cluster]\n[[faults]]\nkind = 'kill'", "did you mean `fault`?"),
             ("[cluster]\n[cluster]", "duplicate key"),
@@ -148,7 +164,7 @@ fn settings_that_no_run_could_pass_are_refused() {
         ],
     );
     let many = "[[fault]]\nkind = 'kill'\n".repeat(201);
-    refused("[cluster]\n", &[(&many, "the scenario has 201 faults")]);
+    reported("[cluster]\n", &[(&many, "the scenario has 201 faults")]);
 }
 
 #[test]

@@ -29,14 +29,9 @@ fn ns() -> impl Strategy<Value = u64> {
 }
 
 fn latency() -> impl Strategy<Value = Latency> {
-    (ns(), ns(), 0..=1000u32, ns()).prop_map(
-        |(base_ns, jitter_ns, tail_permille, tail_ns)| Latency {
-            base_ns,
-            jitter_ns,
-            tail_permille,
-            tail_ns,
-        },
-    )
+    (ns(), ns(), 0..=1000u32, ns()).prop_map(|(base_ns, jitter_ns, tail_permille, tail_ns)| {
+        Latency { base_ns, jitter_ns, tail_permille, tail_ns }
+    })
 }
 
 fn crash_at(probe: &str, down_ns: u64) -> Fault {

@@ -138,7 +138,9 @@ fn bad_input_is_4() {
         assert!(err.contains(expected) && err.contains(&path), "{name}: {err}");
     }
     assert_eq!(mettle_check(&["/does/not/exist"]).0, 4);
-    assert_eq!(mettle_check(&[&folder().display().to_string()]).0, 4);
+    let empty = folder().join("empty-directory");
+    std::fs::create_dir_all(&empty).expect("a directory");
+    assert_eq!(mettle_check(&[&empty.display().to_string()]).0, 4);
     assert_eq!(mettle_check(&["--colour", "blue"]).0, 4);
     assert_eq!(mettle_check(&[]).0, 4);
     assert_eq!(mettle_check(&["--help"]).0, 0);

@@ -13,7 +13,12 @@ use crate::planner;
 fn ended(ends: Vec<RunEnd>) -> Ended {
     let text = "title='t'\nwhy='w'\n[cluster]\n";
     let plan = planner::plan(&parse("x", "test/x", text, &[]).unwrap(), 7, &[]);
-    Ended::of("cargo sim run x.toml --seed 7".to_owned(), &plan, Path::new("target/reports/test-x-7"), ends)
+    Ended::of(
+        "cargo sim run x.toml --seed 7".to_owned(),
+        &plan,
+        Path::new("target/reports/test-x-7"),
+        ends,
+    )
 }
 
 fn verdict(word: Status, effect: u64) -> Verdict {
@@ -96,7 +101,10 @@ fn a_sweep_that_had_no_more_time_is_a_pass() {
     assert_eq!((tally.left(), tally.exit_code()), (0, 0));
     let page = tally.summary().page();
     assert!(page.starts_with("1 run: 1 pass"), "{page}");
-    assert!(page.contains("\n  seeds 5..8, build ") && page.contains("\n  stopped by --hours 0.5\n"), "{page}");
+    assert!(
+        page.contains("\n  seeds 5..8, build ") && page.contains("\n  stopped by --hours 0.5\n"),
+        "{page}"
+    );
     assert!(!page.contains("not made"), "{page}");
 }
 
