@@ -1,28 +1,27 @@
-//! Assumptions about a recording: a recording that contradicts itself is bad input, not a broken
-//! store.
+//! Checks that a history is well-formed. A self-contradictory history is bad input, not a server bug.
 
 use std::collections::BTreeMap;
 
 use crate::history::{History, Record, Request, Response};
 use crate::words;
 
-/// A recording that contradicts itself.
+/// A record that makes a history malformed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("record {place} (id {id}, {what}): {cause}; {remedy}")]
 pub struct Contradiction {
-    /// The place of the record, from 0.
+    /// The 0-based index of the record.
     pub place: usize,
     /// The record's id.
     pub id: u64,
     /// The record as text.
     pub what: String,
-    /// The defect.
+    /// A description of the problem.
     pub cause: String,
-    /// The remedy.
+    /// Advice on how to fix the recording.
     pub remedy: &'static str,
 }
 
-/// Checks that ids are unique, processes are sequential, answers fit their requests, and no
+/// Checks that ids are unique, processes are sequential, responses match their request types, and no watch
 /// response precedes the first request on its stream. The order of records does not matter.
 pub fn assumptions(history: &History) -> Result<(), Contradiction> {
     let records = &history.records;
@@ -48,7 +47,7 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
     ids.sort_unstable();
     if let Some(pair) = ids.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         let cause = format!("the id {} is used twice", pair[1].0);
-        return Err(contradiction(pair[1].1, cause, "give each record an id of its own"));
+        return Err(contradiction(pair[1].1, cause, "give each record a unique id"));
     }
     if let Err(cause) = crate::initial_store::given(history) {
         let place = 0;
@@ -56,8 +55,8 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
             Some(record) => (record.id, words::describe(record)),
             None => (0, "nothing was recorded".to_owned()),
         };
-        let remedy = "begin with a range over all keys before anything else is called, or leave \
-                      start_revision out";
+        let remedy = "start the history with a range over all keys before any other call, or omit \
+                      start_revision";
         return Err(Contradiction { place, id, what, cause, remedy });
     }
     by_process.sort_unstable();
@@ -68,14 +67,14 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
             && before.return_ns.is_none_or(|return_ns| return_ns > record.call_ns)
         {
             let cause = format!(
-                "process {} called it at {}, while its {} (id {}) {}",
+                "process {} made this call at {}, while its {} (id {}) {}",
                 record.process,
                 words::time(record.call_ns),
                 words::request(&before.request),
                 before.id,
                 match before.return_ns {
-                    Some(at) => format!("had not returned, which it did at {}", words::time(at)),
-                    None => "had not returned and never did".to_owned(),
+                    Some(at) => format!("was still in flight (it returned at {})", words::time(at)),
+                    None => "had an unknown outcome".to_owned(),
                 }
             );
             return Err(contradiction(place, cause, SEQUENTIAL));
@@ -87,8 +86,8 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
     }
 }
 
-/// The first response on a stream before any request. (A surplus response on a stream in use is the
-/// server's fault.)
+/// Finds the first watch response that precedes every create request on its stream. An unexpected response on a
+/// stream already in use is a server bug instead, and is not reported here.
 fn unasked(records: &[Record]) -> Option<usize> {
     let mut asked: BTreeMap<u64, u64> = BTreeMap::new();
     for record in records {
@@ -106,23 +105,24 @@ fn unasked(records: &[Record]) -> Option<usize> {
     })
 }
 
-/// The remedy for a process that does two things at once.
-pub(crate) const SEQUENTIAL: &str = "a process is sequential, and an unknown outcome ends it";
-/// A response without a request: cause and remedy.
+/// The advice given when a process has overlapping calls.
+pub(crate) const SEQUENTIAL: &str =
+    "a process may have only one call in flight, and must not be reused after an unknown outcome";
+/// The error and the advice for a watch response that precedes any request.
 pub(crate) const UNASKED: (&str, &str) = (
-    "it arrived before anything was asked on its stream",
+    "the response arrived before any request was sent on its stream",
     "record watch_create before it is sent, with the same clock",
 );
 
-/// The defect of a single record and its remedy.
+/// Validates a single record. The error is a `(cause, advice)` pair.
 pub(crate) fn by_itself(record: &Record) -> Result<(), (&'static str, &'static str)> {
     if !fits(record) {
-        let cause = "the answer is not of the request's kind";
-        return Err((cause, "record the answer to this very request"));
+        let cause = "the response type does not match the request type";
+        return Err((cause, "record the response that belongs to this request"));
     }
     if record.return_ns.is_some_and(|return_ns| return_ns < record.call_ns) {
-        let cause = "it returned before it was called";
-        return Err((cause, "record both with one monotonic clock"));
+        let cause = "the operation returned before it was called";
+        return Err((cause, "record both times with one monotonic clock"));
     }
     Ok(())
 }

@@ -1,24 +1,24 @@
-//! The settings of the recorded cluster that decide which requests it refuses.
+//! The settings of the cluster under test that determine which responses are legal.
 
-/// What the recorded cluster refuses, and how much of what clients did is recorded. The usual
-/// values are etcd's own.
+/// The limits and features of the cluster under test, and how complete the history is. The default request
+/// limits match etcd's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// The most operations of a transaction (`--max-txn-ops`).
+    /// The maximum number of operations in a transaction (`--max-txn-ops`).
     pub max_txn_ops: usize,
-    /// The most bytes of a write (`--max-request-bytes`).
+    /// The maximum size of a write request, in bytes (`--max-request-bytes`).
     pub max_request_bytes: u64,
-    /// Whether the cluster asks who the clients are: a refusal for that is believed.
+    /// Whether auth may be enabled, which makes auth errors legal.
     pub auth: bool,
-    /// Whether the store may be over its quota: a refusal for that is believed.
+    /// Whether the store may exceed its quota, which makes "database space exceeded" errors legal.
     pub quota: bool,
-    /// Whether a member may have found its store corrupt: a refusal for that is believed.
+    /// Whether a member may have detected corruption, which makes "corrupt cluster" errors legal.
     pub corrupt: bool,
-    /// Whether members may be replaced: the new one answers at the same address under another id.
+    /// Whether members may be replaced, so that one address serves under a new member id.
     pub replaced: bool,
-    /// Whether every grant of a lease is recorded, so that a lease without one does not exist.
+    /// Whether every lease grant is recorded, so that a lease without a recorded grant cannot exist.
     pub every_grant: bool,
-    /// The election timeout in ms (`--election-timeout`): a new leader gives each lease so much on top.
+    /// The election timeout in ms (`--election-timeout`). A new leader extends every lease by this much.
     pub election_timeout_ms: u64,
 }
 
@@ -32,7 +32,7 @@ impl Default for ClusterSettings {
             corrupt: false,
             replaced: false,
             every_grant: false,
-            // The longest that etcd takes.
+            // The largest election timeout that etcd accepts.
             election_timeout_ms: 50_000,
         }
     }

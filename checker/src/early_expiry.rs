@@ -1,4 +1,4 @@
-//! Decides whether the operations have an order only if a lease expired before its time.
+//! Detects histories that are linearizable only if a lease expired early.
 
 use crate::case::Case;
 use crate::history::{EXPIRY_PROCESS, Record, Request};
@@ -9,14 +9,14 @@ use crate::streams::{Streams, Watcher};
 use crate::verdict::Verdict;
 use crate::words;
 
-/// The verdict on a lease that must have expired early.
+/// The verdict that a lease expired early, and the number of search steps used.
 pub(crate) struct Early {
     pub(crate) verdict: Verdict,
     pub(crate) steps: u64,
 }
 
-/// Searches again for an order after a failure, with expiries at any time. None if this search
-/// fails too.
+/// Retries a failed linearization with leases allowed to expire at any time. Returns `None` unless the retry
+/// succeeds and proves an early expiry.
 pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) -> Option<Early> {
     let leases = case.leases?;
     let ends = case.ends(&store, None);
@@ -38,7 +38,7 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
         };
         let known = &leases.all[&lease.id];
         let (Some(Expiry { at_ns: end, since: Some(_) }), Some(seen)) =
-            (known.expires(tolerance_ns), first_sight(&ops, case.streams, *revision))
+            (known.expires(tolerance_ns), first_observation(&ops, case.streams, *revision))
         else {
             continue;
         };
@@ -50,8 +50,8 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
     let (left, id, revision, seen) = soonest?;
     let (life, told) = leases.all[&id].life(tolerance_ns);
     let reason = format!(
-        "lease {id} expired early: {}, {}, shows revision {revision}, in which the keys of the \
-         lease were deleted though nobody had asked for that, {} too soon: {life}",
+        "lease {id} expired early: {}, {}, observed revision {revision}, which deleted the lease's \
+         keys without a revoke request, {} too early: {life}",
         words::describe(seen),
         at(seen),
         words::duration(left),
@@ -64,8 +64,12 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
     Some(Early { verdict, steps: ordered.steps })
 }
 
-/// The first record that proves that a revision had been made.
-fn first_sight<'a>(ops: &Ops<'a>, streams: &Streams<'a>, revision: i64) -> Option<&'a Record> {
+/// Returns the earliest response that proves the store had reached `revision`.
+fn first_observation<'a>(
+    ops: &Ops<'a>,
+    streams: &Streams<'a>,
+    revision: i64,
+) -> Option<&'a Record> {
     let mut first: Option<&Record> = None;
     let mut sees = |record: &'a Record| {
         if first.is_none_or(|first| record.return_ns < first.return_ns) {

@@ -1,8 +1,8 @@
-//! Checks a history across restores, forced new clusters and lost data directories.
+//! Checks a history across snapshot restores, `--force-new-cluster` and lost data directories.
 //!
-//! The workload only adds keys, each once, and every response lists all keys. So each response shows the whole
-//! sequence of writes. An *epoch* is one such sequence under one cluster id. Within an epoch the responses are
-//! linearizable. A new epoch needs a [`Reset`], and each reset explains one epoch.
+//! The workload writes each key once and never deletes, and every response lists all keys, so each response reveals
+//! the full sequence of writes. An *epoch* is one such sequence under one cluster id. Responses within an epoch must
+//! be linearizable. A new epoch may begin only after a [`Reset`], and each reset allows one new epoch.
 
 #[cfg(test)]
 mod tests;
@@ -12,25 +12,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::history::{Blob, Record, Request, RequestOp, Response, ResponseOp};
 use crate::verdict::{Check, Figures, Report, Verdict};
 
-/// An acknowledged write stays in its epoch, and a new epoch begins with what its reset allows.
+/// Check name: an epoch never loses an acknowledged write, and starts with the writes that its reset requires.
 pub const DURABLE: &str = "epoch.durable";
-/// An epoch is not served after a later epoch of the same cluster id has begun.
+/// Check name: no member serves an epoch after a later epoch with the same cluster id has begun.
 pub const SINGLE: &str = "epoch.single";
 
 /// An operator action after which a new epoch may begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reset {
-    /// When it happened.
+    /// The time of the action, in nanoseconds.
     pub at_ns: u64,
-    /// What the epoch begins with.
+    /// The writes that the new epoch must start with.
     pub start: Start,
-    /// The first response of this member to a later request belongs to the new epoch.
+    /// If set, this member's first response to a request sent after the reset belongs to the new epoch.
     pub member: Option<u64>,
-    /// Members of earlier epochs may be unable to notice the new one, and keep serving.
+    /// Whether members of earlier epochs may keep serving, because they cannot detect the new one.
     pub overlaps: bool,
 }
 
-/// What a new epoch begins with.
+/// The writes that a new epoch must start with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
     /// Exactly these writes, in this order.
@@ -50,13 +50,13 @@ struct Observation<'h> {
 
 struct Epoch<'h> {
     cluster: u64,
-    /// The longest sequence seen.
+    /// The longest sequence of writes observed in this epoch.
     writes: Vec<&'h Blob>,
-    /// Each response that lengthened the sequence: return time, length, record.
+    /// `(return time, new length, record id)` of each response that extended `writes`.
     growth: Vec<(u64, usize, u64)>,
-    /// The time of its reset.
+    /// The time of the reset that started this epoch.
     began_ns: u64,
-    /// When a later epoch replaced it, and the record that shows this.
+    /// When a later epoch replaced this one, and the id of the record that shows it.
     ended: Option<(u64, u64)>,
 }
 
@@ -68,7 +68,7 @@ struct Epochs<'h> {
     first_seen_ns: BTreeMap<&'h Blob, u64>,
 }
 
-/// Checks the records. `resets` are in the order of their times.
+/// Checks the records against the epoch rules. `resets` must be sorted by time.
 pub fn check(records: &[Record], resets: &[Reset]) -> Report {
     let mut observations: Vec<_> = records.iter().filter_map(observation).collect();
     observations.sort_by_key(|seen| (seen.return_ns, seen.record.id));
@@ -107,7 +107,7 @@ fn observation(record: &Record) -> Option<Observation<'_>> {
 }
 
 impl<'h> Epoch<'h> {
-    /// The first write that the observation must show and does not, and a record that shows it.
+    /// Returns the first write that `seen` should contain but does not, and the id of a record that contains it.
     fn missing(&self, seen: &Observation<'h>) -> Option<(&'h Blob, u64)> {
         let common = self.writes.iter().zip(&seen.writes).take_while(|(a, b)| a == b).count();
         let &(return_ns, _, record) = self.growth.iter().find(|(_, length, _)| *length > common)?;
@@ -121,7 +121,7 @@ impl<'h> Epochs<'h> {
         let Record { id, member, call_ns, .. } = *seen.record;
         if let Some(own) = seen.own.filter(|own| seen.writes.last() != Some(own)) {
             let reason = format!(
-                "lost write: m{member} acknowledged {own} with the response to another request"
+                "lost write: m{member} acknowledged {own} with a response that belongs to another request"
             );
             return Err(Verdict::broken(DURABLE, reason, vec![id]));
         }
@@ -131,7 +131,7 @@ impl<'h> Epochs<'h> {
         let is_live =
             |place: &usize| self.all[*place].ended.is_none_or(|(at_ns, _)| call_ns <= at_ns);
         let admits = |reset: &&Reset| reset.at_ns <= seen.return_ns && self.admits(reset, seen);
-        // The strictest reset is used first, which leaves the others for later epochs.
+        // Use the strictest matching reset first, to leave the looser ones for later epochs.
         let is_exact = |reset: &&Reset| matches!(reset.start, Start::Snapshot(_)) && admits(reset);
         let reset = unused.iter().position(is_exact).or_else(|| unused.iter().position(admits));
         let place = match (due.filter(|due| admits(&unused[*due])), fitting().find(is_live), reset)
@@ -165,7 +165,7 @@ impl<'h> Epochs<'h> {
             && new.all(|write| self.made_in.get(write).is_none_or(|made_in| *made_in <= place))
     }
 
-    /// The latest epoch of this cluster id, or else of any.
+    /// Returns the latest epoch with this cluster id or, if there is none, the latest epoch overall.
     fn latest(&self, cluster: u64) -> Option<&Epoch<'h>> {
         self.all.iter().rfind(|epoch| epoch.cluster == cluster).or(self.all.last())
     }
@@ -199,24 +199,25 @@ impl<'h> Epochs<'h> {
         self.all.len() - 1
     }
 
-    /// `ended` is an epoch that the observation fits, and that was replaced before.
+    /// Builds the violation for a response that fits no active epoch. `ended` is a replaced epoch that it fits.
     fn violation(&self, seen: &Observation<'h>, ended: Option<usize>) -> Verdict {
         let (Record { id, member, .. }, cluster) = (seen.record, seen.cluster);
         if let Some((_, later)) = ended.and_then(|place| self.all[place].ended) {
-            let reason =
-                format!("split brain: m{member} serves an earlier epoch of cluster {cluster:x}");
+            let reason = format!(
+                "split brain: m{member} still serves the state of cluster {cluster:x} from before an operator reset"
+            );
             return Verdict::broken(SINGLE, reason, vec![*id, later]);
         }
         let Some((write, record)) = self.latest(cluster).and_then(|epoch| epoch.missing(seen))
         else {
             let reason = format!(
-                "split brain: m{member} serves cluster {cluster:x}, which no operator action began"
+                "split brain: m{member} serves cluster {cluster:x}, which no operator action created"
             );
             return Verdict::broken(SINGLE, reason, vec![*id]);
         };
         let count = seen.writes.len();
         let reason = format!(
-            "lost write: m{member} serves {count} writes without {write}, and no operator action removed that write"
+            "lost write: m{member} returned {count} keys without {write}, and no operator action removed that key"
         );
         Verdict::broken(DURABLE, reason, vec![*id, record])
     }

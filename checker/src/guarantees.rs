@@ -1,4 +1,4 @@
-//! The one table of guarantees: everything that a verdict can be about.
+//! The table of all guarantees that the checker verifies.
 
 use crate::header::HEADER;
 use crate::lease::LEASE;
@@ -6,69 +6,67 @@ use crate::refusal::REFUSAL;
 use crate::serializable::SERIALIZABLE;
 use crate::session::SESSION;
 use crate::verdict::{ASSUMPTIONS, Guarantee, LINEARIZABILITY};
-use crate::watch::PROMISES;
+use crate::watch::WATCH_GUARANTEES;
 
-/// The guarantees that do not concern watches, in the order of a report.
+/// The guarantees other than those of watches, in report order.
 const OF_OPERATIONS: [Guarantee; 7] = [
     Guarantee {
         name: ASSUMPTIONS,
-        question: "ids are unique, processes are sequential, answers fit their requests, and some \
-                   operation succeeded",
+        question: "record ids are unique, each process is sequential, responses match their request types, and at \
+                   least one operation succeeded",
         needs_order: false,
         survives_inferred_start: true,
     },
     Guarantee {
         name: HEADER,
-        question: "one cluster id, one id per member, terms of a member that never go back, no key newer than the \
-                   answer's revision",
+        question: "all responses carry the same cluster id, each member has one member id, a member's term never \
+                   decreases, and no returned key is newer than the header revision",
         needs_order: false,
         survives_inferred_start: true,
     },
     Guarantee {
         name: REFUSAL,
-        question: "what etcd must refuse is refused with etcd's code and text, and what is refused earns \
-                   it (`--max-txn-ops`, `--max-request-bytes`, `--believe`)",
+        question: "invalid requests are rejected with etcd's error code and message, and every rejection is \
+                   justified (`--max-txn-ops`, `--max-request-bytes`, `--believe`)",
         needs_order: false,
         survives_inferred_start: true,
     },
     Guarantee {
         name: LINEARIZABILITY,
-        question: "one order of all operations on the whole key space, in agreement with real time, \
-                   that gives every field of every answer; writes of unknown outcome are placed where \
-                   answers and watches prove them; compactions and definite errors have a moment that \
-                   explains them",
+        question: "one total order of all operations on the whole key space, consistent with real time, explains \
+                   every field of every response; indeterminate writes are placed where responses and watch events \
+                   prove they happened; compactions and definite errors are valid at some point during their call",
         needs_order: false,
         survives_inferred_start: false,
     },
     Guarantee {
         name: LEASE,
-        question: "nothing is done with a lease before its grant or after its end; it does not expire \
-                   before the time to live that was answered is over, counted from the last renewal \
-                   (`--lease-tolerance-ms`); refusals have a reason; what is said of it is so; when \
-                   the recording says that it waited, a lease that nobody renews is gone; the header \
-                   of a successful renewal names no revision at which the lease was revoked already",
+        question: "a lease is used only between its grant and its end; it does not expire before the returned TTL has \
+                   elapsed since the last renewal (`--lease-tolerance-ms`); lease errors are justified and lease \
+                   queries are accurate; an unrenewed lease expires during a long enough `quiesced` period; a \
+                   successful renewal never returns a revision at which the lease was already revoked",
         needs_order: false,
         survives_inferred_start: false,
     },
     Guarantee {
         name: SERIALIZABLE,
-        question: "a member's own answer is what the store held at the revision it names",
+        question: "a serializable read returns exactly the store's contents at the revision in its header",
         needs_order: true,
         survives_inferred_start: false,
     },
     Guarantee {
         name: SESSION,
-        question: "on one connection, which is to one life of one member, no serializable read is older \
-                   than what was answered there before (`connection` must be recorded)",
+        question: "a serializable read never returns an older revision than an earlier response on the same \
+                   connection, that is, from the same incarnation of a member (`connection` must be recorded)",
         needs_order: false,
         survives_inferred_start: true,
     },
 ];
 
-/// How many there are.
-const COUNT: usize = OF_OPERATIONS.len() + PROMISES.len();
+/// The total number of guarantees.
+const COUNT: usize = OF_OPERATIONS.len() + WATCH_GUARANTEES.len();
 
-/// Every guarantee, those of watches last.
+/// All guarantees, with the watch guarantees last.
 pub const GUARANTEES: [Guarantee; COUNT] = {
     let mut all = [OF_OPERATIONS[0]; COUNT];
     let mut place = 0;
@@ -76,14 +74,14 @@ pub const GUARANTEES: [Guarantee; COUNT] = {
         all[place] = if place < OF_OPERATIONS.len() {
             OF_OPERATIONS[place]
         } else {
-            PROMISES[place - OF_OPERATIONS.len()].guarantee
+            WATCH_GUARANTEES[place - OF_OPERATIONS.len()].guarantee
         };
         place += 1;
     }
     all
 };
 
-/// Every name that a verdict can carry.
+/// The names of all checks that can appear in a verdict.
 pub const CHECKERS: [&str; COUNT] = {
     let mut names = [""; COUNT];
     let mut place = 0;
@@ -94,8 +92,8 @@ pub const CHECKERS: [&str; COUNT] = {
     names
 };
 
-/// The guarantee of a name.
+/// Returns the guarantee with the given name.
 pub(crate) fn named(name: &str) -> &'static Guarantee {
     let found = GUARANTEES.iter().find(|guarantee| guarantee.name == name);
-    found.expect("every check bears the name of a guarantee")
+    found.expect("every check is listed in GUARANTEES")
 }

@@ -1,5 +1,5 @@
-//! Checks the headers of answers: one cluster, one identity per member, terms that never go back, and a
-//! revision that covers whatever the answer shows.
+//! Checks response headers: one cluster id, one id per member, terms that never decrease, and a revision at least
+//! as new as every returned key.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ struct HeaderValue<'a> {
     record: &'a Record,
 }
 
-/// Checks the fields of headers except the revision; members may be `replaced`. A field that is 0 was not
-/// recorded, and a header without any is not examined.
+/// Checks all response headers. `replaced` allows a member's id to change. A field of 0 counts as not recorded, and a
+/// header with no cluster id, member id or term does not count as examined.
 pub(crate) fn headers(records: &[Record], replaced: bool) -> Check {
     let headers = records.iter().filter_map(|record| record.response.as_ref()?.header());
     let told = headers
@@ -64,7 +64,7 @@ fn agree(records: &[Record], replaced: bool) -> Verdict {
     Verdict::Legal
 }
 
-/// What an answer shows that changed after the revision in its header. A revision of 0 was not recorded.
+/// Returns a key in the response that is newer than the header revision. Revision 0 means not recorded.
 fn shown(response: &Response, revision: i64) -> Option<&KeyValue> {
     match response {
         _ if revision == 0 => None,
@@ -81,13 +81,13 @@ fn newer(range: &RangeResponse, revision: i64) -> Option<&KeyValue> {
     range.kvs.iter().find(|kv| kv.mod_revision > revision)
 }
 
-/// What is wrong with an answer that shows a key as of a revision after its own.
+/// Returns a violation if the response contains a key that is newer than its header revision.
 pub(crate) fn ahead(record: &Record) -> Option<Verdict> {
     let response = record.response.as_ref()?;
     let revision = response.header()?.revision;
     let newer = shown(response, revision)?;
     let reason = format!(
-        "{} was answered at revision {revision}, and shows {:?} as of revision {}",
+        "{} returned header revision {revision}, but key {:?} has mod_revision {}",
         words::describe(record),
         newer.key,
         newer.mod_revision
@@ -97,7 +97,7 @@ pub(crate) fn ahead(record: &Record) -> Option<Verdict> {
 
 fn differs(field: &str, first: HeaderValue<'_>, second: HeaderValue<'_>) -> Verdict {
     let reason = format!(
-        "{} was answered by member {} with {field} {:x}, but {} by member {} with {:x} ({})",
+        "{} on member {} returned {field} {:x}, but {} on member {} returned {:x} ({})",
         words::describe(second.record),
         second.record.member,
         second.value,
@@ -109,7 +109,7 @@ fn differs(field: &str, first: HeaderValue<'_>, second: HeaderValue<'_>) -> Verd
     Verdict::broken(HEADER, reason, vec![second.record.id, first.record.id])
 }
 
-/// Checks that no answer of a member has a lower term than an answer that returned before its call.
+/// Checks that a member never returns a lower term than in a response that completed before the call.
 fn term_goes_back(answers: &[(&Record, u64)]) -> Option<Verdict> {
     let mut calls: Vec<_> = answers.iter().collect();
     let mut returns = calls.clone();
@@ -126,8 +126,8 @@ fn term_goes_back(answers: &[(&Record, u64)]) -> Option<Verdict> {
         }
         if let Some(earlier) = highest.filter(|earlier| earlier.1 > later.1) {
             let reason = format!(
-                "{} was answered by member {} in term {}, though it began {} after the same member \
-                 had answered {} in term {}",
+                "{} on member {} returned term {}, although it began {} after {} on the same \
+                 member returned term {}",
                 words::describe(later.0),
                 later.0.member,
                 later.1,
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
     use crate::history::{Header, PutRequest, PutResponse, RangeRequest, Request};
 
-    /// A put that a member answers, called 10 after the one before it returned.
+    /// Builds an acknowledged put that is called 10 ns after the previous one returned.
     fn answer(id: u64, member: u64, cluster_id: u64, raft_term: u64) -> Record {
         let member_id = 100 + member;
         let header = Header { cluster_id, member_id, raft_term, ..Header::default() };
@@ -157,7 +157,7 @@ mod tests {
 
     fn broken(records: &[Record]) -> (String, Vec<u64>) {
         let Verdict::Broken(found) = headers(records, false).verdict else {
-            panic!("it is not noticed")
+            panic!("expected a header violation")
         };
         assert_eq!(found.checker, HEADER);
         (found.reason, found.evidence)
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_shows_more_than_its_revision_is_noticed() {
+    fn key_newer_than_the_header_revision_is_detected() {
         let read = |shown| {
             let kv = KeyValue { key: "a".into(), mod_revision: shown, ..KeyValue::default() };
             let header = Some(Header { revision: 7, ..Header::default() });
@@ -205,7 +205,7 @@ mod tests {
         };
         assert_eq!(headers(&[read(7)], false).verdict, Verdict::Legal);
         let (reason, _) = broken(&[read(8)]);
-        assert!(reason.contains("at revision 7, and shows \"a\" as of revision 8"), "{reason}");
+        assert!(reason.contains("revision 7, but key \"a\" has mod_revision 8"), "{reason}");
     }
 
     #[test]

@@ -1,15 +1,15 @@
-//! Under which ids the members answered.
+//! Tracks the member ids that appear in each member's response headers.
 
 use std::collections::BTreeMap;
 
-/// The ids of one member. `T` says where an id was told first.
+/// The member ids that one member has reported. `T` identifies the response that first carried each id.
 #[derive(Clone, Debug)]
 pub(crate) struct Identities<T> {
-    told: BTreeMap<u64, Told<T>>,
+    told: BTreeMap<u64, Sighting<T>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Told<T> {
+struct Sighting<T> {
     first: T,
     first_return_ns: u64,
     last_call_ns: u64,
@@ -22,8 +22,8 @@ impl<T> Default for Identities<T> {
 }
 
 impl<T: Copy> Identities<T> {
-    /// The member answered a call under an id. Returns another id that contradicts this one, and where the other was
-    /// told first. With `replaced`, two ids contradict each other only if the older one came back.
+    /// Records a response with member id `id`. Returns a conflicting id, if any, and the response that first carried
+    /// it. With `replaced`, two ids conflict only if the older one reappears after the newer one.
     pub(crate) fn seen(
         &mut self,
         id: u64,
@@ -31,14 +31,15 @@ impl<T: Copy> Identities<T> {
         what: T,
         replaced: bool,
     ) -> Option<(u64, T)> {
-        let new = Told { first: what, first_return_ns: return_ns, last_call_ns: call_ns };
+        let new = Sighting { first: what, first_return_ns: return_ns, last_call_ns: call_ns };
         let told = self.told.entry(id).or_insert(new);
         told.first_return_ns = told.first_return_ns.min(return_ns);
         told.last_call_ns = told.last_call_ns.max(call_ns);
         let own = *told;
         let mut others = self.told.iter().filter(|(other, _)| **other != id);
-        let contradicts = |other: &Told<T>| {
-            let comes_before = |a: &Told<T>, b: &Told<T>| a.first_return_ns < b.last_call_ns;
+        let contradicts = |other: &Sighting<T>| {
+            let comes_before =
+                |a: &Sighting<T>, b: &Sighting<T>| a.first_return_ns < b.last_call_ns;
             !replaced || comes_before(other, &own) && comes_before(&own, other)
         };
         let (other, told) = others.find(|(_, other)| contradicts(other))?;
@@ -63,7 +64,7 @@ mod tests {
         let mut ids = Identities::default();
         assert_eq!(ids.seen(7, [0, 5], 'a', true), None);
         assert_eq!(ids.seen(8, [10, 12], 'b', true), None);
-        assert_eq!(ids.seen(7, [11, 13], 'c', true), None, "both were asked at once");
+        assert_eq!(ids.seen(7, [11, 13], 'c', true), None, "the two calls overlap");
         assert_eq!(ids.seen(7, [13, 14], 'd', true), Some((8, 'b')));
     }
 }

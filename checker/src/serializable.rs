@@ -1,4 +1,4 @@
-//! Checks reads that a member answered from its own store: they may be old, but never wrong.
+//! Checks serializable reads: they may be stale, but must match the store at the revision they return.
 
 use std::fmt::Write as _;
 
@@ -12,8 +12,8 @@ use crate::words;
 /// The checker's name.
 pub(crate) const SERIALIZABLE: &str = "serializable";
 
-/// Checks serializable answers that name a revision up to `up_to`: the revision exists, and the
-/// answer is the store's content at that revision.
+/// Checks each serializable read with a revision up to `up_to`: the revision must exist, and the response must
+/// match the store's contents at that revision.
 pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict {
     for (revision, place) in ops.locals.all().iter().take_while(|local| local.0 <= up_to) {
         let record = ops.record(*place);
@@ -24,8 +24,8 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         };
         if *revision < 1 || *revision > store.revision() {
             let reason = format!(
-                "{} was answered by member {} from revision {revision}, which no write made: the \
-                 last of the whole recording is {}",
+                "{} on member {} returned revision {revision}, which no write created: the latest \
+                 revision in the history is {}",
                 words::describe(record),
                 record.member,
                 store.revision()
@@ -33,13 +33,13 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
             return broken(reason, Vec::new());
         }
         if *revision < store.floor() {
-            continue; // nobody recorded what was there
+            continue; // This revision predates the recording, so its contents are unknown.
         }
         let writer = ops.mutator(*revision).map(|writer| ops.record(writer));
         if let Some(writer) = writer.filter(|writer| Some(writer.call_ns) > record.return_ns) {
             let reason = format!(
-                "{} was answered by member {} from revision {revision}, {} before {}, which made it, \
-                 was called",
+                "{} on member {} returned revision {revision} {} before {}, which created that \
+                 revision, was called",
                 words::describe(record),
                 record.member,
                 words::duration(writer.call_ns - record.return_ns.unwrap_or(writer.call_ns)),
@@ -49,7 +49,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         }
         if let Err(mismatch) = local_answer(ops, *place, store.at(*revision)) {
             let mut reason = format!(
-                "{} was answered from member {}'s own store at revision {revision} {}",
+                "{} on member {} returned revision {revision} {}",
                 words::describe(record),
                 record.member,
                 words::mismatch(&mismatch)
@@ -65,7 +65,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
     Verdict::Legal
 }
 
-/// The last writer of the key in a mismatch, up to a revision.
+/// Returns the revision and record of the last write, up to `revision`, to the key that mismatched.
 fn last_writer<'a>(
     ops: &Ops<'a>,
     store: &Store,

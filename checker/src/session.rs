@@ -1,15 +1,14 @@
-//! Session monotonicity: on one connection to one member the store never goes back.
+//! Checks monotonic reads: on a single connection, the revision never decreases.
 //!
-//! Etcd promises of a serializable read only that it shows one whole revision; the member may lag
-//! behind. But a member does not take back an applied entry while its process lives, and it answers
-//! after applying. A connection leads to one incarnation of one member. So on one connection a
-//! serializable read never shows a lower revision than an answer that returned before the read was
-//! called. Etcd does not document this guarantee. Every released version keeps it, and clients that
-//! read their own writes on one connection rely on it.
+//! For a serializable read, etcd promises only a consistent revision, which may be stale. But a running member never
+//! rolls back an applied entry, it responds only after applying, and a connection belongs to one incarnation of one
+//! member. So a serializable read never returns a lower revision than a response that completed on the same
+//! connection before the read was called. Etcd does not document this guarantee, but every released version provides
+//! it, and clients that read their own writes on one connection rely on it.
 //!
-//! A client that reconnects is exempt, even to the same member: a restarted member may be behind
-//! the revision at which it was killed until other members answer it. So only operations with a
-//! recorded `connection` are checked; process and member alone do not suffice.
+//! A client that reconnects is exempt, even on the same member: a restarted member may be behind its pre-crash
+//! revision until it catches up from its peers. So only operations with a recorded `connection` are checked;
+//! process and member alone are not enough.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +48,7 @@ pub(crate) fn sessions(records: &[Record]) -> Check {
 fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
     let mut calls: Vec<_> = answers.iter().collect();
     calls.sort_by_key(|(record, _)| record.call_ns);
-    // A compaction's header is read before its answer, like every other header.
+    // Compactions count too: like any header, theirs is read before the response is sent.
     let mut returns: Vec<_> = answers.iter().collect();
     returns.sort_by_key(|(record, _)| record.return_ns);
     let mut returned = returns.into_iter().peekable();
@@ -63,11 +62,11 @@ fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
         }
         let Some(earlier) = highest.filter(|earlier| earlier.1 > later.1) else { continue };
         if !is_local(&later.0.request) {
-            continue; // the order of all operations is another checker's
+            continue; // The linearizability check covers all other operations.
         }
         let old = match &later.0.request {
-            Request::Txn(_) => "a transaction of reads",
-            _ => "a read",
+            Request::Txn(_) => "a serializable transaction",
+            _ => "a serializable read",
         };
         let gap = later.0.call_ns - earlier.0.return_ns.unwrap_or(later.0.call_ns);
         let by = match later.0.member {
@@ -75,8 +74,8 @@ fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
             member => format!("member {member}"),
         };
         let reason = format!(
-            "{} began {} after {by} had answered {} on the same connection, number {}, from \
-             revision {}, and was answered from revision {}: {old} of its own store went back",
+            "{} began {} after {by} responded to {} on the same connection ({}) with revision {}, \
+             but returned the older revision {}: {old} must not go back in time on one connection",
             words::describe(later.0),
             words::duration(gap),
             words::describe(earlier.0),
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
     use crate::history::{Header, RangeRequest, RangeResponse};
 
-    /// A serializable read from a revision, called 10 after the one before it returned.
+    /// Builds a serializable read of `revision` that is called 10 ns after the previous one returned.
     fn read(id: u64, connection: u64, revision: i64) -> Record {
         let request =
             RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_was_not_recorded_is_not_judged() {
+    fn unrecorded_connection_is_not_checked() {
         let check = sessions(&[read(1, 0, 9), read(2, 0, 8)]);
         assert_eq!((check.verdict, check.examined), (Verdict::Legal, 0));
     }

@@ -1,4 +1,4 @@
-//! Histories across restores, forced clusters and old copies.
+//! Tests of the epoch check with snapshot restores, forced new clusters and stale members.
 
 use super::*;
 use crate::history::{Header, KeyValue, PutRequest, RangeResponse, TxnRequest, TxnResponse};
@@ -7,7 +7,7 @@ fn keys(letters: &str) -> impl Iterator<Item = Blob> {
     letters.chars().map(|letter| Blob::from(letter.to_string()))
 }
 
-/// Step N takes from 10 N to 10 N + 5. Its member writes `own`, and lists `listed`.
+/// Builds a history from `(member, key written, keys listed)` steps. Step N runs from 10 N to 10 N + 5 ns.
 fn history(steps: &[(u64, &str, &str)]) -> Vec<Record> {
     let record = |(id, &(member, own, listed)): (u64, &(u64, &str, &str))| {
         let put = RequestOp::Put(PutRequest { key: own.into(), ..PutRequest::default() });

@@ -9,8 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A key or a value. In a file: a JSON string if it is UTF-8, otherwise `{"base64":"…"}`.
 ///
-/// Up to 22 bytes lie in the object itself, as most keys and values do, and are compared without
-/// following a pointer.
+/// Up to 22 bytes are stored inline. That covers most keys and values, so comparing them follows no pointer.
 #[derive(Clone)]
 pub struct Blob(Bytes);
 
@@ -23,10 +22,10 @@ enum Bytes {
 }
 
 impl Blob {
-    /// No bytes.
+    /// The empty blob.
     pub const EMPTY: &'static Blob = &Blob(Bytes::Inline(0, [0; INLINE]));
 
-    /// The bytes.
+    /// Returns the bytes.
     pub fn as_slice(&self) -> &[u8] {
         match &self.0 {
             Bytes::Inline(length, bytes) => bytes.get(..usize::from(*length)).unwrap_or(&[]),
@@ -34,12 +33,12 @@ impl Blob {
         }
     }
 
-    /// How many bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.as_slice().len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the blob is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -103,7 +102,7 @@ impl From<Vec<u8>> for Blob {
 impl PartialEq for Blob {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
-            // Long values that come again and again are mostly held once.
+            // Fast path: repeated long values usually share one allocation.
             (Bytes::Shared(one), Bytes::Shared(other)) if Arc::ptr_eq(one, other) => true,
             _ => self.as_slice() == other.as_slice(),
         }
@@ -187,15 +186,15 @@ impl<'de> Visitor<'de> for BlobVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Blob, A::Error> {
         let Some((name, text)) = map.next_entry::<String, String>()? else {
-            return Err(A::Error::custom("an empty object where bytes belong"));
+            return Err(A::Error::custom("expected a \"base64\" field, found an empty object"));
         };
         if name != "base64" {
             return Err(A::Error::unknown_field(&name, &["base64"]));
         }
         if map.next_key::<String>()?.is_some() {
-            return Err(A::Error::custom("more than \"base64\" in an object of bytes"));
+            return Err(A::Error::custom("unexpected field after \"base64\""));
         }
-        decode(&text).map(Blob::from).ok_or_else(|| A::Error::custom("not base64"))
+        decode(&text).map(Blob::from).ok_or_else(|| A::Error::custom("invalid base64"))
     }
 }
 

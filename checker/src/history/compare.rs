@@ -13,41 +13,41 @@ use super::Blob;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Wire", into = "Wire")]
 pub struct Compare {
-    /// First key.
+    /// The first key of the range.
     pub key: Blob,
-    /// As in [`RangeRequest`](super::RangeRequest).
+    /// The exclusive end of the range, as in [`RangeRequest`](super::RangeRequest).
     pub range_end: Blob,
-    /// How the stored value relates to the operand if the condition holds.
+    /// The comparison operator.
     pub result: CompareResult,
     /// The field that is compared, and the operand.
     pub operand: Operand,
 }
 
-/// How the stored value must relate to the operand.
+/// A comparison operator, with the stored value on the left and the operand on the right.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum CompareResult {
-    /// Equal.
+    /// The stored value equals the operand.
     #[default]
     Equal,
-    /// Stored is greater.
+    /// The stored value is greater than the operand.
     Greater,
-    /// Stored is less.
+    /// The stored value is less than the operand.
     Less,
-    /// Not equal.
+    /// The stored value differs from the operand.
     NotEqual,
 }
 
-/// The field that is compared, and the operand. A missing key has zeros.
+/// The field to compare and its operand. The numeric fields of a missing key compare as 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand {
-    /// Number of puts since creation.
+    /// The key's version: the number of puts since it was created.
     Version(i64),
-    /// Revision of creation.
+    /// The revision at which the key was created.
     CreateRevision(i64),
-    /// Revision of the last put.
+    /// The revision of the key's last put.
     ModRevision(i64),
-    /// The value; no such condition holds for a missing key.
+    /// The key's value. A value comparison is always false for a missing key.
     Value(Blob),
     /// The lease, 0 for none.
     Lease(i64),
@@ -96,7 +96,7 @@ impl TryFrom<Wire> for Compare {
             (Target::Lease, wire.lease.is_some()),
         ];
         if given.iter().any(|(target, some)| *some && *target != wire.target) {
-            return Err(format!("a compare's operand does not fit its target {:?}", wire.target));
+            return Err(format!("a compare's operand does not match its target {:?}", wire.target));
         }
         let operand = match wire.target {
             Target::Version => Operand::Version(wire.version.unwrap_or_default()),

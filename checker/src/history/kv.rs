@@ -1,17 +1,17 @@
-//! Requests and answers of etcd's KV service, with its own field names.
+//! Requests and responses of etcd's KV service, using etcd's field names.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Blob, Compare};
 
-/// The header of an answer: the member that gave it, and the revision.
+/// A response header: the responding member and its revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Header {
     /// The cluster's id.
     #[serde(skip_serializing_if = "super::is_default")]
     pub cluster_id: u64,
-    /// The id of the member that answered.
+    /// The id of the responding member.
     #[serde(skip_serializing_if = "super::is_default")]
     pub member_id: u64,
     /// The store's revision when the request was applied.
@@ -21,7 +21,7 @@ pub struct Header {
     pub raft_term: u64,
 }
 
-/// A key as it is stored.
+/// A stored key-value pair with its metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeyValue {
@@ -30,13 +30,13 @@ pub struct KeyValue {
     /// The value.
     #[serde(skip_serializing_if = "Blob::is_empty")]
     pub value: Blob,
-    /// Revision of its creation.
+    /// The revision at which the key was created.
     #[serde(skip_serializing_if = "super::is_default")]
     pub create_revision: i64,
-    /// Revision of its last put.
+    /// The revision of the key's last put.
     #[serde(skip_serializing_if = "super::is_default")]
     pub mod_revision: i64,
-    /// Puts since the creation; the creation counts as 1.
+    /// The number of puts since the key was created; the creating put counts as 1.
     #[serde(skip_serializing_if = "super::is_default")]
     pub version: i64,
     /// The lease that the key is attached to, 0 for none.
@@ -48,12 +48,12 @@ pub struct KeyValue {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum SortOrder {
-    /// By key, ascending, unless the target is not the key.
+    /// No explicit order: results are ascending by the sort target.
     #[default]
     None,
-    /// Smallest first.
+    /// Ascending order.
     Ascend,
-    /// Greatest first.
+    /// Descending order.
     Descend,
 }
 
@@ -74,20 +74,19 @@ pub enum SortTarget {
     Value,
 }
 
-/// Reads keys.
+/// A request to read a key or a range of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RangeRequest {
-    /// First key.
+    /// The first key of the range.
     pub key: Blob,
-    /// Empty: just `key`. One zero byte: every key from `key` on. Otherwise the first key not
-    /// included.
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects all keys from `key` on.
     #[serde(skip_serializing_if = "Blob::is_empty")]
     pub range_end: Blob,
-    /// The most keys in the answer, 0 for no limit.
+    /// The maximum number of keys to return; 0 for no limit.
     #[serde(skip_serializing_if = "super::is_default")]
     pub limit: i64,
-    /// The revision to read; 0 or below for the present.
+    /// The revision to read at; 0 or less for the current revision.
     #[serde(skip_serializing_if = "super::is_default")]
     pub revision: i64,
     /// The sort order.
@@ -96,47 +95,47 @@ pub struct RangeRequest {
     /// The field to sort by.
     #[serde(skip_serializing_if = "super::is_default")]
     pub sort_target: SortTarget,
-    /// Answer from the member's own store, without a quorum.
+    /// Whether to read from the member's local store, without consulting a quorum.
     #[serde(skip_serializing_if = "super::is_default")]
     pub serializable: bool,
-    /// Leave values out.
+    /// Whether to omit values from the response.
     #[serde(skip_serializing_if = "super::is_default")]
     pub keys_only: bool,
-    /// Answer with the count alone.
+    /// Whether to return only the number of keys.
     #[serde(skip_serializing_if = "super::is_default")]
     pub count_only: bool,
-    /// The lowest mod revision shown, 0 for no bound.
+    /// The lowest mod revision to return; 0 for no filter.
     #[serde(skip_serializing_if = "super::is_default")]
     pub min_mod_revision: i64,
-    /// The greatest mod revision shown, 0 for no bound.
+    /// The highest mod revision to return; 0 for no filter.
     #[serde(skip_serializing_if = "super::is_default")]
     pub max_mod_revision: i64,
-    /// The lowest create revision shown, 0 for no bound.
+    /// The lowest create revision to return; 0 for no filter.
     #[serde(skip_serializing_if = "super::is_default")]
     pub min_create_revision: i64,
-    /// The greatest create revision shown, 0 for no bound.
+    /// The highest create revision to return; 0 for no filter.
     #[serde(skip_serializing_if = "super::is_default")]
     pub max_create_revision: i64,
 }
 
-/// The answer to a range.
+/// The response to a range request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RangeResponse {
-    /// Absent inside a transaction's answer.
+    /// The response header; absent inside a transaction's response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
     /// The keys, up to the limit.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit cut keys off.
+    /// Whether the limit truncated the result.
     #[serde(skip_serializing_if = "super::is_default")]
     pub more: bool,
-    /// The number of keys in the range, beyond the limit too.
+    /// The total number of keys in the range, ignoring the limit.
     pub count: i64,
 }
 
-/// Puts one key.
+/// A request to write one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PutRequest {
@@ -148,58 +147,58 @@ pub struct PutRequest {
     /// The lease, 0 for none.
     #[serde(skip_serializing_if = "super::is_default")]
     pub lease: i64,
-    /// Answer with the key as it was before the put.
+    /// Whether to return the previous key-value pair.
     #[serde(skip_serializing_if = "super::is_default")]
     pub prev_kv: bool,
-    /// Keep the present value; an error for a missing key.
+    /// Whether to keep the current value; fails if the key does not exist.
     #[serde(skip_serializing_if = "super::is_default")]
     pub ignore_value: bool,
-    /// Keep the present lease; an error for a missing key.
+    /// Whether to keep the current lease; fails if the key does not exist.
     #[serde(skip_serializing_if = "super::is_default")]
     pub ignore_lease: bool,
 }
 
-/// The answer to a put.
+/// The response to a put.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PutResponse {
-    /// Absent inside a transaction's answer.
+    /// The response header; absent inside a transaction's response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
-    /// The key before the put, if the request asked for it.
+    /// The previous key-value pair, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prev_kv: Option<KeyValue>,
 }
 
-/// Deletes keys.
+/// A request to delete a key or a range of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DeleteRangeRequest {
-    /// First key.
+    /// The first key of the range.
     pub key: Blob,
-    /// As in [`RangeRequest`].
+    /// The exclusive end of the range, as in [`RangeRequest`].
     #[serde(skip_serializing_if = "Blob::is_empty")]
     pub range_end: Blob,
-    /// Answer with the keys as they were before the deletion.
+    /// Whether to return the deleted key-value pairs.
     #[serde(skip_serializing_if = "super::is_default")]
     pub prev_kv: bool,
 }
 
-/// The answer to a deletion.
+/// The response to a delete request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DeleteRangeResponse {
-    /// Absent inside a transaction's answer.
+    /// The response header; absent inside a transaction's response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
     /// The number of keys deleted.
     pub deleted: i64,
-    /// The keys before the deletion, if the request asked for them.
+    /// The deleted key-value pairs, if requested.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub prev_kvs: Vec<KeyValue>,
 }
 
-/// Evaluates conditions, then runs one of two lists of operations.
+/// A transaction: evaluates its conditions, then runs the `success` or the `failure` branch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TxnRequest {
@@ -217,13 +216,13 @@ pub struct TxnRequest {
 /// One operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestOp {
-    /// Read.
+    /// A range read.
     #[serde(rename = "request_range")]
     Range(RangeRequest),
-    /// Put.
+    /// A put.
     #[serde(rename = "request_put")]
     Put(PutRequest),
-    /// Delete.
+    /// A range deletion.
     #[serde(rename = "request_delete_range")]
     DeleteRange(DeleteRangeRequest),
     /// A nested transaction.
@@ -231,53 +230,53 @@ pub enum RequestOp {
     Txn(TxnRequest),
 }
 
-/// The answer to a transaction.
+/// The response to a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TxnResponse {
-    /// Absent in a nested transaction's answer.
+    /// The response header; absent in a nested transaction's response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
-    /// Whether the list `success` ran.
+    /// Whether the `success` branch ran.
     pub succeeded: bool,
-    /// The answers to the operations of the list that ran.
+    /// One response per operation of the branch that ran.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<ResponseOp>,
 }
 
-/// The answer to one operation of a transaction.
+/// The response to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseOp {
-    /// Read.
+    /// The response to a range read.
     #[serde(rename = "response_range")]
     Range(RangeResponse),
-    /// Put.
+    /// The response to a put.
     #[serde(rename = "response_put")]
     Put(PutResponse),
-    /// Delete.
+    /// The response to a range deletion.
     #[serde(rename = "response_delete_range")]
     DeleteRange(DeleteRangeResponse),
-    /// A nested transaction.
+    /// The response to a nested transaction.
     #[serde(rename = "response_txn")]
     Txn(TxnResponse),
 }
 
-/// Compacts the history up to a revision.
+/// A request to compact the store's history up to a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CompactRequest {
-    /// Reads below this revision fail from now on.
+    /// The compaction revision; later reads below it fail.
     pub revision: i64,
-    /// Answer only once the space is free again.
+    /// Whether to respond only after the compacted revisions are physically removed.
     #[serde(skip_serializing_if = "super::is_default")]
     pub physical: bool,
 }
 
-/// The answer to a compaction.
+/// The response to a compaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CompactResponse {
-    /// The member read this revision after the compaction: it is an upper bound.
+    /// The response header. Its revision is read after the compaction, so it is only an upper bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
 }

@@ -1,37 +1,37 @@
-//! Requests and answers of etcd's lease service, with its own field names.
+//! Requests and responses of etcd's lease service, using etcd's field names.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Blob, Header};
 
-/// Asks for a lease.
+/// A request to grant a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseGrantRequest {
     /// The id of the lease; 0 lets the server choose.
     #[serde(rename = "ID", skip_serializing_if = "super::is_default")]
     pub id: i64,
-    /// The seconds that the lease lives without a renewal.
+    /// The requested TTL, in seconds.
     #[serde(rename = "TTL")]
     pub ttl: i64,
 }
 
-/// The answer to a grant.
+/// The response to a lease grant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseGrantResponse {
-    /// The revision is the store's at the grant.
+    /// The response header, with the store's revision at the time of the grant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
     /// The id of the lease.
     #[serde(rename = "ID")]
     pub id: i64,
-    /// The seconds granted, which may exceed the seconds asked for; 0 if they were not recorded.
+    /// The granted TTL in seconds, which may exceed the requested TTL; 0 if it was not recorded.
     #[serde(rename = "TTL")]
     pub ttl: i64,
 }
 
-/// Revokes or renews a lease.
+/// A request to revoke or renew a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseRequest {
@@ -40,56 +40,56 @@ pub struct LeaseRequest {
     pub id: i64,
 }
 
-/// The answer to a revocation; every key attached to the lease is deleted.
+/// The response to a lease revocation, which deletes all keys attached to the lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseRevokeResponse {
-    /// The revision is the store's after the revocation.
+    /// The response header, with the store's revision after the revocation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
 }
 
-/// The answer to one renewal.
+/// The response to one lease renewal (keep-alive).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseKeepAliveResponse {
-    /// The header of the member that answered.
+    /// The response header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
-    /// The lease.
+    /// The id of the lease.
     #[serde(rename = "ID")]
     pub id: i64,
-    /// The seconds that the lease lives from now on; 0 if there is no such lease.
+    /// The new TTL in seconds; 0 if the lease does not exist.
     #[serde(rename = "TTL")]
     pub ttl: i64,
 }
 
-/// Asks for the remaining time of a lease.
+/// A request for the remaining TTL of a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseTimeToLiveRequest {
     /// The id of the lease.
     #[serde(rename = "ID")]
     pub id: i64,
-    /// Ask for the attached keys too.
+    /// Whether to return the attached keys too.
     #[serde(skip_serializing_if = "super::is_default")]
     pub keys: bool,
 }
 
-/// The remaining time of a lease.
+/// The response to a request for the remaining TTL of a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseTimeToLiveResponse {
-    /// The header of the member that answered.
+    /// The response header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
-    /// The lease.
+    /// The id of the lease.
     #[serde(rename = "ID")]
     pub id: i64,
-    /// The seconds left; -1 if there is no such lease.
+    /// The remaining TTL in seconds; -1 if the lease does not exist.
     #[serde(rename = "TTL")]
     pub ttl: i64,
-    /// The seconds granted.
+    /// The originally granted TTL, in seconds.
     #[serde(rename = "grantedTTL", skip_serializing_if = "super::is_default")]
     pub granted_ttl: i64,
     /// The keys attached to the lease, in any order.
@@ -97,16 +97,16 @@ pub struct LeaseTimeToLiveResponse {
     pub keys: Vec<Blob>,
 }
 
-/// Asks for the list of leases.
+/// A request to list all leases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseLeasesRequest {}
 
-/// The list of leases.
+/// The response to a request to list all leases.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseLeasesResponse {
-    /// The header of the member that answered.
+    /// The response header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
     /// The leases, in any order.
@@ -114,7 +114,7 @@ pub struct LeaseLeasesResponse {
     pub leases: Vec<LeaseStatus>,
 }
 
-/// One lease of the list.
+/// One entry in a list of leases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LeaseStatus {

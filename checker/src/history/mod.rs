@@ -1,8 +1,7 @@
-//! Histories: operations and watch streams as clients recorded them, and their file format (history
-//! v1).
+//! The history of a run (operations and watch streams as clients recorded them) and its file format, version 1.
 //!
-//! A history file is newline-delimited JSON. Its first line says where it comes from
-//! (`{"version":1,"seed":7,"scenario":"faults/x"}`; `seed` and `scenario` may be absent), every
+//! A history file is newline-delimited JSON. The first line is a header
+//! (`{"version":1,"seed":7,"scenario":"faults/x"}`; `seed` and `scenario` are optional), and every
 //! other line is one [`Record`]:
 //!
 //! ```json
@@ -10,23 +9,23 @@
 //!  "request":{"key":"/a","value":"v1"},"response":{"header":{"revision":2}}}
 //! ```
 //!
-//! (one line in the file). The names inside `request` and `response` are those of etcd's protocol;
-//! a field that has its zero value may be left out. Keys and values are JSON strings, or
+//! (a single line in the file). Field names inside `request` and `response` follow etcd's protocol;
+//! a field with its zero value may be omitted. Keys and values are JSON strings, or
 //! `{"base64":"…"}` when they are not UTF-8.
 //!
 //! * `op`: `range`, `put`, `delete_range`, `txn`, `compact`; `lease_grant`, `lease_revoke`,
 //!   `lease_keep_alive` (one record per renewal), `lease_time_to_live`, `lease_leases`. For watch
 //!   streams: `watch_create`, `watch_cancel`, `watch_progress` (sent by the client),
-//!   `watch_response` (one line per response, `return_ns` is its arrival), `watch_end` (the stream
-//!   is over). And `quiesced` ([`QuiescedRequest`]): no fault was in effect, and everything due had
+//!   `watch_response` (one line per response, `return_ns` is its arrival time), `watch_end` (the stream
+//!   closed). Finally `quiesced` ([`QuiescedRequest`]): no fault was active, and all pending responses had
 //!   time to arrive.
-//! * A line `{"called_before_ns":5000}` promises that every record called before that moment stands
-//!   above it; a line `{"end":true}` promises that nothing follows.
-//! * `outcome`: `ok`, `fail` (certainly did not take effect: see [`outcome_of`]) or `unknown`
+//! * A line `{"called_before_ns":5000}` is a watermark: every record called before that time appears
+//!   above it. A line `{"end":true}` marks the end of the history.
+//! * `outcome`: `ok`, `fail` (definitely did not take effect: see [`outcome_of`]) or `unknown`
 //!   (`return_ns` is then null or absent: the operation may take effect at any time, or never).
 //! * A `fail` carries `"response":{"error":{"code":"OutOfRange","message":"…"}}`.
-//! * All times are nanoseconds of one clock. A process is sequential: it calls only after its last
-//!   call returned, and an unknown outcome ends the process. Records of watch streams are exempt.
+//! * All times are nanoseconds on one clock. A process is sequential: it has at most one call in
+//!   flight, and an unknown outcome ends the process. Watch stream records are exempt from this rule.
 //!
 //! A recording client builds a record with [`Record::called`] and one of [`Record::ok`],
 //! [`Record::failed`] and [`Record::unknown`].
@@ -82,7 +81,7 @@ pub use watch::{
 };
 pub use write::Writer;
 
-/// Whether a field has its zero value; the file leaves such fields out.
+/// Returns whether a field has its zero value; such fields are omitted from the file.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

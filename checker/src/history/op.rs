@@ -1,8 +1,8 @@
-//! The kinds of requests: one table of their names, groups and numbers.
+//! Request types, with one table of their names, categories and binary codes.
 
 use serde::{Deserialize, Serialize};
 
-/// The kind of a request, as `op` names it in a file.
+/// A request type: the `op` field of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Op {
@@ -40,7 +40,7 @@ pub enum Op {
     LeaseLeases,
 }
 
-/// A group of kinds that a page shows together.
+/// A category of request types, used to group operations in the HTML report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpKind {
     /// Reads.
@@ -53,32 +53,32 @@ pub enum OpKind {
     Txn,
     /// Compactions.
     Compact,
-    /// Watch streams and notes of the recorder.
+    /// Watch stream records and `quiesced` markers.
     Watch,
     /// Leases.
     Lease,
 }
 
 impl OpKind {
-    /// The names of the groups, in the order of their numbers.
+    /// The category names, indexed by discriminant.
     pub const NAMES: [&str; 7] = ["get", "put", "delete", "txn", "compact", "watch", "lease"];
 }
 
-/// One row of the table.
+/// The names and codes of one request type.
 struct Row {
     op: Op,
-    /// The word in a file.
+    /// The value of `op` in a JSON history.
     name: &'static str,
-    /// The word on a page.
+    /// The label in the HTML report.
     label: &'static str,
-    /// The noun in the middle of a sentence.
+    /// The noun used in violation messages.
     noun: &'static str,
     kind: OpKind,
-    /// The number in the compact form. Never reuse one.
+    /// The code in the binary format. Never reuse a code.
     byte: u8,
 }
 
-/// The table, in the order of the enum.
+/// One row per `Op`, in declaration order.
 #[rustfmt::skip]
 const TABLE: [Row; 16] = [
     Row { op: Op::Range, name: "range", label: "range", noun: "read", kind: OpKind::Get, byte: 0 },
@@ -95,20 +95,20 @@ const TABLE: [Row; 16] = [
     Row { op: Op::LeaseGrant, name: "lease_grant", label: "lease grant", noun: "grant", kind: OpKind::Lease, byte: 11 },
     Row { op: Op::LeaseRevoke, name: "lease_revoke", label: "lease revoke", noun: "revocation", kind: OpKind::Lease, byte: 12 },
     Row { op: Op::LeaseKeepAlive, name: "lease_keep_alive", label: "lease keep alive", noun: "renewal", kind: OpKind::Lease, byte: 13 },
-    Row { op: Op::LeaseTimeToLive, name: "lease_time_to_live", label: "lease time to live", noun: "question", kind: OpKind::Lease, byte: 14 },
-    Row { op: Op::LeaseLeases, name: "lease_leases", label: "lease list", noun: "question", kind: OpKind::Lease, byte: 15 },
+    Row { op: Op::LeaseTimeToLive, name: "lease_time_to_live", label: "lease time to live", noun: "query", kind: OpKind::Lease, byte: 14 },
+    Row { op: Op::LeaseLeases, name: "lease_leases", label: "lease list", noun: "query", kind: OpKind::Lease, byte: 15 },
 ];
 
 const _: () = {
     let mut place = 0;
     while place < TABLE.len() {
-        assert!(TABLE[place].op as usize == place, "the table stands in the order of the enum");
+        assert!(TABLE[place].op as usize == place, "TABLE must be in the declaration order of Op");
         place += 1;
     }
 };
 
 impl Op {
-    /// Every kind.
+    /// All request types.
     pub const ALL: [Op; TABLE.len()] = {
         let mut all = [Op::Range; TABLE.len()];
         let mut place = 0;
@@ -119,42 +119,42 @@ impl Op {
         all
     };
 
-    /// The word in a file.
+    /// Returns the value of `op` in a JSON history.
     pub fn name(self) -> &'static str {
         TABLE[self as usize].name
     }
 
-    /// The word on a page.
+    /// Returns the label used in the HTML report.
     pub fn label(self) -> &'static str {
         TABLE[self as usize].label
     }
 
-    /// The noun in the middle of a sentence.
+    /// Returns the noun used in violation messages.
     pub(crate) fn noun(self) -> &'static str {
         TABLE[self as usize].noun
     }
 
-    /// The group on a page.
+    /// Returns the category used in the HTML report.
     pub fn kind(self) -> OpKind {
         TABLE[self as usize].kind
     }
 
-    /// The number in the compact form.
+    /// Returns the code used in the binary format.
     pub(crate) fn byte(self) -> u8 {
         TABLE[self as usize].byte
     }
 
-    /// Whether a client sends such a request and waits for the answer.
+    /// Returns whether this is a request-response call, rather than a watch record or a `quiesced` marker.
     pub fn is_operation(self) -> bool {
         !self.is_watch() && self != Op::Quiesced
     }
 
-    /// Whether such a record belongs to a watch stream.
+    /// Returns whether records of this type belong to a watch stream.
     pub fn is_watch(self) -> bool {
         (Op::WatchCreate..=Op::WatchEnd).contains(&self)
     }
 
-    /// Whether the request belongs to the lease service.
+    /// Returns whether this request belongs to the lease service.
     pub(crate) fn is_lease(self) -> bool {
         (Op::LeaseGrant..=Op::LeaseLeases).contains(&self)
     }
@@ -165,15 +165,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_what_stands_in_a_file() {
+    fn names_match_the_serialized_form() {
         for op in Op::ALL {
-            let written = serde_json::to_string(&op).expect("a word");
+            let written = serde_json::to_string(&op).expect("an op serializes");
             assert_eq!(written, format!("\"{}\"", op.name()));
         }
     }
 
     #[test]
-    fn a_byte_stands_for_one_kind() {
+    fn binary_codes_are_unique() {
         let bytes: std::collections::BTreeSet<u8> = Op::ALL.into_iter().map(Op::byte).collect();
         assert_eq!(bytes.len(), Op::ALL.len());
     }

@@ -1,4 +1,4 @@
-//! The origin of a history, and the fields that its recorder left out.
+//! The header line of a history: its origin, and the fields that its recorder omitted.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,13 +15,11 @@ pub struct Origin {
     /// The name of the scenario, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,
-    /// The store's revision when the recording began: 1 for a fresh store. If it is above 1, the
-    /// first record is a range over all keys, answered at this revision before any other call.
-    /// Absent if unknown.
+    /// The store's revision when recording began: 1 for a fresh store, absent if unknown. If it is above 1, the
+    /// first record must be a range over all keys that returned this revision before any other call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_revision: Option<i64>,
-    /// Fields that the recorder left out of answers; they are not judged. Our own recorder leaves
-    /// none out.
+    /// Response fields that the recorder omitted, and that are therefore not checked. Mettle's recorder omits none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<Field>,
 }
@@ -32,7 +30,7 @@ impl Default for Origin {
     }
 }
 
-/// A field that some recorders leave out.
+/// A response field that some recorders omit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Field {
@@ -42,13 +40,13 @@ pub enum Field {
     CreateRevision,
     /// The lease of a key.
     Lease,
-    /// The `more` of a range.
+    /// The `more` flag of a range response.
     More,
     /// The version of a key in a watch event, but not in its `prev_kv`.
     EventVersion,
 }
 
-/// The fields that were recorded.
+/// Which optional response fields the history contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Recorded {
     pub(crate) version: bool,
@@ -74,7 +72,7 @@ impl Recorded {
         self.version && self.create_revision && self.lease && self.more
     }
 
-    /// Removes from an answer the fields that were not recorded.
+    /// Clears the fields of a response that the recorder omitted.
     pub(crate) fn fade(self, response: &mut Response) {
         if self.all() {
             return;
@@ -108,7 +106,7 @@ impl Recorded {
         range.more &= self.more;
     }
 
-    /// Removes unrecorded fields from the key of a watch event.
+    /// Clears the fields of a watch event's key-value pair that the recorder omitted.
     pub(crate) fn fade_event_kv(self, kv: &mut KeyValue) {
         self.fade_kv(kv);
         kv.version *= i64::from(self.event_version);

@@ -1,9 +1,9 @@
-//! The closed tables of error answers after which a request has certainly not happened.
+//! The etcd errors that prove a request did not take effect.
 
 use super::Outcome;
 
-/// `(code, text)` of the answers that validation or apply gives instead of doing the request.
-/// Codes are spelled as in gRPC (`InvalidArgument`), texts as etcd sends them.
+/// The `(code, message)` pairs with which etcd rejects a request during validation or apply.
+/// Codes use gRPC's spelling (`InvalidArgument`); messages are exactly as etcd sends them.
 pub const REFUSALS: &[(&str, &str)] = &[
     ("InvalidArgument", "etcdserver: key is not provided"),
     ("InvalidArgument", "etcdserver: key not found"),
@@ -25,25 +25,25 @@ pub const REFUSALS: &[(&str, &str)] = &[
     ("DataLoss", "etcdserver: corrupt cluster"),
 ];
 
-/// Answers of a member that takes nothing more at the moment: the request has certainly not happened, but
-/// nothing in it earns that.
+/// Backpressure errors: the request definitely did not take effect, but the cause is the member's load, not the
+/// request itself.
 ///
 /// # Source
-/// etcd `v3_server.go`, `processInternalRaftRequestOnce`: refused before anything is proposed.
+/// etcd `v3_server.go`, `processInternalRaftRequestOnce`: the request is rejected before it is proposed.
 pub const NOT_TAKEN: &[(&str, &str)] = &[("ResourceExhausted", "etcdserver: too many requests")];
 
-/// The outcome that an error answer leaves: [`Outcome::Fail`] for the answers of [`REFUSALS`], which
-/// validation or apply give, and of [`NOT_TAKEN`]. Every other answer (unavailable, deadline, cancelled, no leader,
-/// leader changed, timed out, any unlisted text) leaves [`Outcome::Unknown`].
+/// Returns the outcome implied by an error: [`Outcome::Fail`] for the errors in [`REFUSALS`] and [`NOT_TAKEN`], and
+/// [`Outcome::Unknown`] for all others (unavailable, deadline exceeded, cancelled, no leader, leader changed, timed
+/// out, or any unlisted message).
 ///
 /// `code` is the gRPC code's name (`OutOfRange`, which is how tonic's `Code` prints with `{:?}`).
-/// A request that was never put on the wire is [`Outcome::Fail`] too, but only its sender knows.
+/// A request that was never sent is also [`Outcome::Fail`], but only the client can know that.
 pub fn outcome_of(code: &str, message: &str) -> Outcome {
     let is_certain = [REFUSALS, NOT_TAKEN].iter().any(|table| table.contains(&(code, message)));
     if is_certain { Outcome::Fail } else { Outcome::Unknown }
 }
 
-/// The gRPC code of a text of the closed table.
+/// Returns the gRPC code that etcd sends with `message`, if the message is listed in [`REFUSALS`].
 pub(crate) fn code_of(message: &str) -> Option<&'static str> {
     REFUSALS.iter().find(|(_, text)| *text == message).map(|(code, _)| *code)
 }

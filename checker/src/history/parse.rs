@@ -1,4 +1,4 @@
-//! Parses the line of one record: the request and the response according to the kind.
+//! Parses one JSON line into a record, decoding its request and response according to `op`.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use super::quoted::from_str;
 use super::valid::{Problem, problem, valid};
 use super::{ErrorAnswer, Op, Outcome, Record, Request, Response};
 
-/// The message of serde without its line number, which is always 1.
+/// Formats a serde error without its line number, which is always 1 because lines are parsed separately.
 pub(super) fn describe(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.rfind(" at line ") {
@@ -18,8 +18,8 @@ pub(super) fn describe(error: &serde_json::Error) -> String {
     }
 }
 
-/// A record as its line spells it: the request and the response wait for the kind. Errors of serde
-/// name this type.
+/// The JSON form of a record. The request and response stay unparsed until `op` is known. This type's name appears
+/// in serde's error messages.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wire<'a> {
@@ -41,13 +41,13 @@ pub(super) struct Wire<'a> {
     response: Option<&'a RawValue>,
 }
 
-/// Parses the request and the response of a record, and checks the record.
+/// Parses a record's request and response, and validates the record.
 pub(super) fn parse(wire: &Wire<'_>) -> Result<Record, Problem> {
     let Some(op) = Op::ALL.into_iter().find(|op| op.name() == wire.op) else {
         let known: Vec<_> = Op::ALL.iter().map(|op| op.name()).collect();
         return Err(Problem {
-            cause: format!("op {:?} is not known; known are {}", wire.op, known.join(", ")),
-            remedy: "correct the word, or leave the line out",
+            cause: format!("unknown op {:?}, expected one of {}", wire.op, known.join(", ")),
+            remedy: "correct the op, or remove the line",
         });
     };
     let request = request(op, wire.request)?;
@@ -92,8 +92,8 @@ fn request(op: Op, raw: Option<&RawValue>) -> Result<Request, Problem> {
     };
     parsed.map_err(|error| {
         problem(
-            format!("the request of op {}: {}", op.name(), describe(&error)),
-            "use etcd's own field names, see checker/README.md",
+            format!("invalid request for op {}: {}", op.name(), describe(&error)),
+            "use etcd's field names, see docs/checker.md",
         )
     })
 }
@@ -106,7 +106,7 @@ struct ErrorWire {
 
 fn response(op: Op, raw: &RawValue) -> Result<Response, Problem> {
     let text = raw.get();
-    // Parsing every answer as an error first would cost more than reading the answer.
+    // Peek at the first field: trying to parse every response as an error first would be too slow.
     let inside = text.trim_start().strip_prefix('{').unwrap_or("").trim_start();
     if inside.starts_with("\"error\"")
         && let Ok(wire) = serde_json::from_str::<ErrorWire>(text)
@@ -127,18 +127,18 @@ fn response(op: Op, raw: &RawValue) -> Result<Response, Problem> {
         Op::WatchResponse => from_str(text).map(Response::Watch),
         Op::WatchCreate | Op::WatchCancel | Op::WatchProgress | Op::WatchEnd => {
             return Err(problem(
-                format!("op {} has no answer of its own", op.name()),
-                "record what came back as watch_response lines",
+                format!("op {} cannot have a response", op.name()),
+                "record the server's messages as watch_response lines",
             ));
         }
         Op::Quiesced => {
-            return Err(problem("op quiesced has no answer", "leave the response out"));
+            return Err(problem("op quiesced cannot have a response", "remove the response"));
         }
     };
     parsed.map_err(|error| {
         problem(
-            format!("the response of op {}: {}", op.name(), describe(&error)),
-            "use etcd's own field names, see checker/README.md",
+            format!("invalid response for op {}: {}", op.name(), describe(&error)),
+            "use etcd's field names, see docs/checker.md",
         )
     })
 }

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Number, Value};
 
-/// The fields that hold text. Digits in any other field are a number.
+/// The string-valued fields. A string of digits in any other field is parsed as a number.
 const TEXT: [&str; 8] =
     ["key", "range_end", "value", "base64", "keys", "cancel_reason", "code", "message"];
 

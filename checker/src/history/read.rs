@@ -1,4 +1,4 @@
-//! Reads a history file line by line in bounded memory; errors name the line.
+//! Reads a history file line by line in bounded memory, and reports errors with their line number.
 
 use std::fmt;
 use std::fs::File;
@@ -12,14 +12,14 @@ use super::parse::{Wire, describe, parse};
 use super::weight::{most_objects, too_many_objects, weight_read};
 use super::{History, Origin, Record};
 
-/// What a reader accepts before it refuses.
+/// Size limits that a history reader enforces.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The most bytes of one line.
+    /// The maximum length of one line, in bytes.
     pub line_bytes: u64,
-    /// The most bytes of all lines.
+    /// The maximum size of the whole input, in bytes.
     pub total_bytes: u64,
-    /// The most memory for all records, approximately.
+    /// The approximate maximum memory for all records, in bytes.
     pub memory_bytes: u64,
 }
 
@@ -29,16 +29,16 @@ impl Default for Limits {
     }
 }
 
-/// Why a history cannot be read.
+/// An error reading a history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ReadError {
-    /// The file.
+    /// The file name.
     pub file: String,
-    /// The line, from 1; None if the defect is not in one line.
+    /// The 1-based line number; `None` if the error is not specific to a line.
     pub line: Option<u64>,
-    /// The defect.
+    /// A description of the error.
     pub cause: String,
-    /// The remedy.
+    /// Advice on how to fix the error.
     pub remedy: String,
 }
 
@@ -52,8 +52,8 @@ impl fmt::Display for ReadError {
     }
 }
 
-/// The remedy for a history that is too large for its memory.
-pub(super) const ALLOW_MORE: &str = "split the recording, or allow more memory (--memory)";
+/// The advice given when a history exceeds the memory limit.
+pub(super) const MEMORY_REMEDY: &str = "split the recording, or allow more memory (--memory)";
 
 /// Yields the records of a file one by one; the first error ends the sequence.
 pub struct Reader<R> {
@@ -68,15 +68,15 @@ pub struct Reader<R> {
     ended: bool,
 }
 
-/// A line of a history after the first.
+/// A line of a history file, other than the header line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "nearly all are records")]
 pub enum Line {
     /// A record.
     Record(Record),
-    /// Every record called before this moment stands above.
+    /// A watermark: every record called before this time (ns) appears earlier in the file.
     CalledBefore(u64),
-    /// No line follows.
+    /// The end-of-history marker.
     End,
 }
 
@@ -92,7 +92,7 @@ struct CalledBefore {
     called_before_ns: u64,
 }
 
-/// Reads a whole file.
+/// Reads an entire history file, in JSON or binary format.
 pub fn read_file(path: &Path, limits: Limits) -> Result<History, ReadError> {
     let name = path.display().to_string();
     let problem = |cause: String, remedy: &str| ReadError {
@@ -103,20 +103,20 @@ pub fn read_file(path: &Path, limits: Limits) -> Result<History, ReadError> {
     };
     let file = File::open(path)
         .map_err(|error| problem(format!("cannot be opened: {error}"), "check the path"))?;
-    let is_folder = file.metadata().is_ok_and(|metadata| metadata.is_dir());
-    if is_folder {
-        return Err(problem("is a folder".to_owned(), "name the history file inside it"));
+    let is_directory = file.metadata().is_ok_and(|metadata| metadata.is_dir());
+    if is_directory {
+        return Err(problem("is a directory".to_owned(), "specify the history file inside it"));
     }
     read_stream(name, BufReader::with_capacity(1 << 20, file), limits).map(|(history, _)| history)
 }
 
-/// Reads a whole stream in either form and remembers the line of each record; `name` is for errors.
+/// Reads a JSON or binary history and returns it with each record's line number. `name` labels errors.
 pub fn read_stream<R: BufRead>(
     name: String,
     mut stream: R,
     limits: Limits,
 ) -> Result<(History, Lines), ReadError> {
-    // An error of the stream surfaces again below.
+    // An I/O error can be ignored here: the JSON reader below hits it again and reports it.
     if stream.fill_buf().is_ok_and(|head| head.starts_with(&binary::MAGIC)) {
         let mut reader = binary::Reader::new(name, stream, limits)?;
         let mut history = History { origin: reader.origin().clone(), records: Vec::new() };
@@ -137,14 +137,14 @@ pub fn read_stream<R: BufRead>(
     Ok((history, lines))
 }
 
-/// The line of each record. Only lines that follow a gap are kept, since blank lines are rare.
+/// Maps record indexes to line numbers. To save memory, it stores only the records that follow skipped lines.
 #[derive(Clone, Debug, Default)]
 pub struct Lines {
     jumps: Vec<(usize, u64)>,
 }
 
 impl Lines {
-    /// The line of a record, from 1; None for the compact form.
+    /// Returns the 1-based line number of the record at index `place`; `None` for the binary format.
     pub fn line(&self, place: usize) -> Option<u64> {
         let (from, line) =
             self.jumps[..self.jumps.partition_point(|jump| jump.0 <= place)].last()?;
@@ -160,7 +160,7 @@ impl Lines {
 }
 
 impl<R: BufRead> Reader<R> {
-    /// Reads the first line; `file` is the name used in errors.
+    /// Creates a reader and parses the header line. `file` is the name used in errors.
     pub fn new(file: String, lines: R, limits: Limits) -> Result<Self, ReadError> {
         let mut reader = Reader {
             file,
@@ -180,26 +180,26 @@ impl<R: BufRead> Reader<R> {
         let first: Result<Origin, _> = serde_json::from_slice(first);
         reader.origin = first.map_err(|error| {
             reader.error(
-                format!("is not the first line of a history ({})", describe(&error)),
+                format!("is not a valid history header ({})", describe(&error)),
                 "the first line must be like {\"version\":1}",
             )
         })?;
         if reader.origin.version != 1 {
             let version = reader.origin.version;
             return Err(reader.error(
-                format!("history version {version} is not known here"),
-                "version 1 is; use a newer mettle-check",
+                format!("history version {version} is not supported"),
+                "this build reads version 1 only; use a newer mettle-check",
             ));
         }
         Ok(reader)
     }
 
-    /// The first line of the file.
+    /// Returns the file's header line.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// The number of the line read last, from 1.
+    /// Returns the 1-based number of the most recently read line.
     pub fn line(&self) -> u64 {
         self.line
     }
@@ -213,7 +213,7 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Reads the next line that is not blank into the buffer; false at the end.
+    /// Reads the next non-blank line into the buffer. Returns false at end of file.
     fn fill(&mut self) -> Result<bool, ReadError> {
         loop {
             self.buffer.clear();
@@ -232,11 +232,13 @@ impl<R: BufRead> Reader<R> {
             }
             if read > self.limits.line_bytes {
                 let cause = format!("a line is longer than {} bytes", self.limits.line_bytes);
-                return Err(self.error(cause, "is this a history? each record is a line"));
+                return Err(
+                    self.error(cause, "check that the file is a history with one record per line")
+                );
             }
             self.consumed += read;
             if self.consumed > self.limits.total_bytes {
-                let cause = format!("longer than {} bytes in all", self.limits.total_bytes);
+                let cause = format!("the file is larger than {} bytes", self.limits.total_bytes);
                 return Err(self.error(cause, "split the recording, or raise the limit"));
             }
             if !self.buffer.trim_ascii().is_empty() {
@@ -265,7 +267,7 @@ impl<R: BufRead> Reader<R> {
     fn parse(&mut self) -> Result<Line, ReadError> {
         if self.buffer.trim_ascii_start().starts_with(b"{\"called_before_ns\"") {
             let said: CalledBefore = serde_json::from_slice(&self.buffer).map_err(|error| {
-                self.error(describe(&error), "it must be like {\"called_before_ns\":5}")
+                self.error(describe(&error), "the line must look like {\"called_before_ns\":5}")
             })?;
             return Ok(Line::CalledBefore(said.called_before_ns));
         }
@@ -280,14 +282,17 @@ impl<R: BufRead> Reader<R> {
     fn record(&mut self) -> Result<Record, ReadError> {
         let most = most_objects(self.limits.memory_bytes.saturating_sub(self.weight));
         if too_many_objects(&self.buffer, most) {
-            let cause = format!("a line holds more than {most} objects");
-            return Err(self.error(cause, "is this a history? each record is a line"));
+            let cause = format!("a line contains more than {most} JSON objects");
+            return Err(
+                self.error(cause, "check that the file is a history with one record per line")
+            );
         }
         let record = self.parsed()?;
         self.weight += weight_read(&record);
         if self.weight > self.limits.memory_bytes {
-            let cause = format!("takes more than {} bytes of memory", self.limits.memory_bytes);
-            return Err(self.error(cause, ALLOW_MORE));
+            let cause =
+                format!("the history needs more than {} bytes of memory", self.limits.memory_bytes);
+            return Err(self.error(cause, MEMORY_REMEDY));
         }
         Ok(record)
     }
@@ -296,11 +301,11 @@ impl<R: BufRead> Reader<R> {
         let wire: Wire<'_> = serde_json::from_slice(&self.buffer).map_err(|error| {
             if error.is_eof() {
                 self.error(
-                    "the line stops in the middle".to_owned(),
-                    "the file was cut off: record it again, or remove this line if it is the last",
+                    "the line is incomplete".to_owned(),
+                    "the file is truncated: record it again, or remove this line if it is the last",
                 )
             } else {
-                self.error(describe(&error), "see checker/README.md for the format of a record")
+                self.error(describe(&error), "see docs/checker.md for the record format")
             }
         })?;
         parse(&wire).map_err(|problem| self.error(problem.cause, problem.remedy))

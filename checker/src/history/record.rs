@@ -1,4 +1,4 @@
-//! One record of a history: an operation with its times, or an event of a watch stream.
+//! History records: a timed operation, or a message on a watch stream.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +14,9 @@ use super::{
 /// Everything that the clients of one run recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// The first line of the file.
+    /// The file's header line.
     pub origin: Origin,
-    /// In the order of the file. The judge relies on the times, not on this order.
+    /// The records in file order. The checker relies on their timestamps, not on this order.
     pub records: Vec<Record>,
 }
 
@@ -24,9 +24,9 @@ pub struct History {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// The operation was answered.
+    /// The operation succeeded.
     Ok,
-    /// The operation certainly did not take effect.
+    /// The operation definitely did not take effect.
     Fail,
     /// The operation may take effect at any time, or never.
     Unknown,
@@ -35,24 +35,24 @@ pub enum Outcome {
 /// One line of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The record's number, unique in the history.
+    /// The record id, unique within the history.
     pub id: u64,
-    /// The sequential client that called.
+    /// The calling process: a client with at most one call in flight.
     pub process: u64,
-    /// The member that was asked, from 1; 0 if unknown.
+    /// The member that the request was sent to, numbered from 1; 0 if unknown.
     pub member: u64,
-    /// The recorder's number of the connection to the member, 0 if unknown. A connection leads to
-    /// one incarnation of a member.
+    /// The connection id assigned by the recorder; 0 if unknown. A connection never outlives one
+    /// incarnation of its member.
     pub connection: u64,
     /// The time of the call, in nanoseconds.
     pub call_ns: u64,
-    /// The time of the answer; None without an answer.
+    /// The time of the response, in nanoseconds; `None` if the outcome is unknown.
     pub return_ns: Option<u64>,
     /// The outcome.
     pub outcome: Outcome,
     /// The request.
     pub request: Request,
-    /// The answer; None if the record has none, or none is known.
+    /// The response; `None` if this kind of record has none, or none was received.
     pub response: Option<Response>,
 }
 
@@ -75,11 +75,11 @@ pub enum Request {
     WatchCancel(WatchCancelRequest),
     /// `watch_progress`: a manual progress request.
     WatchProgress(StreamRef),
-    /// `watch_response`: the record's response is what arrived.
+    /// `watch_response`: a message received on the stream, stored as the record's response.
     WatchResponse(StreamRef),
-    /// `watch_end`: the stream is over; the record's response may be the error.
+    /// `watch_end`: the stream closed; the record's response holds the error, if any.
     WatchEnd(StreamRef),
-    /// `quiesced`: no fault was in effect between the record's times.
+    /// `quiesced`: no fault was active from `call_ns` to `return_ns`.
     Quiesced(QuiescedRequest),
     /// `lease_grant`
     LeaseGrant(LeaseGrantRequest),
@@ -94,7 +94,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// The puts with a lease that the request may do, whichever branches its transactions take.
+    /// Returns the request's puts that attach a lease, from all transaction branches.
     #[inline]
     pub(crate) fn lease_puts(&self) -> impl Iterator<Item = &PutRequest> + Clone {
         self.ops().filter_map(|op| match op {
@@ -103,7 +103,7 @@ impl Request {
         })
     }
 
-    /// The kind of the request.
+    /// Returns the request type.
     pub fn op(&self) -> Op {
         match self {
             Request::Range(_) => Op::Range,
@@ -126,37 +126,37 @@ impl Request {
     }
 }
 
-/// The answer in a record.
+/// The response stored in a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// To `range`.
+    /// The response to `range`.
     Range(RangeResponse),
-    /// To `put`.
+    /// The response to `put`.
     Put(PutResponse),
-    /// To `delete_range`.
+    /// The response to `delete_range`.
     DeleteRange(DeleteRangeResponse),
-    /// To `txn`.
+    /// The response to `txn`.
     Txn(TxnResponse),
-    /// To `compact`.
+    /// The response to `compact`.
     Compact(CompactResponse),
-    /// To `lease_grant`.
+    /// The response to `lease_grant`.
     LeaseGrant(LeaseGrantResponse),
-    /// To `lease_revoke`.
+    /// The response to `lease_revoke`.
     LeaseRevoke(LeaseRevokeResponse),
-    /// To `lease_keep_alive`.
+    /// The response to `lease_keep_alive`.
     LeaseKeepAlive(LeaseKeepAliveResponse),
-    /// To `lease_time_to_live`.
+    /// The response to `lease_time_to_live`.
     LeaseTimeToLive(LeaseTimeToLiveResponse),
-    /// To `lease_leases`.
+    /// The response to `lease_leases`.
     LeaseLeases(LeaseLeasesResponse),
     /// A response that arrived on a watch stream.
     Watch(WatchResponse),
-    /// An error instead of the answer to any request.
+    /// An error, which any request may return.
     Error(ErrorAnswer),
 }
 
 impl Response {
-    /// The header of the answer, if one was recorded. An error has no header.
+    /// Returns the response header, if one was recorded. Errors have no header.
     pub fn header(&self) -> Option<Header> {
         match self {
             Response::Range(range) => range.header,
@@ -175,34 +175,34 @@ impl Response {
     }
 }
 
-/// An error answer from the server, or from the transport on the way.
+/// An error returned by the server or by the transport.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErrorAnswer {
-    /// The gRPC code's name: `OutOfRange`.
+    /// The name of the gRPC status code, such as `OutOfRange`.
     pub code: String,
     /// The error text.
     #[serde(default)]
     pub message: String,
 }
 
-/// The record of something on a watch stream, before it is said what.
+/// The fields common to all records received on a watch stream.
 #[derive(Clone, Copy, Debug)]
 pub struct OnStream {
-    /// The record's number.
+    /// The record id.
     pub id: u64,
-    /// The client.
+    /// The client's process id.
     pub process: u64,
-    /// The member at the other end.
+    /// The member that serves the stream.
     pub member: u64,
     /// The time, in nanoseconds.
     pub at_ns: u64,
-    /// The recorder's number of the stream.
+    /// The stream id assigned by the recorder.
     pub stream: u64,
 }
 
 impl Record {
-    /// A request that has just been sent. Its outcome is unknown until [`Record::ok`],
+    /// Creates the record of a request that was just sent. Its outcome is unknown until [`Record::ok`],
     /// [`Record::failed`] or [`Record::unknown`] sets it.
     pub fn called(id: u64, process: u64, member: u64, call_ns: u64, request: Request) -> Self {
         Record {
@@ -225,7 +225,7 @@ impl Record {
         self
     }
 
-    /// The operation was answered.
+    /// Marks the operation as successful and stores its response.
     #[must_use]
     pub fn ok(mut self, return_ns: u64, response: Response) -> Self {
         self.return_ns = Some(return_ns);
@@ -234,7 +234,7 @@ impl Record {
         self
     }
 
-    /// The operation certainly did not take effect; see [`outcome_of`](super::outcome_of).
+    /// Marks the operation as definitely failed; see [`outcome_of`](super::outcome_of).
     #[must_use]
     pub fn failed(mut self, return_ns: u64, error: ErrorAnswer) -> Self {
         self.return_ns = Some(return_ns);
@@ -243,7 +243,7 @@ impl Record {
         self
     }
 
-    /// The operation may take effect at any time, or never.
+    /// Marks the operation as indeterminate: it may take effect at any time, or never.
     #[must_use]
     pub fn unknown(mut self, error: ErrorAnswer) -> Self {
         self.return_ns = None;
@@ -252,8 +252,8 @@ impl Record {
         self
     }
 
-    /// A request on a watch stream (`watch_create`, `watch_cancel`, `watch_progress`). Later
-    /// `watch_response` records answer it, if anything does.
+    /// Creates the record of a request sent on a watch stream (`watch_create`, `watch_cancel`, `watch_progress`).
+    /// Any responses are recorded separately, as `watch_response` records.
     pub fn sent(id: u64, process: u64, member: u64, at_ns: u64, request: Request) -> Self {
         let mut record = Record::called(id, process, member, at_ns, request);
         record.return_ns = Some(at_ns);
@@ -261,15 +261,15 @@ impl Record {
         record
     }
 
-    /// A response that arrived on a watch stream.
+    /// Creates the record of a response received on a watch stream.
     pub fn watch_response(on: OnStream, response: WatchResponse) -> Self {
         let OnStream { id, process, member, at_ns, stream } = on;
         let request = Request::WatchResponse(StreamRef { stream });
         Record::called(id, process, member, at_ns, request).ok(at_ns, Response::Watch(response))
     }
 
-    /// No fault was in effect from `from_ns` to `to_ns`, and the recorder read its streams
-    /// meanwhile.
+    /// Creates a `quiesced` record: no fault was active from `from_ns` to `to_ns`, and the recorder kept reading its
+    /// watch streams.
     pub fn quiesced(id: u64, from_ns: u64, to_ns: u64) -> Self {
         let request = Request::Quiesced(QuiescedRequest::default());
         let mut record = Record::sent(id, 0, 0, from_ns, request);
@@ -277,7 +277,7 @@ impl Record {
         record
     }
 
-    /// The end of a watch stream, with an error or without.
+    /// Creates the record of a watch stream closing, with its error if there was one.
     pub fn watch_end(on: OnStream, error: Option<ErrorAnswer>) -> Self {
         let OnStream { id, process, member, at_ns, stream } = on;
         let request = Request::WatchEnd(StreamRef { stream });

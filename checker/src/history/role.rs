@@ -1,35 +1,36 @@
-//! The role of each record in the order of writes: the revision that it made or read, if any.
+//! Classifies records for the linearizability check by the revision that each one wrote or read.
 
 use super::{Header, Op, Outcome, PlainAnswer, Record, Request, RequestOp, Response, TxnResponse};
 
-/// The process of a lease's expiry, which no client asked for.
+/// The pseudo process id of lease expiries, which are writes that no client requested.
 pub const EXPIRY_PROCESS: u64 = u64::MAX;
 
-/// The role of a record in the order of writes.
+/// How a record relates to the store's sequence of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// A write that made this revision.
+    /// A write that created this revision.
     Mutator(i64),
     /// A linearizable read of this revision.
     Observer(i64),
-    /// A serializable read of this revision, from one member's own store.
+    /// A serializable read of this revision, served from one member's local store.
     Local(i64),
     /// An indeterminate write: it may have taken effect.
     Unknown,
-    /// A compaction, done or indeterminate.
+    /// A compaction that succeeded or whose outcome is unknown.
     Compaction,
-    /// A definite error.
+    /// A request that definitely failed.
     Error,
-    /// No role: an indeterminate read, or a record of a watch stream.
+    /// A record that does not constrain the write order, such as an indeterminate read or a watch record.
     Nothing,
-    /// The answer names no revision.
+    /// A successful operation whose response carries no revision.
     NoRevision,
 }
 
-/// Whether a member answers the request from its own store, which may lag behind.
+/// Returns whether a member serves the request from its local store, which may be stale.
 ///
-/// # Source etcd `server/etcdserver/txn`, `IsTxnSerializable`: a transaction is local if both its
-/// lists hold serializable ranges only; a transaction without operations is local too.
+/// # Source
+/// etcd `server/etcdserver/txn`, `IsTxnSerializable`: a transaction is local if both branches
+/// contain only serializable ranges. An empty transaction is therefore local too.
 #[inline]
 pub(crate) fn is_local(request: &Request) -> bool {
     match request {
@@ -42,10 +43,9 @@ pub(crate) fn is_local(request: &Request) -> bool {
     }
 }
 
-/// Whether the operation asks a member about leases: its answer has no place in the order of
-/// writes.
+/// Returns whether the request is a lease keep-alive or query. These are not ordered with the writes.
 #[inline]
-fn is_about_leases(request: &Request) -> bool {
+fn is_lease_query_or_renewal(request: &Request) -> bool {
     let op = request.op();
     matches!(op, Op::LeaseKeepAlive | Op::LeaseTimeToLive | Op::LeaseLeases)
 }
@@ -62,14 +62,14 @@ fn writes(response: &TxnResponse) -> bool {
     })
 }
 
-/// The role of a record, from its request and its answer.
+/// Classifies a record by its request and response.
 #[inline]
 pub(crate) fn role(record: &Record) -> Role {
     match (&record.request, record.outcome) {
         (request, _) if !request.op().is_operation() => Role::Nothing,
         (Request::Compact(_), Outcome::Ok | Outcome::Unknown) => Role::Compaction,
         (_, Outcome::Fail) => Role::Error,
-        (request, _) if is_about_leases(request) => Role::Nothing,
+        (request, _) if is_lease_query_or_renewal(request) => Role::Nothing,
         (Request::Range(_) | Request::LeaseGrant(_), Outcome::Unknown) => Role::Nothing,
         (Request::Txn(txn), Outcome::Unknown) if !txn.may_write() => Role::Nothing,
         (_, Outcome::Unknown) => Role::Unknown,
@@ -97,7 +97,7 @@ fn answered(record: &Record) -> Option<Role> {
     })
 }
 
-/// Whether the answer shows that the operation made the revision that it names.
+/// Returns whether the response shows that the operation created the revision in its header.
 pub(crate) fn makes_revision(record: &Record) -> bool {
     matches!(role(record), Role::Mutator(_))
 }

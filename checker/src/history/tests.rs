@@ -1,4 +1,4 @@
-//! The format: what is written is read back, and bad input is refused with its line.
+//! Tests of the JSON history format: round trips, and rejection of bad input with a line number.
 
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ fn lines(text: &str) -> Result<Vec<Record>, ReadError> {
 }
 
 fn refused(text: &str) -> String {
-    lines(text).expect_err("must be refused").to_string()
+    lines(text).expect_err("must be rejected").to_string()
 }
 
 fn kv() -> KeyValue {
@@ -90,23 +90,23 @@ fn written_is_read_back() {
 }
 
 #[test]
-fn bad_lines_are_named() {
+fn errors_report_the_line_number() {
     let head = "{\"version\":1}\n";
     let good = r#"{"id":1,"process":1,"member":1,"op":"put","call_ns":1,"return_ns":2,"outcome":"ok","request":{"key":"a"},"response":{"header":{"revision":2}}}"#;
     assert_eq!(lines(&format!("{head}{good}\n\n")).unwrap().len(), 1);
     assert!(refused("").contains("h.ndjson:1: is empty"));
-    assert!(refused("{\"version\":2}").contains("version 2 is not known"));
-    assert!(refused("\u{1}\u{2}").contains(":1: is not the first line"));
+    assert!(refused("{\"version\":2}").contains("version 2 is not supported"));
+    assert!(refused("\u{1}\u{2}").contains(":1: is not a valid history header"));
     let cut = &good[..good.len() - 20];
-    assert!(refused(&format!("{head}{good}\n{cut}")).contains(":3: the line stops in the middle"));
+    assert!(refused(&format!("{head}{good}\n{cut}")).contains(":3: the line is incomplete"));
     let cases = [
-        ("\"op\":\"put\"", "\"op\":\"push\"", "op \"push\" is not known"),
+        ("\"op\":\"put\"", "\"op\":\"push\"", "unknown op \"push\""),
         ("\"return_ns\":2", "\"return_ns\":0", "return_ns 0 is before call_ns 1"),
-        ("\"return_ns\":2", "\"return_ns\":null", "no return_ns though"),
+        ("\"return_ns\":2", "\"return_ns\":null", "no return_ns for"),
         ("\"outcome\":\"ok\"", "\"outcome\":\"unknown\"", "unknown with a return_ns"),
-        ("\"outcome\":\"ok\"", "\"outcome\":\"fail\"", "fail with an answer"),
+        ("\"outcome\":\"ok\"", "\"outcome\":\"fail\"", "fail with a successful response"),
         ("{\"key\":\"a\"}", "{\"kay\":\"a\"}", "unknown field `kay`"),
-        ("{\"key\":\"a\"}", "{\"key\":{\"base64\":\"?\"}}", "not base64"),
+        ("{\"key\":\"a\"}", "{\"key\":{\"base64\":\"?\"}}", "invalid base64"),
         ("\"id\":1,", "", "missing field `id`"),
         ("\"id\":1,", "\"id\":-1,", "invalid value"),
         ("\"op\":\"put\"", "\"op\":\"quiesced\"", "unknown field `key`"),
@@ -118,32 +118,37 @@ fn bad_lines_are_named() {
 }
 
 #[test]
-fn long_input_is_refused() {
+fn oversized_input_is_rejected() {
     let limits = Limits { line_bytes: 100, total_bytes: 150, ..Limits::default() };
     let read = |text: String| {
         let reader = Reader::new("h".to_owned(), text.as_bytes(), limits);
-        reader.and_then(Iterator::collect::<Result<Vec<_>, _>>).expect_err("refused").to_string()
+        reader
+            .and_then(Iterator::collect::<Result<Vec<_>, _>>)
+            .expect_err("must be rejected")
+            .to_string()
     };
     assert!(read("x".repeat(101)).contains("longer than 100 bytes"));
     let text = format!("{{\"version\":1}}\n{}", format!("{}\n", " ".repeat(60)).repeat(3));
-    assert!(read(text).contains("longer than 150 bytes in all"));
+    assert!(read(text).contains("file is larger than 150 bytes"));
 }
 
 #[test]
-fn too_much_memory_is_refused() {
+fn memory_limit_is_enforced() {
     let text = sample().write_to(Vec::new()).unwrap();
     let binary = sample().write_binary_to(Vec::new()).unwrap();
     let limits = Limits { memory_bytes: 1_500, ..Limits::default() };
     for bytes in [text, binary] {
-        let error = read_stream("h".to_owned(), &bytes[..], limits).expect_err("refused");
+        let error = read_stream("h".to_owned(), &bytes[..], limits).expect_err("must be rejected");
         assert!(error.cause.contains("more than 1500 bytes of memory"), "{error}");
     }
     let line = format!("{{\"a\":[{}]}}", "{},".repeat(5 << 20));
-    assert!(refused(&format!("{{\"version\":1}}\n{line}")).contains(":2: a line holds more than"));
+    assert!(
+        refused(&format!("{{\"version\":1}}\n{line}")).contains(":2: a line contains more than")
+    );
 }
 
 #[test]
-fn only_answers_of_the_table_are_certain() {
+fn only_listed_errors_are_definite() {
     let compacted = "etcdserver: mvcc: required revision has been compacted";
     assert_eq!(outcome_of("OutOfRange", compacted), Outcome::Fail);
     assert_eq!(outcome_of("Unavailable", compacted), Outcome::Unknown);
@@ -151,7 +156,7 @@ fn only_answers_of_the_table_are_certain() {
     assert_eq!(outcome_of("DeadlineExceeded", ""), Outcome::Unknown);
     let not_taken = "etcdserver: too many requests";
     assert_eq!(outcome_of("ResourceExhausted", not_taken), Outcome::Fail);
-    assert_eq!(code_of(not_taken), None, "no request earns that");
+    assert_eq!(code_of(not_taken), None, "backpressure is not caused by the request");
 }
 
 proptest! {
@@ -184,7 +189,7 @@ proptest! {
 }
 
 #[test]
-fn says_what_was_called() {
+fn watermarks_are_written_and_read() {
     let put = |id: u64, call_ns: u64| {
         let request = Request::Put(PutRequest::default());
         Record::called(id, id, 1, call_ns, request)
@@ -192,20 +197,22 @@ fn says_what_was_called() {
     };
     let records: Vec<Record> = (0..10_000).map(|id| put(id, 1_000_000 - id / 2)).collect();
     let long = History { records, ..History::default() };
-    let bytes = long.write_to(Vec::new()).expect("memory");
-    let text = String::from_utf8(bytes.clone()).expect("text");
+    let bytes = long.write_to(Vec::new()).expect("in-memory write");
+    let text = String::from_utf8(bytes.clone()).expect("valid UTF-8");
     let said = |text: &str| text.lines().filter(|line| line.contains("called_before_ns")).count();
     assert_eq!(said(&text), 2);
-    let mut reader = Reader::new(String::new(), &bytes[..], Limits::default()).expect("a history");
-    assert!((&mut reader).map(|record| record.expect("right")).eq(long.records));
+    let mut reader =
+        Reader::new(String::new(), &bytes[..], Limits::default()).expect("valid header");
+    assert!((&mut reader).map(|record| record.expect("valid record")).eq(long.records));
     assert_eq!(reader.line(), 10_004);
 
-    let mut writer = Writer::new(Vec::new(), &Origin::default()).expect("memory");
-    writer.write(&put(1, 7)).and_then(|()| writer.called_before(9)).expect("memory");
-    writer.write(&put(2, 9)).expect("memory");
-    writer.end().expect("memory");
-    let bytes = writer.finish().expect("memory");
-    let mut lines = Reader::new(String::new(), &bytes[..], Limits::default()).expect("a history");
+    let mut writer = Writer::new(Vec::new(), &Origin::default()).expect("in-memory write");
+    writer.write(&put(1, 7)).and_then(|()| writer.called_before(9)).expect("in-memory write");
+    writer.write(&put(2, 9)).expect("in-memory write");
+    writer.end().expect("in-memory write");
+    let bytes = writer.finish().expect("in-memory write");
+    let mut lines =
+        Reader::new(String::new(), &bytes[..], Limits::default()).expect("valid header");
     lines.next_line();
     assert_eq!(lines.next_line(), Some(Ok(Line::CalledBefore(9))));
     assert!(matches!(lines.next_line(), Some(Ok(Line::Record(_)))));

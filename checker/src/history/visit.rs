@@ -1,4 +1,4 @@
-//! Visitors of requests and answers: they descend into nested transactions.
+//! Iterators over requests and responses that flatten nested transactions.
 
 use std::iter::{Chain, Zip};
 use std::slice::Iter;
@@ -11,15 +11,15 @@ use super::{
 /// An operation that is not a transaction.
 #[derive(Clone, Copy, Debug)]
 pub enum PlainOp<'a> {
-    /// Read.
+    /// A range read.
     Range(&'a RangeRequest),
-    /// Put.
+    /// A put.
     Put(&'a PutRequest),
-    /// Delete.
+    /// A range deletion.
     DeleteRange(&'a DeleteRangeRequest),
 }
 
-/// A part of a transaction.
+/// A condition or an operation of a transaction.
 #[derive(Clone, Copy, Debug)]
 pub enum TxnPart<'a> {
     /// A condition.
@@ -37,21 +37,21 @@ impl<'a> TxnPart<'a> {
     }
 }
 
-/// The answer to an operation that is not a transaction.
+/// The response to an operation that is not a transaction.
 #[derive(Clone, Copy, Debug)]
 pub enum PlainAnswer<'a> {
-    /// To a read.
+    /// The response to a range read.
     Range(&'a RangeResponse),
-    /// To a put.
+    /// The response to a put.
     Put(&'a PutResponse),
-    /// To a deletion.
+    /// The response to a range deletion.
     DeleteRange(&'a DeleteRangeResponse),
 }
 
 type Lists<'a> = Chain<Iter<'a, RequestOp>, Iter<'a, RequestOp>>;
 
-/// The parts of a transaction: its conditions, then the operations of both lists. The parts of a
-/// nested transaction stand in its place.
+/// An iterator over a transaction's conditions, then the operations of both branches. Nested transactions are
+/// expanded in place.
 #[derive(Clone, Debug)]
 pub struct TxnParts<'a> {
     conditions: Iter<'a, Compare>,
@@ -86,7 +86,7 @@ impl<'a> Iterator for TxnParts<'a> {
     }
 }
 
-/// The operations of the branches that a transaction took, with their answers.
+/// An iterator over the operations that a transaction executed, each paired with its response.
 #[derive(Clone, Debug)]
 pub struct AnsweredOps<'a, 'b> {
     pairs: Zip<Iter<'a, RequestOp>, Iter<'b, ResponseOp>>,
@@ -118,7 +118,7 @@ impl<'a, 'b> Iterator for AnsweredOps<'a, 'b> {
     }
 }
 
-/// The answers of a transaction, with the answers of nested transactions in their place.
+/// An iterator over a transaction's responses, with nested transactions expanded in place.
 #[derive(Clone, Debug)]
 pub struct Answers<'a> {
     answers: Iter<'a, ResponseOp>,
@@ -147,26 +147,26 @@ impl<'a> Iterator for Answers<'a> {
 }
 
 impl TxnRequest {
-    /// The conditions and operations, including those of nested transactions.
+    /// Returns the conditions and operations, including those of nested transactions.
     #[inline]
     pub fn parts(&self) -> TxnParts<'_> {
         let ops = self.success.iter().chain(&self.failure);
         TxnParts { conditions: self.compare.iter(), ops, around: Vec::new() }
     }
 
-    /// The operations that the transaction may run, on any branch.
+    /// Returns the operations of all branches, including those of nested transactions.
     #[inline]
     pub fn ops(&self) -> impl Iterator<Item = PlainOp<'_>> + Clone {
         self.parts().filter_map(TxnPart::op)
     }
 
-    /// Whether the transaction may write.
+    /// Returns whether any branch of the transaction contains a write.
     pub fn may_write(&self) -> bool {
         self.ops().any(|op| !matches!(op, PlainOp::Range(_)))
     }
 
-    /// The operations that the transaction ran, with their answers. An answer of another kind is
-    /// possible, since a recording may be wrong.
+    /// Returns the operations that the transaction executed, each paired with its response. The history is
+    /// untrusted, so a response's type may not match its operation.
     pub fn answered_ops<'a, 'b>(&'a self, answer: &'b TxnResponse) -> AnsweredOps<'a, 'b> {
         AnsweredOps { pairs: self.answered(answer), around: Vec::new() }
     }
@@ -181,16 +181,16 @@ impl TxnRequest {
 }
 
 impl TxnResponse {
-    /// The answers to the operations, including those of nested transactions.
+    /// Returns the responses to all operations, including those of nested transactions.
     pub fn answers(&self) -> Answers<'_> {
         Answers { answers: self.responses.iter(), around: Vec::new() }
     }
 }
 
-/// The parts of a request.
+/// An iterator over the conditions and key-value operations of any request.
 #[derive(Clone, Debug)]
 pub enum RequestParts<'a> {
-    /// The request is an operation on keys itself, or no such operation.
+    /// A request that is not a transaction: the key-value operation itself, or `None` for any other request.
     Own(Option<PlainOp<'a>>),
     /// The request is a transaction.
     Txn(TxnParts<'a>),
@@ -209,7 +209,7 @@ impl<'a> Iterator for RequestParts<'a> {
 }
 
 impl Request {
-    /// Conditions and operations on keys: those of a transaction, or the request itself.
+    /// Returns a transaction's conditions and operations, or the request itself if it is a key-value operation.
     #[inline]
     pub fn parts(&self) -> RequestParts<'_> {
         RequestParts::Own(match self {
@@ -221,7 +221,7 @@ impl Request {
         })
     }
 
-    /// The operations of the request, or those that its transaction may run.
+    /// Returns the key-value operations that the request may execute, on any transaction branch.
     pub fn ops(&self) -> impl Iterator<Item = PlainOp<'_>> + Clone {
         self.parts().filter_map(TxnPart::op)
     }
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_stand_in_the_order_of_the_request() {
+    fn parts_are_in_request_order() {
         let name = |part| match part {
             TxnPart::Compare(compare) => compare.key.to_string(),
             TxnPart::Op(PlainOp::Put(put)) => put.key.to_string(),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_stand_beside_what_was_done() {
+    fn responses_pair_with_executed_ops() {
         let answer = |revision| {
             let header = Some(crate::history::Header { revision, ..Default::default() });
             ResponseOp::Put(PutResponse { header, prev_kv: None })
@@ -304,9 +304,9 @@ mod tests {
         assert_eq!(outer.answers().map(put).collect::<Vec<_>>(), [1, 2, 3]);
     }
 
-    /// A recording may be wrong: an operation keeps whatever stands in the place of its answer.
+    /// Histories are untrusted: an operation is paired with the response at its index even if the type is wrong.
     #[test]
-    fn an_answer_of_another_kind_stands_beside_its_operation() {
+    fn mismatched_response_type_is_still_paired() {
         let request = TxnRequest { success: vec![put("a")], ..TxnRequest::default() };
         let responses = vec![ResponseOp::Range(RangeResponse::default())];
         let answer = TxnResponse { succeeded: true, responses, ..TxnResponse::default() };

@@ -1,98 +1,98 @@
-//! Messages of a watch stream, with etcd's own field names.
+//! Watch stream messages, using etcd's field names.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Blob, Header, KeyValue};
 
-/// Creates a watcher. A response with `created` on the same stream answers it, in the order of
-/// requests.
+/// A request to create a watcher. The server confirms these requests in order, each with a `created` response on
+/// the same stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchCreateRequest {
-    /// The recorder's number of the stream, unique in the history.
+    /// The stream id assigned by the recorder, unique within the history.
     pub stream: u64,
-    /// First key watched.
+    /// The first key of the watched range.
     pub key: Blob,
-    /// As in [`RangeRequest`](super::RangeRequest).
+    /// The exclusive end of the range, as in [`RangeRequest`](super::RangeRequest).
     #[serde(skip_serializing_if = "super::is_default")]
     pub range_end: Blob,
-    /// The first revision to send; 0 for the next one.
+    /// The first revision to watch; 0 starts after the current revision.
     #[serde(skip_serializing_if = "super::is_default")]
     pub start_revision: i64,
-    /// Send empty responses from time to time.
+    /// Whether to send periodic progress notifications.
     #[serde(skip_serializing_if = "super::is_default")]
     pub progress_notify: bool,
-    /// The kinds of events to leave out.
+    /// The event types to filter out.
     #[serde(skip_serializing_if = "super::is_default")]
     pub filters: Vec<WatchFilter>,
-    /// Send the key before the change with each event.
+    /// Whether to include the previous key-value pair in each event.
     #[serde(skip_serializing_if = "super::is_default")]
     pub prev_kv: bool,
     /// The watcher's id; 0 lets the server choose.
     #[serde(skip_serializing_if = "super::is_default")]
     pub watch_id: i64,
-    /// The server may split the events of one revision over several responses.
+    /// Whether the server may split the events of one revision across several responses.
     #[serde(skip_serializing_if = "super::is_default")]
     pub fragment: bool,
 }
 
-/// The kinds of events that a watcher leaves out.
+/// An event type that a watcher filters out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchFilter {
-    /// Leave out puts.
+    /// Filters out put events.
     #[serde(rename = "NOPUT")]
     NoPut,
-    /// Leave out deletions.
+    /// Filters out delete events.
     #[serde(rename = "NODELETE")]
     NoDelete,
 }
 
-/// Cancels a watcher.
+/// A request to cancel a watcher.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchCancelRequest {
-    /// The stream.
+    /// The stream id.
     pub stream: u64,
-    /// The watcher.
+    /// The id of the watcher to cancel.
     pub watch_id: i64,
 }
 
-/// The stream of a manual progress request, of a response, or of the stream's end.
+/// Identifies the stream of a progress request, a watch response or a stream closure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct StreamRef {
-    /// The stream.
+    /// The stream id.
     pub stream: u64,
 }
 
-/// The id in responses that are for every watcher of a stream: the answers to manual progress requests.
+/// The watch id that addresses all watchers of a stream; used in responses to manual progress requests.
 pub const EVERY_WATCHER: i64 = -1;
 
 /// One response that arrived on a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchResponse {
-    /// The revision is the store's when the response was made.
+    /// The response header, with the store's revision when the response was generated.
     pub header: Header,
-    /// The watcher, or [`EVERY_WATCHER`].
+    /// The watcher's id, or [`EVERY_WATCHER`].
     pub watch_id: i64,
-    /// The response answers a create request.
+    /// Whether this is the response to a create request.
     #[serde(skip_serializing_if = "super::is_default")]
     pub created: bool,
-    /// The watcher is canceled.
+    /// Whether the watcher has been canceled.
     #[serde(skip_serializing_if = "super::is_default")]
     pub canceled: bool,
     /// The oldest revision that can be watched, if the watcher was canceled because its start was
     /// compacted.
     #[serde(skip_serializing_if = "super::is_default")]
     pub compact_revision: i64,
-    /// The reason for the cancellation, in words.
+    /// The human-readable reason for the cancellation.
     #[serde(skip_serializing_if = "super::is_default")]
     pub cancel_reason: String,
-    /// More events of the same revision follow.
+    /// Whether this response is a fragment that continues in the next response.
     #[serde(skip_serializing_if = "super::is_default")]
     pub fragment: bool,
-    /// The events; none in responses for created, canceled and progress.
+    /// The events; empty in creation, cancellation and progress responses.
     #[serde(skip_serializing_if = "super::is_default")]
     pub events: Vec<Event>,
 }
@@ -115,12 +115,12 @@ pub struct Event {
     /// Put or delete.
     #[serde(rename = "type")]
     pub kind: EventType,
-    /// The key after a put; for a deletion only `key` and `mod_revision`.
+    /// The key-value pair after a put. For a deletion only `key` and `mod_revision` are set.
     pub kv: KeyValue,
-    /// The key before the change, if the watcher asked for it.
+    /// The previous key-value pair, if the watcher requested it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prev_kv: Option<KeyValue>,
-    /// Whether the put created the key, as the client reported it, if `kv` does not show it.
+    /// Whether the put created the key, for recorders that report this flag instead of the revisions in `kv`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_create: Option<IsCreate>,
 }

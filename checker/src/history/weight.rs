@@ -1,4 +1,4 @@
-//! Counts the memory that records take, so that a reader can stop in time.
+//! Estimates the memory that records use, so that a reader can enforce its memory limit.
 
 use std::mem::size_of;
 
@@ -7,29 +7,27 @@ use super::{
     ResponseOp, TxnRequest, TxnResponse, WatchResponse,
 };
 
-/// The most objects in one line of a file; while a line is read, an object takes some hundred
-/// bytes.
+/// The maximum number of JSON objects in one line. Each object takes a few hundred bytes during parsing.
 pub const MOST_OBJECTS: u64 = 4 << 20;
 
-/// The most objects in one line if so many bytes are left.
+/// Returns the maximum number of objects allowed in one line when `bytes` of the memory limit remain.
 pub(crate) fn most_objects(bytes: u64) -> u64 {
     const OBJECT: u64 = 512;
     MOST_OBJECTS.min(bytes / OBJECT).max(64)
 }
 
-/// Whether a JSON text holds more objects than `most`.
+/// Returns whether a JSON text contains more than `most` objects.
 pub fn too_many_objects(text: &[u8], most: u64) -> bool {
     let few = text.len() as u64 / 2 <= most;
     !few && text.split(|byte| *byte == b'{').count() as u64 > most
 }
 
-/// The bytes of a record in a list that grows while records are read; such a list may be half
-/// empty.
+/// Returns the bytes that a record uses during reading, when the growing `Vec` of records may be half empty.
 pub(crate) fn weight_read(record: &Record) -> u64 {
     weight(record) + size_of::<Record>() as u64
 }
 
-/// The approximate bytes of a record beyond the struct itself: its lists and long texts.
+/// Returns the approximate size of a record in bytes, including its heap-allocated lists and strings.
 pub fn weight(record: &Record) -> u64 {
     let request = match &record.request {
         Request::Put(put) => blob(&put.key) + blob(&put.value),
@@ -54,12 +52,12 @@ pub fn weight(record: &Record) -> u64 {
     (size_of::<Record>() + request + response) as u64
 }
 
-/// The heap bytes of a blob; a short one has none.
+/// Returns the heap bytes of a blob; short blobs are stored inline and use none.
 fn blob(blob: &Blob) -> usize {
     if blob.len() < size_of::<Blob>() { 0 } else { blob.len() }
 }
 
-/// The bytes of a list's capacity; a list that was read has grown by doubling.
+/// Returns the unused capacity of a list in bytes. Lists grow by doubling during parsing.
 #[allow(clippy::ptr_arg, reason = "a slice has no capacity")]
 fn spare<T>(list: &Vec<T>) -> usize {
     (list.capacity() - list.len()) * size_of::<T>()

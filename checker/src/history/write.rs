@@ -1,4 +1,4 @@
-//! Writes a history file, one record a line; equal histories give equal bytes.
+//! Writes a history file, one record per line. The output is deterministic.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 use super::{ErrorAnswer, History, Op, Origin, Outcome, Record, Request, Response};
 
 /// The number of records between two `called_before_ns` lines.
-const PORTION: usize = 4_096;
+const WATERMARK_INTERVAL: usize = 4_096;
 
 /// Writes records one by one.
 pub struct Writer<W> {
@@ -15,32 +15,31 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the first line.
+    /// Creates a writer and writes the header line.
     pub fn new(mut out: W, origin: &Origin) -> io::Result<Self> {
         serde_json::to_writer(&mut out, origin)?;
         out.write_all(b"\n")?;
         Ok(Writer { out })
     }
 
-    /// Writes one line.
+    /// Writes one record as a line.
     pub fn write(&mut self, record: &Record) -> io::Result<()> {
         serde_json::to_writer(&mut self.out, record)?;
         self.out.write_all(b"\n")
     }
 
-    /// Promises that every record called before a moment is written: later records were called at
-    /// that moment or after it. A call in flight holds the promise back until it returns or is
-    /// given up as unknown.
+    /// Writes a watermark, which asserts that all records called before `ns` have been written. The caller must not
+    /// advance it past a call in flight until that call returns or is recorded as unknown.
     pub fn called_before(&mut self, ns: u64) -> io::Result<()> {
         writeln!(self.out, "{{\"called_before_ns\":{ns}}}")
     }
 
-    /// Promises that nothing follows, for a reader that follows the file.
+    /// Writes the end marker, which tells a reader tailing the file that the history is complete.
     pub fn end(&mut self) -> io::Result<()> {
         self.out.write_all(b"{\"end\":true}\n")
     }
 
-    /// Flushes what is written so far.
+    /// Flushes the underlying writer.
     pub fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
@@ -53,15 +52,15 @@ impl<W: Write> Writer<W> {
 }
 
 impl History {
-    /// Writes the whole history. A long history gets `called_before_ns` lines for followers.
+    /// Writes the entire history. Long histories include `called_before_ns` watermarks for incremental checking.
     pub fn write_to<W: Write>(&self, out: W) -> io::Result<W> {
         let mut writer = Writer::new(out, &self.origin)?;
-        let mut left = vec![u64::MAX; self.records.len() / PORTION + 1];
-        for (portion, records) in self.records.chunks(PORTION).enumerate().rev() {
+        let mut left = vec![u64::MAX; self.records.len() / WATERMARK_INTERVAL + 1];
+        for (portion, records) in self.records.chunks(WATERMARK_INTERVAL).enumerate().rev() {
             let own = records.iter().map(|record| record.call_ns).min().unwrap_or(u64::MAX);
             left[portion] = own.min(left.get(portion + 1).copied().unwrap_or(u64::MAX));
         }
-        for (portion, records) in self.records.chunks(PORTION).enumerate() {
+        for (portion, records) in self.records.chunks(WATERMARK_INTERVAL).enumerate() {
             if portion > 0 {
                 writer.called_before(left[portion])?;
             }

@@ -1,4 +1,4 @@
-//! Checks answers about leases against what is known of each lease.
+//! Checks individual lease responses against the recorded grants, renewals and revocations.
 
 use std::fmt::Write as _;
 
@@ -15,7 +15,7 @@ pub(crate) const NOT_FOUND: &str = "etcdserver: requested lease not found";
 const EXISTS: &str = "etcdserver: lease already exists";
 
 impl Check<'_, '_> {
-    /// Checks one answer by itself.
+    /// Checks the response of one record.
     pub(super) fn record(&self, record: &Record) -> Checked {
         match (&record.request, &record.response) {
             (Request::LeaseGrant(request), Some(Response::LeaseGrant(answer))) => {
@@ -23,14 +23,14 @@ impl Check<'_, '_> {
                 let short = answer.ttl != 0 && answer.ttl < request.ttl;
                 if other || short || answer.id == 0 {
                     let why = if other {
-                        "another number than was asked for"
+                        "the id differs from the requested one"
                     } else if short {
-                        "less time than was asked for"
+                        "the TTL is shorter than requested"
                     } else {
-                        "no number"
+                        "the lease id is missing"
                     };
                     let what = format!(
-                        "{} was {} with lease {} for {} s: {why}",
+                        "{} {} with lease {} for {} s: {why}",
                         words::describe(record),
                         at(record),
                         answer.id,
@@ -54,7 +54,7 @@ impl Check<'_, '_> {
                 }
                 if !request.keys && !answer.keys.is_empty() {
                     let what = format!(
-                        "{}, {}, shows keys that were not asked for",
+                        "{}, {}, lists keys although they were not requested",
                         words::describe(record),
                         at(record)
                     );
@@ -79,7 +79,7 @@ impl Check<'_, '_> {
         }
     }
 
-    /// Checks that a renewal gives all of the granted time anew.
+    /// Checks that a renewal resets the lease to its full granted TTL.
     ///
     /// # Source
     /// etcd `lease/lessor.go`, `Renew`.
@@ -91,7 +91,7 @@ impl Check<'_, '_> {
             return Ok(());
         }
         let what = format!(
-            "{} was {} with {} s, but {} gave it {given} s",
+            "{} {} with a TTL of {} s, but {} granted {given} s",
             words::describe(record),
             at(record),
             answer.ttl,
@@ -100,27 +100,25 @@ impl Check<'_, '_> {
         wrong(what, &[record, grant])
     }
 
-    /// Checks an answer that a lease does not exist: the lease must be absent at some moment of the
-    /// call.
+    /// Checks a response that reports a lease as missing: the lease must be absent at some point during the call.
     fn absent(&self, id: i64, record: &Record) -> Checked {
         if self.may_be_absent(id, record) {
             return Ok(());
         }
-        let what = format!("{}, {}, found no such lease", asked(record), at(record));
+        let what = format!("{}, {}, did not find the lease", asked(record), at(record));
         self.was_there(what, id, record)
     }
 
-    /// The violation of an answer that did not find a lease, though nothing can have ended the
-    /// lease by then.
+    /// Reports a response that did not find a lease although the lease cannot have ended by then.
     fn was_there(&self, mut what: String, id: i64, record: &Record) -> Checked {
         let mut evidence = vec![record];
         if let Some(lease) = self.leases.all.get(&id) {
             let (life, told) = lease.life(self.tolerance_ns);
-            what += ", but nothing can have ended it by then: ";
+            what += ", but the lease cannot have ended by then: ";
             what += &life;
             evidence.extend(told);
             if let Some(later) = self.alive_after(lease, record) {
-                what += "; and it was still there afterwards: ";
+                what += "; a later operation shows that it still existed: ";
                 let when = words::relative(later, record);
                 let _ = write!(what, "{}, {when}", words::describe(later));
                 evidence.push(later);
@@ -132,7 +130,7 @@ impl Check<'_, '_> {
 
     fn may_be_absent(&self, id: i64, record: &Record) -> bool {
         let Some(lease) = self.leases.all.get(&id) else { return true };
-        // A later grant proves nothing.
+        // Ignore operations called after this record returned: they cannot have affected it.
         let in_time = |other: &Record| Some(other.call_ns) <= record.return_ns;
         let mut grants = lease.grants.iter().copied().filter(|grant| in_time(grant));
         let (Some(grant), None, false) = (grants.next(), grants.next(), lease.old) else {
@@ -151,7 +149,7 @@ impl Check<'_, '_> {
         ended || expired.is_some_and(|expiry| Some(expiry.at_ns) <= record.return_ns)
     }
 
-    /// A later record that proves the existence of the same lease.
+    /// Returns a record called after `record` returned that proves the same lease still existed.
     fn alive_after<'a>(&self, lease: &Lease<'a>, record: &Record) -> Option<&'a Record> {
         let later = |other: &&Record| {
             self.leases.has_settled(other)
@@ -165,17 +163,17 @@ impl Check<'_, '_> {
         put.or_else(|| renewed.find(later)).or_else(|| lease.revoked().filter(later))
     }
 
-    /// Checks a refusal: at least one lease of the request must possibly be absent.
+    /// Checks a "lease not found" error: at least one lease in the request must possibly have been absent.
     fn refused(&self, record: &Record) -> Checked {
         let asked_for = named(&record.request);
         if asked_for.iter().any(|id| self.may_be_absent(*id, record)) {
             return Ok(());
         }
-        let what = format!("{}, {}, was refused with \"{NOT_FOUND}\"", asked(record), at(record));
+        let what = format!("{}, {}, was rejected with \"{NOT_FOUND}\"", asked(record), at(record));
         self.was_there(what, asked_for.first().copied().unwrap_or(0), record)
     }
 
-    /// Checks a grant refused for an existing lease: another grant must have come before.
+    /// Checks a "lease already exists" error: an earlier grant must have used the same id.
     fn exists(&self, id: i64, record: &Record) -> Checked {
         let lease = self.leases.all.get(&id);
         let other = lease.is_some_and(|lease| {
@@ -187,7 +185,7 @@ impl Check<'_, '_> {
             lease.revoked().filter(|_| called == 1 && !lease.old)
         });
         let over = over.filter(|end| end.return_ns < Some(record.call_ns));
-        // A refusal is not compared with the time of an expiry.
+        // If the lease expired, accept the error without comparing it with the expiry time.
         let expired = self.leases.before.over.get(&id).is_some_and(|over| over.by.is_some());
         let other = other || expired;
         if other && over.is_none() {
@@ -197,13 +195,17 @@ impl Check<'_, '_> {
         let why = match over {
             Some(end) => {
                 evidence.push(end);
-                format!("{} had ended it ({})", words::describe(end), words::relative(end, record))
+                format!(
+                    "{} had already ended it ({})",
+                    words::describe(end),
+                    words::relative(end, record)
+                )
             }
-            None => "nobody had asked for a lease of that number by then".to_owned(),
+            None => "no client had requested a lease with that id by then".to_owned(),
         };
         let what = format!(
-            "{}, {}, was refused with \"{EXISTS}\", but there was none at any moment of the call: \
-             {why}",
+            "{}, {}, was rejected with \"{EXISTS}\", but the lease did not exist at any point \
+             during the call: {why}",
             asked(record),
             at(record)
         );
@@ -217,28 +219,28 @@ impl Check<'_, '_> {
             lease.old || lease.grants.iter().any(|grant| Some(grant.call_ns) <= record.return_ns)
         });
         let granted = granted || self.leases.before.over.contains_key(&id);
-        // A lost grant that let the server choose may have made any number.
+        // An indeterminate grant with a server-chosen id may have created any lease.
         let nameless = self.leases.nameless.is_some_and(|at| Some(at) <= record.return_ns);
         if granted || !self.leases.granted || nameless {
             return Ok(());
         }
         let what = format!(
-            "{}, {}, shows lease {id}, which nobody had been granted or had asked for by then",
+            "{}, {}, includes lease {id}, which no client had requested or been granted by then",
             words::describe(record),
             at(record)
         );
         wrong(what, &[record])
     }
 
-    /// Checks a remaining time: it is at most the granted time, but for what a new leader adds (seen with
-    /// etcd 3.4.23), and the keys shown were put with the lease.
+    /// Checks a TTL query. The remaining TTL must not exceed the granted TTL plus the extension that a new leader
+    /// adds (observed with etcd 3.4.23), and every listed key must have been put with the lease.
     fn left(&self, record: &Record, answer: &LeaseTimeToLiveResponse) -> Checked {
         let before = self.leases.before;
         let over = before.over.get(&answer.id);
         let lease = self.leases.all.get(&answer.id);
         let grants = lease.into_iter().flat_map(|lease| lease.grants.iter().copied());
         let grants = grants.filter(|grant| Some(grant.call_ns) <= record.return_ns);
-        // The time of each grant; 0 if it is not certain.
+        // The TTL of each grant, or 0 if it is unknown.
         let given = grants.clone().map(|grant| match grant.outcome {
             Outcome::Ok => granted(grant),
             _ => 0,
@@ -250,7 +252,7 @@ impl Check<'_, '_> {
             let grant = grants.clone().next();
             let given = over.map_or_else(|| grant.map_or(0, granted), |over| over.granted);
             let what = format!(
-                "{} was {} with {} s of {} s",
+                "{} {} with a remaining TTL of {} s and a granted TTL of {} s",
                 words::describe(record),
                 at(record),
                 answer.ttl,
@@ -258,19 +260,19 @@ impl Check<'_, '_> {
             );
             return match grant {
                 Some(grant) => {
-                    let what = format!("{what}, but {} gave it {given} s", asked(grant));
+                    let what = format!("{what}, but {} granted {given} s", asked(grant));
                     wrong(what, &[record, grant])
                 }
-                None => wrong(what + ": more than there was to begin with", &[record]),
+                None => wrong(what + ": more than the lease was granted", &[record]),
             };
         }
-        // The keys of a lease that is over are not kept.
+        // The checker does not retain the keys of an ended lease, so it cannot check them.
         let mut keys = answer.keys.iter().filter(|_| over.is_none());
         match keys.find(|key| !self.leases.ever_attached(answer.id, key)) {
             Some(key) => {
                 let what = format!(
-                    "{}, {}, shows the key {} on the lease, but no put of it with lease {} was \
-                     ever called",
+                    "{}, {}, lists key {} as attached, but no client put that key with \
+                     lease {}",
                     words::describe(record),
                     at(record),
                     words::short(key),
@@ -283,16 +285,17 @@ impl Check<'_, '_> {
     }
 }
 
-/// Checks that an answer speaks of the lease that was asked about.
+/// Checks that a response carries the requested lease id.
 fn about(wanted: i64, told: i64, record: &Record) -> Checked {
     if wanted == told {
         return Ok(());
     }
-    let what = format!("{}, {}, speaks of lease {told}", words::describe(record), at(record));
+    let what =
+        format!("{}, {}, reports on lease {told} instead", words::describe(record), at(record));
     wrong(what, &[record])
 }
 
-/// The leases that a request names.
+/// Returns the ids of the leases that a request revokes or attaches keys to.
 pub(crate) fn named(request: &Request) -> Vec<i64> {
     match request {
         Request::LeaseRevoke(lease) => vec![lease.id],

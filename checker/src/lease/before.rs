@@ -1,4 +1,4 @@
-//! What is known of leases from the time before the records at hand.
+//! Lease state carried over from before the records being checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,47 +6,47 @@ use crate::cluster_settings::ClusterSettings;
 use crate::history::Blob;
 use crate::model::Store;
 
-/// For a whole recording: what its initial store shows. For a part: what the parts before it left.
+/// Lease state from the initial store or, when a history is checked incrementally, from its earlier parts.
 #[derive(Debug, Default)]
 pub(crate) struct Before {
     /// Whether clients may have granted leases before the recording began.
     pub(crate) unrecorded: bool,
     /// Leases with an attached key when the recording began.
     pub(crate) old: BTreeSet<i64>,
-    /// What a new leader gives each lease on top of its time (s).
+    /// The extension that a new leader adds to every lease's TTL, in seconds.
     pub(crate) extension_s: i64,
     /// Whether a grant was recorded.
     pub(crate) granted: bool,
-    /// The first call of a lost grant that let the server choose the number.
+    /// The call time of the first indeterminate grant with a server-chosen id.
     pub(crate) nameless: Option<u64>,
-    /// Keys that were perhaps put with each lease.
+    /// The keys that may have been put with each lease.
     pub(crate) attached: BTreeMap<i64, BTreeSet<Blob>>,
-    /// Leases that are certainly over.
+    /// Leases that have definitely ended.
     pub(crate) over: BTreeMap<i64, Over>,
-    /// Leases whose end is certain, while operations called before the end may still be missing.
+    /// Leases that have definitely ended, but for which operations called before the end may not have been read yet.
     pub(crate) ending: BTreeMap<i64, Over>,
-    /// The number of certain ends of each lease that may be granted again.
+    /// For each lease id that may be granted again, how many times it has definitely ended.
     pub(crate) spent: BTreeMap<i64, usize>,
-    /// Answers that returned before this time have been checked.
+    /// The time (ns) before which all returned responses have been checked.
     pub(crate) looked: u64,
 }
 
-/// The end of a lease.
+/// How and when a lease ended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Over {
-    /// The revision that deleted the keys, or the revision in the answer to the revocation.
+    /// The revision that deleted the lease's keys, or the revision that the revocation returned.
     pub(crate) revision: i64,
-    /// For an expiry: a time at which it had certainly happened.
+    /// For an expiry, a time (ns) by which it had definitely happened; `None` for a revocation.
     pub(crate) by: Option<u64>,
-    /// The seconds granted; 0 if they were not recorded.
+    /// The granted TTL in seconds; 0 if it was not recorded.
     pub(crate) granted: i64,
-    /// Operations called before this time have been checked.
+    /// The time (ns) before which all called operations have been checked.
     pub(crate) looked: u64,
 }
 
 impl Before {
-    /// For a recording that begins with a store. With `every_grant` a lease without a recorded grant
-    /// does not exist, though no grant was recorded at all.
+    /// Creates the state for a history that starts from `store`. With `every_grant`, a lease without a recorded grant
+    /// is considered nonexistent even if the history contains no grants at all.
     pub(crate) fn of(store: &Store, settings: &ClusterSettings) -> Self {
         let ClusterSettings { every_grant, election_timeout_ms, .. } = *settings;
         let extension_s = election_timeout_ms.div_ceil(1000) as i64;
@@ -62,13 +62,13 @@ mod tests {
     use crate::history::KeyValue;
 
     #[test]
-    fn a_fresh_store_leaves_no_lease() {
+    fn fresh_store_has_no_leases() {
         let before = Before::of(&Store::default(), &ClusterSettings::default());
         assert!(!before.unrecorded && before.old.is_empty());
     }
 
     #[test]
-    fn a_store_that_held_keys_leaves_their_leases() {
+    fn initial_keys_carry_over_their_leases() {
         let kv = |key: &str, lease| KeyValue {
             key: key.into(),
             lease,

@@ -1,4 +1,4 @@
-//! Checks the life of each lease: grants, puts, renewals and ends must fit together.
+//! Checks each lease's lifecycle: its grants, puts, renewals and end must be consistent.
 
 use super::before::Over;
 use super::describe::{asked, at, not_yet, too_early};
@@ -10,7 +10,7 @@ use crate::history::{Outcome, Record};
 use crate::verdict::Verdict;
 use crate::words;
 
-/// Finds a lease violation that is certain.
+/// Runs the lease checks and returns the first definite violation, if any.
 pub(crate) fn leases<'a>(
     records: impl Iterator<Item = &'a Record> + Clone,
     leases: &Leases<'_>,
@@ -26,14 +26,14 @@ pub(crate) fn leases<'a>(
     }
 }
 
-/// The leases of a recording, and the tolerance for their times.
+/// The inputs of the lease checks: the leases of a history and the clock tolerance.
 pub(super) struct Check<'a, 'b> {
     pub(super) leases: &'b Leases<'a>,
     pub(super) tolerance_ns: u64,
 }
 
 impl Check<'_, '_> {
-    /// Checks a lease: one grant, one end, and every put with the lease between the two.
+    /// Checks that a lease is granted once, ends once, and is used only in between.
     fn lease(&self, id: i64, lease: &Lease<'_>) -> Checked {
         let ripe = |record: &&Record| self.leases.has_settled(record);
         if let Some(over) = lease.over {
@@ -61,7 +61,7 @@ impl Check<'_, '_> {
             && let Some(grant) = lease.grant_for(second)
         {
             let what = format!(
-                "{} was {}, though {} had ended lease {id} ({}): it was granted only once, by {}",
+                "{} {}, although {} had already ended lease {id} ({}); it was granted only once, by {}",
                 words::describe(second),
                 at(second),
                 words::describe(first),
@@ -92,8 +92,8 @@ impl Check<'_, '_> {
             (None, _) => Ok(()),
             (Some(early), None) => {
                 let what = format!(
-                    "{} was {}, but nobody in the recording, which begins with a fresh store, was \
-                     granted lease {id} or asked for it",
+                    "{} {}, but no client requested or was granted lease {id}, and the history \
+                     starts from a fresh store",
                     asked(early),
                     at(early)
                 );
@@ -110,8 +110,7 @@ impl Check<'_, '_> {
         }
     }
 
-    /// Checks a lease that is over: it was not used after its end unless granted again, and it did
-    /// not end too early.
+    /// Checks that an ended lease was not used afterwards unless it was granted again, and did not expire early.
     fn used_over(&self, id: i64, lease: &Lease<'_>, over: Over) -> Checked {
         let again = lease.grants.first().map_or(u64::MAX, |grant| grant.call_ns);
         let before = |record: &&Record| record.return_ns.is_some_and(|at| at < again);
@@ -129,7 +128,7 @@ impl Check<'_, '_> {
         }
     }
 
-    /// Checks that everything done with a lease granted once lies between its grant and its end.
+    /// Checks that every use of a lease that was granted once falls between its grant and its end.
     fn within(&self, id: i64, lease: &Lease<'_>) -> Checked {
         let answered = lease.revocations.iter().copied();
         let answered = answered.filter(|record| record.outcome == Outcome::Ok);
@@ -140,8 +139,8 @@ impl Check<'_, '_> {
             }
             if let Some(end) = answered.clone().find(|end| *made > revision(end)) {
                 let what = format!(
-                    "{} was acknowledged at revision {made}, but {} had ended lease {id} at \
-                     revision {} ({}): there was no such lease any more",
+                    "{} was acknowledged at revision {made}, but {} had already ended lease {id} \
+                     at revision {} ({})",
                     words::describe(put),
                     words::describe(end),
                     revision(end),
@@ -160,8 +159,7 @@ impl Check<'_, '_> {
             let mut before = answered.clone().filter(|end| end.return_ns < Some(record.call_ns));
             if let (Some(_), Some(end)) = (lease.grant_for(record), before.next()) {
                 let what = format!(
-                    "{} was {} with {ttl} s to live, but {} had ended the lease ({}): there was \
-                     no such lease any more",
+                    "{} {} with a TTL of {ttl} s, but {} had already ended the lease ({})",
                     words::describe(record),
                     at(record),
                     words::describe(end),
@@ -173,7 +171,7 @@ impl Check<'_, '_> {
         Ok(())
     }
 
-    /// Checks two grants of one number: the first lease must have ended before the second grant.
+    /// Checks two grants of the same id: the first lease must have ended before the second grant.
     fn granted_twice(&self, id: i64, lease: &Lease<'_>, [first, again]: [&Record; 2]) -> Checked {
         let both = [first, again];
         let last = first.return_ns.max(again.return_ns);
@@ -203,7 +201,7 @@ impl Check<'_, '_> {
         }
         let (life, _) = alone(first, again).life(self.tolerance_ns);
         let what = format!(
-            "{} was {}, though {} was answered too ({}) and lease {id} cannot have ended in \
+            "{} {}, although {} also succeeded ({}) and lease {id} cannot have ended in \
              between: {life}",
             words::describe(again),
             at(again),
@@ -214,11 +212,11 @@ impl Check<'_, '_> {
     }
 }
 
-/// Violation: a lease was used after its end.
+/// Reports a lease that was used after it ended.
 fn not_over(id: i64, record: &Record, over: Over) -> Checked {
-    let how = if over.by.is_some() { "had ended by itself" } else { "was revoked" };
+    let how = if over.by.is_some() { "had expired" } else { "had been revoked" };
     let what = format!(
-        "{} was {}, but lease {id} {how} by revision {}: there was no such lease any more",
+        "{} {} successfully, but lease {id} {how} by revision {}",
         words::describe(record),
         at(record),
         over.revision

@@ -1,4 +1,4 @@
-//! Describes the life of a lease: its grant, its last renewal, and its earliest legal end.
+//! Message fragments for lease violations: a lease's grant, its last renewal, and its earliest legal expiry.
 
 use std::fmt::Write as _;
 
@@ -7,28 +7,27 @@ use super::life::{Expiry, Lease, granted};
 use crate::history::{Outcome, Record};
 use crate::words;
 
-/// `by c1 at 0.100000 s`, the moment of the call.
+/// Formats a request with its call time: `renewal of lease 7 by c1 at 0.100000 s`.
 pub(super) fn asked(record: &Record) -> String {
     format!("{} at {}", words::describe(record), words::time(record.call_ns))
 }
 
-/// `answered at 0.120000 s`, for the middle of a sentence.
+/// Formats a record's return time: `completed at 0.120000 s`.
 pub(crate) fn at(record: &Record) -> String {
-    format!("answered at {}", words::time(record.return_ns.unwrap_or(record.call_ns)))
+    format!("completed at {}", words::time(record.return_ns.unwrap_or(record.call_ns)))
 }
 
 impl<'a> Lease<'a> {
-    /// `the lease was granted to c1 for 5 s at 0.100000 s and kept alive last by c2 for 5 s at
-    /// 2.100000 s; …, its earliest legal end is 7.000000 s`, and the records that the text rests
-    /// on.
+    /// Summarizes the lease's grant, last renewal and earliest legal expiry for a violation message, and returns the
+    /// records that the summary cites.
     pub(crate) fn life(&self, tolerance_ns: u64) -> (String, Vec<&'a Record>) {
         let mut told: Vec<&Record> = self.grants.first().copied().into_iter().collect();
         let mut text = match self.grants.first() {
             Some(grant) => granting(grant),
-            None => "the recording does not show who was granted the lease".to_owned(),
+            None => "the history does not contain the lease's grant".to_owned(),
         };
         if let Some(end) = self.revoked() {
-            let _ = write!(text, ", and revoked by {}, {}", words::who(end.process), at(end));
+            let _ = write!(text, " and revoked by {} ({})", words::who(end.process), at(end));
             told.push(end);
             return (text, told);
         }
@@ -38,35 +37,37 @@ impl<'a> Lease<'a> {
         let renewal = self.renewals.iter().find(|(renewal, _)| renewal.id == since.id);
         if let Some((renewal, ttl)) = renewal {
             let (who, when) = (words::who(renewal.process), words::time(renewal.call_ns));
-            let _ = write!(text, ", and kept alive last by {who} for {ttl} s at {when};");
+            let _ = write!(text, " and last renewed by {who} for {ttl} s at {when};");
             told.push(renewal);
         } else {
-            text += ", and not kept alive later;";
+            text += " and never renewed;";
         }
-        text += " counted from that call";
+        text += " counting from that call";
         if tolerance_ns > 0 {
-            let _ = write!(text, ", less {} for clocks that differ", words::duration(tolerance_ns));
+            let _ = write!(text, ", minus {} of clock tolerance", words::duration(tolerance_ns));
         }
-        let _ = write!(text, ", its earliest legal end is {}", words::time(end));
+        let _ = write!(text, ", its earliest legal expiry is {}", words::time(end));
         (text, told)
     }
 }
 
-/// `the lease was granted to c1 for 5 s at 0.100000 s`
+/// Formats a grant: `the lease was granted to c1 for 5 s at 0.100000 s`.
 fn granting(grant: &Record) -> String {
     let (who, when) = (words::who(grant.process), words::time(grant.call_ns));
     match (granted(grant), grant.outcome) {
-        (0, _) => format!("the lease was granted to {who} at {when}, for a time not recorded"),
+        (0, _) => format!("the lease was granted to {who} at {when} (TTL not recorded)"),
         (ttl, Outcome::Ok) => format!("the lease was granted to {who} for {ttl} s at {when}"),
-        (ttl, _) => format!("{who} asked for the lease for {ttl} s at {when}, got no answer"),
+        (ttl, _) => {
+            format!("the lease was requested by {who} for {ttl} s at {when} (outcome unknown)")
+        }
     }
 }
 
-/// Text: a lease was used before its grant.
+/// Formats the violation of a renewal or revocation that succeeded before the lease was granted.
 pub(super) fn not_yet(early: &Record, grant: &Record) -> String {
     let from = match revision(early) {
         0 => String::new(),
-        revision => format!(" from revision {revision}"),
+        revision => format!(" with revision {revision}"),
     };
     let to = if grant.outcome == Outcome::Ok && revision(early) > 0 {
         format!(" at revision {}", revision(grant))
@@ -74,7 +75,7 @@ pub(super) fn not_yet(early: &Record, grant: &Record) -> String {
         String::new()
     };
     format!(
-        "{} was {}{from}, but there was no such lease yet: {} came later{to} ({})",
+        "{} {}{from}, but the lease did not exist yet: {} happened later{to} ({})",
         words::describe(early),
         at(early),
         words::describe(grant),
@@ -82,15 +83,15 @@ pub(super) fn not_yet(early: &Record, grant: &Record) -> String {
     )
 }
 
-/// Text: a put with a lease came before the grant.
+/// Formats the violation of a put that used a lease before the lease was granted.
 pub(super) fn too_early(put: &Record, made: i64, grant: &Record) -> String {
     let granted = if grant.outcome == Outcome::Ok {
-        format!(" found the store at revision {} already", revision(grant))
+        format!(" returned revision {}, so it followed the put", revision(grant))
     } else {
-        " was not called by then".to_owned()
+        " had not been called".to_owned()
     };
     format!(
-        "{} was acknowledged at revision {made}, but there was no such lease yet: {}{granted} ({})",
+        "{} was acknowledged at revision {made}, but the lease did not exist yet: {}{granted} ({})",
         words::describe(put),
         words::describe(grant),
         words::relative(grant, put)

@@ -1,4 +1,4 @@
-//! The expiries that may have happened in a range of revisions, and the operations with them.
+//! Adds possible lease expiries, as indeterminate writes, to the operations of the linearizability check.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +10,17 @@ use crate::linearizability::ops::{Ops, attached};
 use crate::model::Store;
 use crate::verdict::Verdict;
 
-/// The expiries that may have happened in a range of revisions.
+/// The lease expiries that may have happened in a range of revisions.
 #[derive(Debug, Default)]
 pub(crate) struct Ends {
     records: Vec<Record>,
-    /// The keys attached at the start to leases that may end.
+    /// For each lease that may end, the keys attached to it at the start of the range.
     attached: BTreeMap<i64, Vec<Blob>>,
 }
 
 impl Ends {
-    /// The expiries that may have happened, starting from a store. If `tolerance_ns` is None, a
-    /// lease may expire at any time.
+    /// Collects the possible expiries, starting from the state in `store`. If `tolerance_ns` is `None`, a lease may
+    /// expire at any time.
     pub(crate) fn new(
         leases: &Leases<'_>,
         history: &History,
@@ -37,7 +37,7 @@ impl Ends {
         self.records.is_empty()
     }
 
-    /// The operations of the range, with the expiries.
+    /// Returns the operations of the range, including the possible expiries.
     pub(crate) fn ops<'a>(
         &'a self,
         leases: &Leases<'_>,
@@ -51,10 +51,9 @@ impl Ends {
         Ok(ops)
     }
 
-    /// The ambiguous revisions, each with the writers that are still possible. The end of a lease
-    /// is impossible if the lease was kept alive, put with or revoked later. A revision is left out
-    /// if its lease was granted again, or if a transaction without an answer may put with the
-    /// lease.
+    /// Returns the revisions whose writer is ambiguous, each with its remaining candidates. A lease's end is ruled
+    /// out if the lease was renewed, used in a put, or revoked later. A revision is dropped if its lease id was
+    /// granted again, or if an indeterminate transaction may have put a key with the lease.
     fn ambiguities(&self, leases: &Leases<'_>, ops: &Ops<'_>) -> Vec<AmbiguousRevision> {
         let ends = |doubt: &AmbiguousRevision| doubt.among.iter().find_map(|writer| writer.ended());
         let ended: BTreeSet<i64> = ops.ambiguities.iter().filter_map(ends).collect();

@@ -1,4 +1,4 @@
-//! Collects all records about each lease.
+//! Groups the records of a history by lease id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,29 +11,28 @@ use crate::history::{
 use crate::linearizability::JudgedRange;
 use crate::model::Store;
 
-/// The leases of a recording or a part of it.
+/// The leases of a history, or of part of one.
 #[derive(Debug)]
 pub(crate) struct Leases<'a> {
     pub(crate) all: BTreeMap<i64, Lease<'a>>,
-    /// The knowledge from before these records.
+    /// The lease state carried over from before these records.
     pub(crate) before: &'a Before,
-    /// Every record called before this time is present; answers that returned before it have
-    /// settled.
+    /// The watermark (ns): every record called before it has been read. A response that returned before it has
+    /// *settled*, meaning that all operations concurrent with it are known.
     pub(crate) by: u64,
     /// Whether the recording contains grants.
     pub(crate) granted: bool,
-    /// The first call of a lost grant that let the server choose the number: it may have made any
-    /// lease.
+    /// The call time of the first indeterminate grant with a server-chosen id, which may have created any lease.
     pub(crate) nameless: Option<u64>,
-    /// The keys that were perhaps put with each lease.
+    /// The keys that may have been put with each lease.
     attached: BTreeMap<i64, BTreeSet<&'a Blob>>,
-    /// The number of records about leases.
+    /// The number of records that involve leases.
     pub(crate) examined: u64,
 }
 
 impl<'a> Leases<'a> {
-    /// Collects leases from records. `before` is the knowledge from earlier records; every record
-    /// called before `by` is present.
+    /// Groups `records` by lease. `before` is the state carried over from earlier records, and every record called
+    /// before the watermark `by` must be present.
     pub(crate) fn new(
         records: impl IntoIterator<Item = &'a Record>,
         before: &'a Before,
@@ -56,17 +55,17 @@ impl<'a> Leases<'a> {
                 lease.begin_again(*over);
             }
         }
-        // Other leases may have been granted before the recording.
+        // Leases granted before the recording are unknown, so a missing grant proves nothing.
         leases.granted &= !before.unrecorded;
         leases
     }
 
-    /// Whether the answer of a record has settled.
+    /// Returns whether `record` returned before the watermark, so that all operations concurrent with it are known.
     pub(crate) fn has_settled(&self, record: &Record) -> bool {
         self.by == u64::MAX || record.return_ns.is_some_and(|at| at < self.by)
     }
 
-    /// The leases of one record alone.
+    /// Collects the leases of a single record.
     pub(crate) fn alone(record: &'a Record, before: &'a Before) -> Self {
         let mut leases = Leases::nothing(before, u64::MAX);
         leases.examined += u64::from(leases.record(record));
@@ -135,7 +134,7 @@ impl<'a> Leases<'a> {
         true
     }
 
-    /// Whether a key may ever have been attached to a lease.
+    /// Returns whether a key may ever have been attached to a lease.
     pub(crate) fn ever_attached(&self, lease: i64, key: &Blob) -> bool {
         let old = self.all.get(&lease).is_some_and(|lease| lease.old || lease.over.is_some());
         old || self.attached.get(&lease).is_some_and(|keys| keys.contains(key))
@@ -165,8 +164,8 @@ impl<'a> Leases<'a> {
         found
     }
 
-    /// Leases with an uncertain use: granted more than once, or named by a put in a transaction
-    /// without an answer.
+    /// Returns the leases whose attached keys are uncertain: those granted more than once, or used by a put in an
+    /// indeterminate transaction.
     pub(crate) fn unclear<'b>(&self, unknown: impl Iterator<Item = &'b Record>) -> BTreeSet<i64> {
         let again = self.all.iter().filter(|(_, lease)| lease.lives() > 1).map(|(id, _)| *id);
         let lost = unknown.filter(|record| matches!(record.request, Request::Txn(_)));
@@ -174,15 +173,14 @@ impl<'a> Leases<'a> {
         again.chain(lost.map(|put| put.lease)).collect()
     }
 
-    /// Whether a lease certainly existed after a revision: it ended later, or a later revision
-    /// answered its revocation.
+    /// Returns whether a lease definitely still existed at revision `after`, because it ended at a later revision.
     pub(crate) fn ended_after(&self, id: i64, after: i64) -> bool {
         let mut ends = self.all.get(&id).into_iter().flat_map(|lease| &lease.revocations);
         self.before.over.get(&id).is_some_and(|over| over.revision > after)
             || ends.any(|end| end.outcome == Outcome::Ok && revision(end) > after)
     }
 
-    /// Those of the given leases that answered writes put keys with.
+    /// Returns the leases that the acknowledged writes attached keys to, skipping writes that use none of `leases`.
     pub(crate) fn put_with<'b>(
         &self,
         answered: impl Iterator<Item = &'b Record>,
@@ -198,13 +196,13 @@ impl<'a> Leases<'a> {
         put.collect()
     }
 
-    /// Leases granted at most once.
+    /// Returns the lease ids that were granted at most once.
     fn once(&self) -> BTreeSet<i64> {
         let once = self.all.iter().filter(|(_, lease)| lease.lives() <= 1);
         once.map(|(id, _)| *id).collect()
     }
 
-    /// Tells a store which leases are granted once, and which again.
+    /// Marks in the model store which lease ids are granted once and which are reused.
     pub(crate) fn prepare(&self, store: &mut Store) {
         store.grant_once(self.once());
         for (id, lease) in &self.all {
@@ -214,9 +212,8 @@ impl<'a> Leases<'a> {
         }
     }
 
-    /// The first and the last revision in which a put with each lease is possible: after the grant,
-    /// and not after an answered revocation. A lost grant came after every revision that had been
-    /// answered when the grant was called.
+    /// Returns, for each lease, the first and last revision at which a put may use it: after the grant, and not after
+    /// an acknowledged revocation. An indeterminate grant follows every revision returned before it was called.
     pub(crate) fn lives(
         &self,
         records: &[Record],
@@ -246,8 +243,8 @@ impl<'a> Leases<'a> {
                         let answered = answered.get_or_insert_with(|| highest(records, shown));
                         let before = answered.partition_point(|(at, _)| *at < grant.call_ns);
                         let known = before.checked_sub(1).map_or(0, |last| answered[last].1);
-                        // Records after the judged range are missing here, so its last revision
-                        // counts as answered.
+                        // Records beyond the checked range are not available here, so treat the range's
+                        // last revision as already returned.
                         let later = stretch.until.filter(|_| stretch.seen_ns < grant.call_ns);
                         known.max(later.unwrap_or(0))
                     })
@@ -259,8 +256,8 @@ impl<'a> Leases<'a> {
         lives
     }
 
-    /// The expiries that may have happened up to a revision, as indeterminate writes. Without a
-    /// tolerance a lease may expire at any time.
+    /// Returns the possible lease expiries up to revision `until`, as indeterminate writes. If `tolerance_ns` is
+    /// `None`, a lease may expire at any time after its grant.
     pub(crate) fn ends(&self, tolerance_ns: Option<u64>, until: i64) -> Vec<Record> {
         let mut ends = Vec::new();
         for (id, lease) in &self.all {
@@ -291,7 +288,7 @@ impl<'a> Leases<'a> {
     }
 }
 
-/// The highest revision answered so far, for each time of an answer.
+/// Returns `(return time, highest revision returned so far)` for each response, sorted by time.
 fn highest(records: &[Record], shown: impl Fn(&Record) -> Option<i64>) -> Vec<(u64, i64)> {
     let answers = records.iter().filter_map(|record| Some((record.return_ns?, shown(record)?)));
     let mut all: Vec<(u64, i64)> = answers.collect();

@@ -1,4 +1,4 @@
-//! The records about one lease number, and the times at which its lives may expire.
+//! The records of one lease id, and the earliest times at which the lease may expire.
 
 use super::before::Over;
 use super::gather::revision;
@@ -6,29 +6,27 @@ use crate::history::{Outcome, Record, Request, Response};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The records about one lease number.
+/// The records that refer to one lease id.
 #[derive(Debug, Default)]
 pub(crate) struct Lease<'a> {
-    /// Grants that were answered, and lost ones.
+    /// Acknowledged and indeterminate grants.
     pub(crate) grants: Vec<&'a Record>,
-    /// Revocations that were answered, and lost ones.
+    /// Acknowledged and indeterminate revocations.
     pub(crate) revocations: Vec<&'a Record>,
-    /// Answered renewals with their TTL.
+    /// Acknowledged renewals, each with the returned TTL in seconds.
     pub(crate) renewals: Vec<(&'a Record, i64)>,
-    /// The first call of a renewal that was lost or is not answered yet: it may take effect at any
-    /// time from then on.
+    /// The call time of the first indeterminate or in-flight renewal, which may take effect at any later time.
     pub(crate) lost_renewal: Option<u64>,
-    /// Answered puts with the lease, by revision.
+    /// Acknowledged puts with this lease, each with its revision.
     pub(crate) puts: Vec<(i64, &'a Record)>,
-    /// Whether a key was attached to the lease when the recording began, or another lease had the
-    /// number before.
+    /// Whether the id was already in use: a key had the lease when recording began, or an earlier lease had the id.
     pub(crate) old: bool,
-    /// The end of the lease, if it is certain.
+    /// How the lease ended, if it has definitely ended.
     pub(crate) over: Option<Over>,
 }
 
 impl<'a> Lease<'a> {
-    /// The only grant; None if there are several, or if the lease existed before the recording.
+    /// Returns the only grant; `None` if there are several, or if the lease predates the recording.
     pub(crate) fn grant(&self) -> Option<&'a Record> {
         match &self.grants[..] {
             [one] if !self.old => Some(one),
@@ -36,7 +34,7 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// The only grant that a record can rest on; None if there are several or none.
+    /// Returns the only grant called before `record` returned; `None` if there are several or none.
     pub(crate) fn grant_for(&self, record: &Record) -> Option<&'a Record> {
         let mut grants = self.grants.iter().copied();
         let first = grants.next().filter(|_| !self.old)?;
@@ -45,12 +43,12 @@ impl<'a> Lease<'a> {
         (called(first) && !grants.any(called)).then_some(first)
     }
 
-    /// The number of lives that the lease number may have had.
+    /// Returns how many incarnations this lease id may have had.
     pub(crate) fn lives(&self) -> usize {
         self.grants.len() + usize::from(self.old)
     }
 
-    /// Starts a new life after an end: records checked before the end belong to the old life.
+    /// Starts a new incarnation after the lease ended, dropping the already checked records of the previous one.
     pub(super) fn begin_again(&mut self, over: Over) {
         let news = |record: &Record| record.call_ns >= over.looked;
         self.puts.retain(|(_, put)| news(put));
@@ -61,12 +59,12 @@ impl<'a> Lease<'a> {
         self.over = Some(over);
     }
 
-    /// The first answered revocation.
+    /// Returns the first acknowledged revocation.
     pub(crate) fn revoked(&self) -> Option<&'a Record> {
         self.revocations.iter().copied().find(|record| record.outcome == Outcome::Ok)
     }
 
-    /// The successful renewal with the highest revision, among the renewals that can only belong to the first grant.
+    /// Returns the successful renewal with the highest revision, among those that must belong to the first grant.
     pub(crate) fn newest_renewal(&self) -> Option<&'a Record> {
         let renewed = self.renewals.iter().filter(|(_, ttl)| *ttl > 0).map(|(record, _)| *record);
         renewed
@@ -74,12 +72,11 @@ impl<'a> Lease<'a> {
             .max_by_key(|record| revision(record))
     }
 
-    /// The time from which the lease may expire, and the record that this time follows from; None
-    /// for never.
+    /// Returns the earliest legal expiry; `None` if the granted TTL was not recorded, so that no expiry is assumed.
     pub(crate) fn expires(&self, tolerance_ns: u64) -> Option<Expiry<'a>> {
         let mut latest = Expiry { at_ns: 0, since: None };
         if self.lives() > 1 {
-            return Some(latest); // a renewal may belong to any of the lives
+            return Some(latest); // A renewal may belong to any incarnation, so it gives no bound.
         }
         let first = self.grants.first().filter(|_| self.grants.len() == 1);
         for (record, ttl) in first.map(|grant| (*grant, granted(grant))).into_iter().chain(
@@ -96,7 +93,7 @@ impl<'a> Lease<'a> {
         Some(latest)
     }
 
-    /// The earliest expiry of each life, sorted: an expiry does not say which life it ended.
+    /// Returns the earliest expiry of each incarnation, sorted by time because expiries are interchangeable.
     pub(super) fn expiries(&self, tolerance_ns: u64) -> Vec<Expiry<'a>> {
         if self.lives() <= 1 {
             return self.expires(tolerance_ns).into_iter().collect();
@@ -110,7 +107,7 @@ impl<'a> Lease<'a> {
                 all.push(Expiry::promised(grant, granted(grant), tolerance_ns));
             }
         }
-        // A renewal that returned before the second grant was called belongs to the first life.
+        // A renewal that returned before the second grant was called belongs to the first incarnation.
         if let (Some(first), [grant, second, ..]) = (all.first_mut(), &self.grants[..])
             && first.since.is_some_and(|since| since.id == grant.id)
         {
@@ -126,7 +123,7 @@ impl<'a> Lease<'a> {
     }
 }
 
-/// The end of the TTL that a grant or a renewal promises, less the tolerance.
+/// Returns the time until which a grant or renewal guarantees the lease: call time + TTL - tolerance.
 pub(crate) fn promised(record: &Record, ttl: i64, tolerance_ns: u64) -> u64 {
     let whole = u64::try_from(ttl).unwrap_or(0).saturating_mul(SECOND_NS);
     record.call_ns.saturating_add(whole).saturating_sub(tolerance_ns)
@@ -136,7 +133,7 @@ pub(crate) fn promised(record: &Record, ttl: i64, tolerance_ns: u64) -> u64 {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expiry<'a> {
     pub(crate) at_ns: u64,
-    /// The grant or renewal that the time follows from; None if the lease may expire at any time.
+    /// The grant or renewal that determines `at_ns`; `None` if the lease may expire at any time.
     pub(crate) since: Option<&'a Record>,
 }
 
@@ -145,13 +142,13 @@ impl<'a> Expiry<'a> {
         Expiry { at_ns: promised(record, ttl, tolerance_ns), since: Some(record) }
     }
 
-    /// The later time; `self` if both are equal.
+    /// Returns the later expiry, or `self` on a tie.
     fn later(self, other: Self) -> Self {
         if other.at_ns > self.at_ns { other } else { self }
     }
 }
 
-/// The seconds granted at least; 0 if they were not recorded.
+/// Returns a lower bound on the granted TTL in seconds; 0 if the TTL was not recorded.
 pub(crate) fn granted(grant: &Record) -> i64 {
     match (&grant.request, &grant.response) {
         (_, Some(Response::LeaseGrant(answer))) => answer.ttl,

@@ -1,4 +1,4 @@
-//! Checks that a lease ends if no client renews it during a long quiet period.
+//! Checks that a lease expires if no client renews it during a long fault-free period.
 
 use super::gather::Leases;
 use super::life::{Lease, granted};
@@ -8,13 +8,11 @@ use crate::words;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// How long the end of a lease may take after its time. Etcd promises no bound: an election
-/// restarts the count, and the server looks for expired leases twice a second and ends them in
-/// portions.
+/// How long after its TTL a lease may take to expire. Etcd guarantees no limit: an election restarts the TTL, and
+/// the server scans for expired leases twice a second and revokes them in batches.
 const GRACE_NS: u64 = 10 * SECOND_NS;
 
-/// Checks that no key is attached to a lease after a quiet period longer than the TTL and the
-/// grace.
+/// Checks that no read returns a key attached to a lease after a quiet period longer than the TTL plus `GRACE_NS`.
 pub(super) fn live<'a>(
     records: impl Iterator<Item = &'a Record> + Clone,
     leases: &Leases<'_>,
@@ -34,8 +32,8 @@ pub(super) fn live<'a>(
                 let (life, told) = lease.life(tolerance_ns);
                 let waited = quiet.return_ns.unwrap_or(0) - quiet.call_ns;
                 let what = format!(
-                    "{} shows the key {} on lease {}, which must be gone: {life}, and from {} on nothing \
-                     was wrong for {}; the {} began {} after that",
+                    "{} returned key {} with lease {}, which should have expired: {life}; from {} there \
+                     were no faults for {}, and the {} began {} after that",
                     words::describe(record),
                     words::short(&kv.key),
                     kv.lease,
@@ -52,7 +50,7 @@ pub(super) fn live<'a>(
     Ok(())
 }
 
-/// Whether a lease must be over at the end of a quiet period.
+/// Returns whether a lease must have expired by the end of a quiet period.
 fn over(lease: &Lease<'_>, quiet: &Record) -> bool {
     let Some(until) = quiet.return_ns else { return false };
     let waited = until.saturating_sub(quiet.call_ns);

@@ -1,28 +1,29 @@
-//! The lease guarantees: what ends a lease, and what must not.
+//! Checks lease guarantees: when a lease must exist, and when it may or must end.
 //!
-//! A grant names a revision in its answer and changes none. A revocation deletes every key attached
-//! to the lease in one revision, or changes nothing. Both have their place in the order of
-//! revisions (`linearizability/`). Renewals, remaining times and lists are asked of one member and
-//! have no place in that order; this room checks them against times.
+//! A grant returns a revision but does not create one. A revocation deletes all attached keys in one revision, or
+//! changes nothing if there are none. Both are ordered with the other writes (`linearizability/`). Renewals, TTL
+//! queries and lease lists are served by a single member outside that order, so this module checks them against
+//! real time.
 //!
-//! **Expiry** is a revocation that no client asked for. The server promises not to end a lease
-//! before the granted time to live (TTL) is over, counted from the last answered renewal. A leader
-//! change only lengthens this time. So a lease may expire from
+//! **Expiry** is a revocation that no client requested. The server must not expire a lease before the granted TTL
+//! has elapsed since the last acknowledged renewal. A leader change only extends the deadline. So the earliest
+//! legal expiry is
 //!
-//! ```text max over its answered grant and renewals of (call + answered TTL) - tolerance ```
+//! ```text
+//! max over the acknowledged grant and renewals of (call time + returned TTL) - tolerance
+//! ```
 //!
-//! on, and not before: the call precedes the moment from which the server counts. An expiry is thus
-//! an indeterminate write called at that time, which may fill a revision that no answer claims. If
-//! the operations have an order only with an earlier expiry, the lease expired early. A lease with
-//! an answered revocation did not expire.
+//! The call time is a safe lower bound, because the server starts counting later. An expiry is modeled as an
+//! indeterminate write called at that time, which may account for a revision that no response claims. If the history
+//! is linearizable only with an earlier expiry, the lease expired early. A lease with an acknowledged revocation did
+//! not expire.
 //!
-//! If a recording is followed, `follow/ledger` keeps the records of a lease that later records may
-//! contradict. For a lease that is over it keeps the number and the end alone.
+//! In `--follow` mode, `follow/ledger` retains the lease records that later records may contradict. For a lease that
+//! has ended it retains only the id and the end.
 //!
-//! A lease number stands for one lease, as servers choose numbers at random. Most rules do not
-//! apply to a number that is granted more than once. Each lease of such a number is a **life**. An
-//! answer has **settled** when every operation called before its return is known; only settled
-//! answers count as certain.
+//! Servers choose lease ids at random, so an id normally identifies one lease, and most rules skip ids that are
+//! granted more than once. Each grant of such an id starts a new **incarnation**. A response has **settled** once
+//! every operation called before it returned has been read; only settled responses are used as evidence.
 
 mod answers;
 mod before;

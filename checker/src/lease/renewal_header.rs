@@ -1,8 +1,8 @@
-//! Checks that the header of a successful renewal names a revision at which the lease still existed.
+//! Checks that a successful renewal returns a revision at which the lease still existed.
 //!
-//! A revocation that deletes keys makes a new revision, and the lease does not exist at that revision. A revocation
-//! without keys reports the current revision, and a renewal just before the revocation may report the same revision.
-//! The two cases differ only in the order of writes, so the rule has a part that needs no order and a part that does.
+//! A revocation that deletes keys creates a new revision, at which the lease no longer exists. A revocation without
+//! keys returns the current revision, which a renewal just before it may also return. Only the write order tells the
+//! two cases apart, so one check here runs without that order and the other after it is established.
 //!
 //! # Source
 //! etcd `v3rpc/lease.go`, `leaseKeepAlive`: the header is filled in before the renewal.
@@ -16,20 +16,20 @@ use crate::model::{Span, Store};
 use crate::verdict::Verdict;
 use crate::words;
 
-/// Checks that no renewal names a revision after the one in the response to the revocation.
+/// Checks that no successful renewal returns a higher revision than the lease's revocation.
 pub(super) fn not_after_revocation(lease: &Lease<'_>) -> Checked {
     let (Some(renewal), Some(end)) = (lease.newest_renewal(), lease.revoked()) else {
         return Ok(());
     };
-    // Revision 0 was not recorded.
+    // Revision 0 means that the revision was not recorded.
     if revision(end) > 0 && revision(renewal) > revision(end) {
         return too_new(renewal, end);
     }
     Ok(())
 }
 
-/// Finds a renewal that names the revision in which a revocation deleted the keys of the lease. `store` is the result
-/// of ordering `records`, and is certain up to the revision `up_to`.
+/// Finds a renewal that returned the very revision at which a revocation deleted the lease's keys. `store` is the
+/// result of linearizing `records`, and is final up to revision `up_to`.
 pub(crate) fn renewed_at_revocation(
     leases: &Leases<'_>,
     records: &[Record],
@@ -43,7 +43,7 @@ pub(crate) fn renewed_at_revocation(
             return None;
         }
         let renewal = lease.newest_renewal().filter(|renewal| revision(renewal) == ended)?;
-        // In another order, indeterminate writes may have left the revocation no key to delete.
+        // In another valid order, indeterminate writes may have detached all keys before the revocation.
         let may_detach = |record: &Record, key: &Blob| {
             record.outcome == Outcome::Unknown
                 && Some(record.call_ns) <= end.return_ns
@@ -69,7 +69,7 @@ fn may_write(record: &Record, key: &Blob) -> bool {
 
 fn too_new(renewal: &Record, end: &Record) -> Checked {
     let what = format!(
-        "{} was {} from revision {}, but {} had ended the lease at revision {}",
+        "{} {} with revision {}, but {} had already ended the lease at revision {}",
         words::describe(renewal),
         at(renewal),
         revision(renewal),

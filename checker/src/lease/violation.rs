@@ -1,4 +1,4 @@
-//! A broken lease guarantee, with the records that prove it.
+//! Builds a lease violation from a message and the records that prove it.
 
 use super::LEASE;
 use crate::history::Record;

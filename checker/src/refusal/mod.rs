@@ -1,9 +1,8 @@
-//! Refusals and acceptances: what etcd must refuse is refused with etcd's code and text, and what is
-//! refused earns its refusal.
+//! Checks request rejections: invalid requests get etcd's error code and message, and every rejection is justified.
 //!
-//! A request and its answer suffice for that: validation comes before the store. The refusals that
-//! depend on the store (a revision, a kept key, a lease) are judged along the order of writes and
-//! by the life of each lease; here only a request that names no such thing is asked.
+//! Validation does not depend on the store, so each record can be checked alone. Rejections that do depend on
+//! the store (a compacted revision, a missing key or lease) are left to the linearizability and lease checks. For
+//! those, this module verifies only that the request refers to such a key or lease at all.
 
 mod reason;
 #[cfg(test)]
@@ -20,7 +19,7 @@ use reason::{Reason, reason};
 /// The checker's name.
 pub(crate) const REFUSAL: &str = "refusal";
 
-/// Checks each operation by itself.
+/// Checks each operation in isolation.
 pub(crate) fn refusals<'a>(
     records: impl IntoIterator<Item = &'a Record>,
     settings: &ClusterSettings,
@@ -37,10 +36,10 @@ pub(crate) fn refusals<'a>(
     Check { name: REFUSAL, verdict, examined: found.examined }
 }
 
-/// What was looked at so far.
+/// The running state of the rejection check.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Found {
-    /// The refusals, and the answers to requests that must be refused.
+    /// The number of requests seen that were rejected or should have been.
     pub(crate) examined: u64,
 }
 
@@ -57,7 +56,7 @@ impl Found {
         let reason = match (record.outcome, &record.response) {
             (Outcome::Ok, Some(_)) => self.accepted(record, settings),
             (Outcome::Fail, Some(Response::Error(error))) => self.refused(record, error, settings),
-            // With another code than etcd's nobody can rely on the text.
+            // A known message with the wrong code is recorded as indeterminate, but is still a violation.
             (Outcome::Unknown, Some(Response::Error(error))) => {
                 let found = wrong_code(record, error);
                 self.examined += u64::from(found.is_some());
@@ -74,7 +73,7 @@ impl Found {
         self.examined += 1;
         let (why, text) = (reason::why(invalid, settings), invalid.text());
         Some(format!(
-            "{} was answered, but {why}: it had to be refused with \"{text}\"",
+            "{} succeeded, but {why}: it should have been rejected with \"{text}\"",
             words::describe(record)
         ))
     }
@@ -85,7 +84,7 @@ impl Found {
         error: &ErrorAnswer,
         settings: &ClusterSettings,
     ) -> Option<String> {
-        // Another text is the recorder's own: the request was never sent.
+        // Skip errors that are not etcd rejections, such as the recorder's own error for an unsent request.
         code_of(&error.message)?;
         self.examined += 1;
         if let Some(reason) = wrong_code(record, error) {
@@ -100,28 +99,30 @@ impl Found {
                 }
                 match refused {
                     Some(first) => instead(first, settings),
-                    None => "nothing in the request earns that".to_owned(),
+                    None => "the request does not meet the condition for that error".to_owned(),
                 }
             }
-            // Whoever may not ask is told so before anything else.
+            // Errors that depend on cluster settings, such as auth errors, may precede request validation.
             (Reason::Setting { believed: true, .. }, _) | (Reason::Store, None) => return None,
             (Reason::Setting { option, .. }, _) => {
-                format!("such a refusal is not expected of this cluster; --believe {option} does")
+                format!(
+                    "that error is not expected from this cluster; pass --believe {option} to allow it"
+                )
             }
             (_, Some(first)) => instead(first, settings),
-            (Reason::Nothing, None) => "the request asks for nothing of the kind".to_owned(),
+            (Reason::Nothing, None) => "that error does not apply to this request".to_owned(),
         };
         let asked = words::describe(record);
-        Some(format!("{asked} was refused with \"{said}\", but {because}"))
+        Some(format!("{asked} was rejected with \"{said}\", but {because}"))
     }
 }
 
-/// The text of a refusal with a code that etcd does not send with it.
+/// Returns a violation message if the error pairs one of etcd's messages with the wrong gRPC code.
 fn wrong_code(record: &Record, error: &ErrorAnswer) -> Option<String> {
     let code = code_of(&error.message)?;
     (!error.code.is_empty() && error.code != code).then(|| {
         format!(
-            "{} was refused with \"{}\" and the code {}, but etcd sends {code} with that text",
+            "{} was rejected with \"{}\" and code {}, but etcd sends {code} with that message",
             words::describe(record),
             error.message,
             error.code
@@ -129,10 +130,10 @@ fn wrong_code(record: &Record, error: &ErrorAnswer) -> Option<String> {
     })
 }
 
-/// Another refusal comes first.
+/// Explains that the request should have failed an earlier validation step.
 fn instead(first: Invalid, settings: &ClusterSettings) -> String {
     format!(
-        "{}, and had to be refused with \"{}\" for that",
+        "{}, so it should have been rejected with \"{}\"",
         reason::why(first, settings),
         first.text()
     )

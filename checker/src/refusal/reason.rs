@@ -1,23 +1,23 @@
-//! For each text of the closed table: what would be a reason for it.
+//! Maps each of etcd's rejection messages to the condition that would justify it.
 
 use crate::cluster_settings::ClusterSettings;
 use crate::history::{PlainOp, Request};
 use crate::model::{Invalid, Refusal};
 
-/// What a refusal rests on.
+/// The condition that would justify a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// On the request alone.
+    /// The request itself is invalid.
     Invalid(Invalid),
-    /// On a setting of the cluster, and whether the cluster has it.
+    /// A cluster setting: its `--believe` value, and whether it is enabled.
     Setting { option: &'static str, believed: bool },
-    /// On the store or a lease, which other checks know.
+    /// The state of the store or of a lease, which other checks verify.
     Store,
-    /// The request cannot have such a reason.
+    /// None: the error cannot apply to this request.
     Nothing,
 }
 
-/// The reason that a text of the closed table stands for, on such a request.
+/// Returns the condition that would justify rejecting `request` with the message `text`.
 pub(super) fn reason(request: &Request, text: &str, settings: &ClusterSettings) -> Reason {
     let invalid = Invalid::ALL.into_iter().find(|invalid| invalid.text() == text);
     if let Some(invalid) = invalid {
@@ -44,12 +44,12 @@ pub(super) fn reason(request: &Request, text: &str, settings: &ClusterSettings) 
         "etcdserver: corrupt cluster" => {
             Reason::Setting { option: "corrupt", believed: settings.corrupt }
         }
-        // The order of writes decides about revisions.
+        // Compacted and future revisions are verified by the linearizability check.
         _ => Reason::Store,
     }
 }
 
-/// Whether a put of the request keeps a value or a lease.
+/// Returns whether any put in the request sets `ignore_value` or `ignore_lease`.
 fn keeps(request: &Request) -> bool {
     request.ops().any(|op| match op {
         PlainOp::Put(put) => put.ignore_value || put.ignore_lease,
@@ -61,24 +61,24 @@ fn names_lease(request: &Request) -> bool {
     request.op().is_lease() || request.lease_puts().next().is_some()
 }
 
-/// Whether etcd asks for the quota before it takes the request.
+/// Returns whether etcd checks the storage quota before accepting the request.
 fn writes(request: &Request) -> bool {
     matches!(request, Request::Put(_) | Request::Txn(_) | Request::LeaseGrant(_))
 }
 
-/// What is wrong with a request, for the middle of a sentence.
+/// Describes why a request is invalid, as a clause of a violation message.
 pub(super) fn why(invalid: Invalid, settings: &ClusterSettings) -> String {
     match invalid {
         Invalid::EmptyKey => "one of its keys is empty".to_owned(),
-        Invalid::ValueProvided => "it brings a value and asks to keep the present one".to_owned(),
-        Invalid::LeaseProvided => "it brings a lease and asks to keep the present one".to_owned(),
+        Invalid::ValueProvided => "it sets both a value and ignore_value".to_owned(),
+        Invalid::LeaseProvided => "it sets both a lease and ignore_lease".to_owned(),
         Invalid::TooManyOps => {
             format!("it has more than {} operations", settings.max_txn_ops)
         }
-        Invalid::DuplicateKey => "it changes a key twice".to_owned(),
+        Invalid::DuplicateKey => "it modifies a key twice".to_owned(),
         Invalid::TooLarge => {
-            format!("it has more than {} bytes", settings.max_request_bytes)
+            format!("it is larger than {} bytes", settings.max_request_bytes)
         }
-        Invalid::TtlTooLarge => "it asks for a longer life than etcd gives".to_owned(),
+        Invalid::TtlTooLarge => "its TTL exceeds etcd's maximum".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Each reason, with a request that earns the refusal and one that does not.
+//! Tests each rejection reason with a request that justifies it and one that does not.
 
 use super::*;
 use crate::history::{
@@ -30,14 +30,14 @@ fn refused(request: Request, text: &str, settings: &ClusterSettings) -> Option<S
     Found::default().look(&record, settings).map(|violation| violation.reason)
 }
 
-/// The text that a request earns, found by trying all; an accepted request earns none.
-fn earned(request: &Request, settings: &ClusterSettings) -> Vec<&'static str> {
+/// Returns the validation errors that the check accepts for `request`; empty if the request is valid.
+fn legal_errors(request: &Request, settings: &ClusterSettings) -> Vec<&'static str> {
     let texts = Invalid::ALL.map(Invalid::text);
     texts.into_iter().filter(|text| refused(request.clone(), text, settings).is_none()).collect()
 }
 
 #[test]
-fn a_request_earns_the_first_refusal_and_no_other() {
+fn only_the_first_validation_error_is_legal() {
     let settings = ClusterSettings { max_txn_ops: 3, ..ClusterSettings::default() };
     let range = |key: &str| Request::Range(RangeRequest { key: key.into(), ..Default::default() });
     let own = |put| Request::Put(put);
@@ -76,28 +76,31 @@ fn a_request_earns_the_first_refusal_and_no_other() {
         (grant(9_000_000_001), &["etcdserver: too large lease TTL"]),
     ];
     for (request, texts) in cases {
-        assert_eq!(earned(&request, &settings), texts, "{request:?}");
+        assert_eq!(legal_errors(&request, &settings), texts, "{request:?}");
     }
 }
 
-/// Etcd's tree may find the first key of an empty interval; nothing is known for certain.
+/// Etcd's interval tree may or may not match the first key of an empty interval, so both outcomes are legal.
 #[test]
 fn an_empty_interval_may_count_or_not() {
     let settings = ClusterSettings::default();
     let request = txn([puts(&["a"]), vec![delete("a", "\0")]].concat());
-    assert_eq!(earned(&request, &settings), ["etcdserver: duplicate key given in txn request"]);
+    assert_eq!(
+        legal_errors(&request, &settings),
+        ["etcdserver: duplicate key given in txn request"]
+    );
     let answer = PutResponse::default();
     let answered = Record::called(1, 1, 1, 10, request).ok(20, Response::Put(answer));
     assert_eq!(Found::default().look(&answered, &settings), None);
 }
 
 #[test]
-fn a_write_is_too_large_from_its_keys_and_values_on() {
+fn size_limit_counts_keys_and_values() {
     let settings = ClusterSettings { max_request_bytes: 1_000, ..ClusterSettings::default() };
     let own = |bytes: usize| Request::Put(put("a", &"x".repeat(bytes)));
     let too_large = ["etcdserver: request is too large"];
-    assert!(earned(&own(100), &settings).is_empty());
-    assert_eq!(earned(&own(990), &settings), too_large, "the wire may add more than ten bytes");
+    assert!(legal_errors(&own(100), &settings).is_empty());
+    assert_eq!(legal_errors(&own(990), &settings), too_large, "encoding may add over ten bytes");
     let answered = |bytes| {
         let record = Record::called(1, 1, 1, 10, own(bytes));
         let record = record.ok(20, Response::Put(PutResponse::default()));
@@ -105,14 +108,14 @@ fn a_write_is_too_large_from_its_keys_and_values_on() {
     };
     assert_eq!(answered(990), None);
     let reason = answered(1_001).unwrap_or_default();
-    assert!(reason.contains("it has more than 1000 bytes: it had to be refused"), "{reason}");
+    assert!(reason.contains("larger than 1000 bytes: it should have been rejected"), "{reason}");
     let key = Blob::from("x".repeat(2_000));
     let read = Request::Range(RangeRequest { key, ..RangeRequest::default() });
-    assert!(earned(&read, &settings).is_empty(), "a read is not written to the log");
+    assert!(legal_errors(&read, &settings).is_empty(), "a read is not written to the log");
 }
 
 #[test]
-fn a_setting_is_believed_only_where_the_cluster_has_it() {
+fn setting_errors_are_legal_only_if_enabled() {
     let believing =
         ClusterSettings { auth: true, quota: true, corrupt: true, ..ClusterSettings::default() };
     let space = "etcdserver: mvcc: database space exceeded";
@@ -129,17 +132,17 @@ fn a_setting_is_believed_only_where_the_cluster_has_it() {
         assert_eq!(refused(own(), text, &believing), None, "{text}");
     }
     let read = Request::Range(RangeRequest { key: "a".into(), ..RangeRequest::default() });
-    assert!(refused(read, space, &believing).is_some(), "a read needs no space");
+    assert!(refused(read, space, &believing).is_some(), "the quota does not apply to reads");
 }
 
 #[test]
-fn a_refusal_needs_something_to_refuse() {
+fn rejection_must_apply_to_the_request() {
     let settings = ClusterSettings::default();
     let own = |put: PutRequest| Request::Put(put);
     let missing = "etcdserver: key not found";
     let lease = "etcdserver: requested lease not found";
     let keeps = PutRequest { ignore_value: true, ..put("a", "") };
-    assert_eq!(refused(own(keeps), missing, &settings), None, "the order of writes decides");
+    assert_eq!(refused(own(keeps), missing, &settings), None, "left to the linearizability check");
     assert!(refused(own(put("a", "1")), missing, &settings).is_some());
     assert_eq!(refused(own(PutRequest { lease: 7, ..put("a", "1") }), lease, &settings), None);
     assert!(refused(own(put("a", "1")), lease, &settings).is_some());
@@ -148,12 +151,12 @@ fn a_refusal_needs_something_to_refuse() {
     let leased = own(PutRequest { lease: 7, ..put("a", "1") });
     let record = Record::called(1, 1, 1, 10, leased).failed(20, error);
     let reason = Found::default().look(&record, &settings).map(|violation| violation.reason);
-    assert!(reason.is_some_and(|reason| reason.contains("the code Internal")));
+    assert!(reason.is_some_and(|reason| reason.contains("and code Internal")));
 }
 
-/// The recorder cannot tell what became of such a request; the answer is wrong all the same.
+/// The wrong code makes the outcome indeterminate, but the response is still a violation.
 #[test]
-fn a_right_text_with_a_wrong_code_is_no_refusal_of_etcd() {
+fn known_message_with_wrong_code_is_a_violation() {
     let settings = ClusterSettings::default();
     let look = |code: &str, message: &str| {
         let error = ErrorAnswer { code: code.to_owned(), message: message.to_owned() };
@@ -161,7 +164,7 @@ fn a_right_text_with_a_wrong_code_is_no_refusal_of_etcd() {
         Found::default().look(&record, &settings).map(|violation| violation.reason)
     };
     let reason = look("Unavailable", "etcdserver: key is not provided").unwrap_or_default();
-    assert!(reason.contains("the code Unavailable, but etcd sends InvalidArgument"), "{reason}");
+    assert!(reason.contains("and code Unavailable, but etcd sends InvalidArgument"), "{reason}");
     assert_eq!(look("Unavailable", "etcdserver: request timed out"), None);
     assert_eq!(look("", "etcdserver: key is not provided"), None, "no code was recorded");
 }

@@ -1,4 +1,4 @@
-//! In the steady part of a window every operation at an able member is answered, and in time.
+//! Checks that, once the cluster has recovered, every operation on a healthy member gets a timely response.
 
 use super::windows::Window;
 use super::{ANSWERED, LATENCY, ServedRun, ServiceCheck, ServiceFinding, THROUGHPUT};
@@ -7,10 +7,10 @@ use crate::history::{
 };
 use crate::words;
 
-/// Fewer calls than this say nothing about what is usual.
-const FEW: u64 = 20;
+/// The minimum number of calls for a meaningful 90th percentile.
+const MIN_CALLS: u64 = 20;
 
-/// The checks of answers, latency and throughput.
+/// Runs the `service.answered`, `service.latency` and `service.throughput` checks.
 pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
     let mut answered = ServiceCheck::new(ANSWERED);
     let mut latency = ServiceCheck::new(LATENCY);
@@ -19,18 +19,18 @@ pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceChec
     for (record, window) in steady(run, windows) {
         answered.look(unanswered(run, window, record));
         if is_refusal(record) {
-            // A refusal by what was asked is an answer; whether it is earned is judged elsewhere.
+            // Rejecting an invalid request counts as a response; other checks decide whether it is justified.
             let took_ns = record.return_ns.map_or(0, |return_ns| return_ns - record.call_ns);
             latency.look(late(run, window, record, took_ns));
             continue;
         }
         let Some(return_ns) = record.return_ns.filter(|_| record.outcome == Outcome::Ok) else {
-            calls += u64::from(!run.impatient(record));
+            calls += u64::from(!run.client_gave_up_early(record));
             continue;
         };
         let took_ns = return_ns - record.call_ns;
         calls += 1;
-        quick += u64::from(took_ns <= run.settings.usual_ns + on_its_way_ns(run, record));
+        quick += u64::from(took_ns <= run.settings.usual_ns + transfer_ns(run, record));
         if slowest.is_none_or(|(_, slowest_ns)| slowest_ns < took_ns) {
             slowest = Some((record, took_ns));
         }
@@ -38,11 +38,11 @@ pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceChec
     }
     let mut throughput = ServiceCheck::new(THROUGHPUT);
     throughput.examined = calls;
-    if calls >= FEW && quick * 10 < calls * 9 {
+    if calls >= MIN_CALLS && quick * 10 < calls * 9 {
         let usual = words::duration(run.settings.usual_ns);
         let reason = format!(
-            "of {calls} calls in times without a fault {quick} were answered within {usual}; nine of \
-             ten have to be"
+            "only {quick} of {calls} calls in fault-free periods completed within {usual}; at least \
+             90% must"
         );
         let (evidence, at_ns) =
             slowest.map_or((Vec::new(), 0), |(record, _)| (vec![record.id], record.call_ns));
@@ -51,7 +51,7 @@ pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceChec
     vec![answered, latency, throughput]
 }
 
-/// The operations whose answer was due in the steady part of a window, at a member able to serve.
+/// Returns the operations on healthy members whose call and latency deadline both fall in one steady window.
 pub(super) fn steady<'a, 'b>(
     run: &ServedRun<'a>,
     windows: &'b [Window],
@@ -64,13 +64,13 @@ pub(super) fn steady<'a, 'b>(
             let window = windows.get(at)?;
             let fits = window.has(record.member)
                 && window.covers(&run, record.call_ns, due_ns)
-                && !run.strikes_call(record.member, record.call_ns, due_ns);
+                && !run.affects_call(record.member, record.call_ns, due_ns);
             fits.then_some((record, window))
         },
     )
 }
 
-/// Whether the operation was refused with an error of the closed table.
+/// Returns whether the operation was rejected with one of the etcd errors in `REFUSALS`.
 pub(super) fn is_refusal(record: &Record) -> bool {
     let Some(Response::Error(error)) = &record.response else { return false };
     record.outcome == Outcome::Fail && code_of(&error.message).is_some()
@@ -79,17 +79,17 @@ pub(super) fn is_refusal(record: &Record) -> bool {
 fn unanswered(run: &ServedRun<'_>, window: &Window, record: &Record) -> Option<ServiceFinding> {
     let error = match &record.response {
         Some(Response::Error(error)) => error,
-        _ => &ErrorAnswer { code: String::new(), message: "no answer".to_owned() },
+        _ => &ErrorAnswer { code: String::new(), message: "no response".to_owned() },
     };
     match record.outcome {
         Outcome::Ok => return None,
-        // Whether such a refusal is earned is another check's question.
+        // Other checks decide whether the rejection is justified.
         Outcome::Fail if code_of(&error.message).is_some() => return None,
-        Outcome::Fail | Outcome::Unknown if run.impatient(record) => return None,
+        Outcome::Fail | Outcome::Unknown if run.client_gave_up_early(record) => return None,
         Outcome::Fail | Outcome::Unknown => {}
     }
     let reason = format!(
-        "{} at m{}, called at {}, ended with \"{}\" ({}), {}: nothing that was injected explains that",
+        "{} on m{}, called at {}, failed with \"{}\" ({}), {}: no injected fault explains this",
         words::describe(record),
         record.member,
         words::time(record.call_ns),
@@ -110,16 +110,16 @@ fn late(
     if took_ns <= latency_ns {
         return None;
     }
-    let bound_ns = latency_ns + on_its_way_ns(run, record);
+    let bound_ns = latency_ns + transfer_ns(run, record);
     if took_ns <= bound_ns {
         return None;
     }
     let reason = format!(
-        "{} at m{}, called at {}, was {} after {}, {}; the bound is {}",
+        "{} on m{}, called at {}, {} after {}, {}; the latency limit is {}",
         words::describe(record),
         record.member,
         words::time(record.call_ns),
-        if record.outcome == Outcome::Ok { "answered" } else { "refused" },
+        if record.outcome == Outcome::Ok { "returned" } else { "was rejected" },
         words::duration(took_ns),
         window.told(record.call_ns),
         words::duration(bound_ns)
@@ -127,26 +127,26 @@ fn late(
     Some(ServiceFinding { reason, evidence: vec![record.id], at_ns: record.call_ns })
 }
 
-/// What an answer may take more for its size (ns).
-fn on_its_way_ns(run: &ServedRun<'_>, record: &Record) -> u64 {
-    record.response.as_ref().map_or(0, carried) * run.settings.mib_ns / (1 << 20)
+/// Returns the extra latency allowed for the size of the response (ns).
+fn transfer_ns(run: &ServedRun<'_>, record: &Record) -> u64 {
+    record.response.as_ref().map_or(0, payload_bytes) * run.settings.mib_ns / (1 << 20)
 }
 
-/// Bytes of the keys and values in an answer.
-fn carried(response: &Response) -> u64 {
+/// Returns the total size of the keys and values in a response, in bytes.
+fn payload_bytes(response: &Response) -> u64 {
     match response {
         Response::Range(range) => bytes(&range.kvs),
         Response::DeleteRange(delete) => bytes(&delete.prev_kvs),
-        Response::Txn(txn) => carried_in(txn),
+        Response::Txn(txn) => txn_payload_bytes(txn),
         _ => 0,
     }
 }
 
-fn carried_in(txn: &TxnResponse) -> u64 {
+fn txn_payload_bytes(txn: &TxnResponse) -> u64 {
     let of = |op: &ResponseOp| match op {
         ResponseOp::Range(range) => bytes(&range.kvs),
         ResponseOp::DeleteRange(delete) => bytes(&delete.prev_kvs),
-        ResponseOp::Txn(txn) => carried_in(txn),
+        ResponseOp::Txn(txn) => txn_payload_bytes(txn),
         ResponseOp::Put(_) => 0,
     };
     txn.responses.iter().map(of).sum()

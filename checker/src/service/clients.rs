@@ -1,20 +1,19 @@
-//! Faults of clients, and of what lies between clients and members: they excuse the calls and the
-//! streams that they strike, and nothing else.
+//! Exemptions for faults on clients or client connections. They cover only the calls and streams that they target.
 
 use super::{FaultSpan, ServedRun, Strikes};
 
 impl ServedRun<'_> {
-    /// Whether a fault may have struck a call at a member in this time.
-    pub(super) fn strikes_call(&self, member: u64, from_ns: u64, to_ns: u64) -> bool {
+    /// Returns whether a client-side fault may have affected a call to `member` in this interval.
+    pub(super) fn affects_call(&self, member: u64, from_ns: u64, to_ns: u64) -> bool {
         self.strikes(&[Strikes::Calls, Strikes::Clients], member, from_ns, to_ns)
     }
 
-    /// Whether a fault may have struck a watch stream at a member in this time.
-    pub(super) fn strikes_stream(&self, member: u64, from_ns: u64, to_ns: u64) -> bool {
+    /// Returns whether a client-side fault may have affected a watch stream to `member` in this interval.
+    pub(super) fn affects_stream(&self, member: u64, from_ns: u64, to_ns: u64) -> bool {
         self.strikes(&[Strikes::Streams, Strikes::Clients], member, from_ns, to_ns)
     }
 
-    /// A connection that was cut or shut needs as long to settle as a cluster.
+    /// Extends each fault by the recovery timeout, since a broken connection gets as long to recover as a cluster.
     fn strikes(&self, kinds: &[Strikes], member: u64, from_ns: u64, to_ns: u64) -> bool {
         let holds = |span: &&FaultSpan| {
             span.start_ns <= to_ns

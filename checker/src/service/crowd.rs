@@ -1,6 +1,6 @@
-//! A write waits for its turn, or for a leader: "too many requests" needs many requests, whatever faults hold.
+//! Checks that "too many requests" occurs only under real load. Otherwise a write must wait, even during faults.
 //!
-//! The count errs far on the member's side. Calls at all members count, and a call of unknown outcome counts for ever.
+//! The load estimate favors the server: it counts calls to all members, and indeterminate calls never leave it.
 
 use super::{ServedRun, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request, Response};
@@ -8,16 +8,16 @@ use crate::words;
 
 const TOO_MANY: &str = "etcdserver: too many requests";
 
-/// So many calls that may be under way are a crowd: each may be as large as a request can be.
+/// The number of calls in flight that justifies backpressure, assuming that each has the maximum request size.
 const OPEN_CALLS: usize = 24;
 
-/// So many leases are a crowd: a member proposes their ends by itself.
+/// The number of lease grants that justifies backpressure, because the server itself proposes their expiries.
 const LEASES: usize = 128;
 
-/// After so many calls a member may refuse for the sake of one proposal that has waited all the time.
+/// The total number of calls after which one long-stalled proposal may justify backpressure.
 const CALLS: usize = 10_000;
 
-/// Looks at the first put or delete that was refused so. A range may be refused for the size of other answers.
+/// Checks the first put or delete rejected with that error. Ranges are exempt: large responses may block them.
 pub(super) fn check(run: &ServedRun<'_>, check: &mut ServiceCheck) {
     let is_refused = |record: &&Record| {
         matches!(record.request, Request::Put(_) | Request::DeleteRange(_))
@@ -27,11 +27,15 @@ pub(super) fn check(run: &ServedRun<'_>, check: &mut ServiceCheck) {
         && let Some(first) = run.records.iter().filter(is_refused).min_by_key(|one| one.call_ns)
         && let Some(at_ns) = first.return_ns
     {
-        check.look(without_crowd(run, first, at_ns));
+        check.look(unjustified_backpressure(run, first, at_ns));
     }
 }
 
-fn without_crowd(run: &ServedRun<'_>, refused: &Record, at_ns: u64) -> Option<ServiceFinding> {
+fn unjustified_backpressure(
+    run: &ServedRun<'_>,
+    refused: &Record,
+    at_ns: u64,
+) -> Option<ServiceFinding> {
     let calls = || {
         let before = run.records.iter().filter(|one| one.call_ns <= at_ns);
         before.filter(|one| one.request.op().is_operation())
@@ -45,7 +49,7 @@ fn without_crowd(run: &ServedRun<'_>, refused: &Record, at_ns: u64) -> Option<Se
         return None;
     }
     let reason = format!(
-        "{} at m{} was refused with \"{TOO_MANY}\" at {}, when at most {open} calls were under way: it had to wait",
+        "{} on m{} was rejected with \"{TOO_MANY}\" at {}, with at most {open} calls in flight: it should have waited",
         words::describe(refused),
         refused.member,
         words::time(at_ns)

@@ -1,4 +1,4 @@
-//! Leaders: none is elected without a cause, and faults do not cause more than so many elections.
+//! Checks that every leader change has a cause, and that faults cause a bounded number of elections.
 
 use super::windows::Window;
 use super::{
@@ -6,9 +6,9 @@ use super::{
 };
 use crate::words;
 
-/// In the steady part of a window nobody becomes leader, but after a leader that a fault strikes: one
-/// that comes and goes in a crash loop may lead now and then. A leader that has been able to serve for
-/// long, and a quorum with it, keeps its office whatever comes and goes beside them.
+/// Checks that the leader does not change in a steady window, unless a fault affects the previous leader (a member in
+/// a crash loop may lead briefly). A leader that has long been healthy, together with a quorum, must keep its
+/// leadership regardless of faults on other members.
 pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(LEADER);
     let steady = windows.iter().filter(|window| window.steady_ns(run) < window.to_ns);
@@ -19,14 +19,14 @@ pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck 
         let before = place.checked_sub(1).map(|before| &run.leaders[before]);
         let is_steady = window.has(change.member) && window.covers(run, change.at_ns, change.at_ns);
         let cause = match before {
-            Some(before) if is_overtaken(run, before, change) => continue,
+            Some(before) if is_deposed_by_term(run, before, change) => continue,
             Some(before) if window.kept_quorum(run, before, change.at_ns) => format!(
-                "though m{} led, and a quorum with it had been able to serve all the while",
+                "the previous leader m{} and a quorum had been healthy throughout",
                 before.member
             ),
             Some(before) if !window.has(before.member) => continue,
             _ if !is_steady => continue,
-            _ => "nothing that was injected explains that".to_owned(),
+            _ => "no injected fault explains this".to_owned(),
         };
         let reason = format!(
             "m{} became leader of term {} at {}, {}: {cause}",
@@ -43,26 +43,27 @@ pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck 
     check
 }
 
-/// Whether a member has come back that was struck before the leader took office, or while the office was open. It may have
-/// been a candidate then, with a later term on its disk: the leader has to give way to that term, whoever leads next.
+/// Returns whether a returning member may have forced the election with a higher term. A member that failed before or
+/// during an election or leadership transfer may have been a candidate and persisted that term. The leader must then
+/// step down when the member returns.
 ///
 /// # Source
-/// Raft's paper, section 5.1.
-fn is_overtaken(run: &ServedRun<'_>, before: &LeaderChange, change: &LeaderChange) -> bool {
+/// The Raft paper, section 5.1.
+fn is_deposed_by_term(run: &ServedRun<'_>, before: &LeaderChange, change: &LeaderChange) -> bool {
     let mut of_members = run.faults.iter().filter(|span| span.strikes == Strikes::Members);
     of_members.any(|span| {
         let settled_ns = span.end_ns.saturating_add(run.settings.recovery_ns);
         let is_back = span.end_ns <= change.at_ns && change.at_ns <= settled_ns;
         let missed_election = span.start_ns <= before.at_ns && before.at_ns < span.end_ns;
         is_back
-            && (missed_election || may_strike_successor(run, before, span))
-            && brings_a_term(run, before, span)
+            && (missed_election || may_affect_successor(run, before, span))
+            && has_higher_term(run, before, span)
     })
 }
 
-/// Whether the term after the leader's began before the fault ended, or at a member that the fault struck: such a member
-/// may act on pre-votes that have waited for it. Where candidacies are not known, it may have.
-fn brings_a_term(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
+/// Returns whether the term after the leader's was started before the fault ended, or by an affected member (which
+/// may act on delayed pre-vote responses). Returns true if candidacies were not observed.
+fn has_higher_term(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
     let Some(candidacies) = run.candidacies else { return true };
     let first = candidacies.iter().find(|one| one.term > leader.term);
     first.is_some_and(|one| {
@@ -71,25 +72,25 @@ fn brings_a_term(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -
     })
 }
 
-/// Whether a fault began to strike another member while the leader handed its office over, or was out of service. An heir
-/// begins its term without asking whether it would win. Whoever asks while the leader is silent is told that it would.
+/// Returns whether `span` hit another member while the leader was transferring leadership or was unavailable. That
+/// member may have started a term: a transferee skips pre-vote, and pre-vote succeeds while the leader is silent.
 ///
 /// # Source
 /// Ongaro's thesis, sections 3.10 and 9.6.
-fn may_strike_successor(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
-    let opens_office = |one: &&FaultSpan| {
+fn may_affect_successor(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
+    let vacates_leadership = |one: &&FaultSpan| {
         let silences = one.strikes == Strikes::Members && !one.degrades;
         one.group.contains(&leader.member) && (one.hands_over || silences)
     };
-    let mut openings = run.faults.iter().filter(opens_office);
+    let mut openings = run.faults.iter().filter(vacates_leadership);
     !span.hands_over
         && leader.at_ns <= span.start_ns
         && span.group.iter().any(|member| *member != leader.member)
         && openings.any(|one| (one.start_ns..one.end_ns).contains(&span.start_ns))
 }
 
-/// Each fault grants a few changes of leader, and more while it holds. A member that is alone leads from each
-/// of its starts on, and nobody waits for that.
+/// Checks the number of leader changes: each fault allows a few, plus more the longer it lasts. Single-member
+/// clusters are exempt, because the member elects itself immediately on every start.
 pub(super) fn bounded(run: &ServedRun<'_>) -> ServiceCheck {
     let mut check = ServiceCheck::new(ELECTIONS);
     if run.members == 1 {
@@ -109,8 +110,8 @@ pub(super) fn bounded(run: &ServedRun<'_>) -> ServiceCheck {
             + held_ns / run.settings.change_every_ns.max(1);
         let found = elected.get(most as usize).map(|change| ServiceFinding {
             reason: format!(
-                "from {} on, when the {} began, {} members became leader within {}; {} granted by \
-                 {} that held for {}",
+                "from {}, when the {} began, there were {} leader changes within {}; only {} allowed \
+                 for {} lasting {}",
                 words::time(from_ns),
                 group.first,
                 elected.len(),
@@ -127,19 +128,19 @@ pub(super) fn bounded(run: &ServedRun<'_>) -> ServiceCheck {
     check
 }
 
-/// Faults whose effects may overlap in time.
-struct Faults<'a> {
+/// A group of faults whose effects may overlap in time.
+struct FaultGroup<'a> {
     first: &'a str,
     count: u64,
     from_ns: u64,
     to_ns: u64,
 }
 
-fn groups<'a>(run: &ServedRun<'a>) -> Vec<Faults<'a>> {
+fn groups<'a>(run: &ServedRun<'a>) -> Vec<FaultGroup<'a>> {
     let of_members = |span: &&FaultSpan| span.strikes == Strikes::Members;
     let mut spans: Vec<&FaultSpan> = run.faults.iter().filter(of_members).collect();
     spans.sort_by_key(|span| (span.start_ns, span.end_ns));
-    let mut groups: Vec<Faults<'_>> = Vec::new();
+    let mut groups: Vec<FaultGroup<'_>> = Vec::new();
     for span in spans {
         let end_ns = span.end_ns.max(span.start_ns);
         match groups.last_mut() {
@@ -147,7 +148,7 @@ fn groups<'a>(run: &ServedRun<'a>) -> Vec<Faults<'a>> {
                 last.count += 1;
                 last.to_ns = last.to_ns.max(end_ns);
             }
-            _ => groups.push(Faults {
+            _ => groups.push(FaultGroup {
                 first: &span.what,
                 count: 1,
                 from_ns: span.start_ns,

@@ -1,7 +1,7 @@
-//! A member that is cut off from the others still answers serializable reads: they need nobody else.
+//! Checks that a partitioned member still serves serializable reads, which need no quorum.
 //!
-//! Only members that had settled before the cut are asked. One that started since, or is struck itself,
-//! may have nothing to answer with.
+//! Only members that were stable before the partition are checked. A member that has restarted since, or that has a
+//! fault of its own, may have no state to serve.
 
 use super::answered::is_refusal;
 use super::windows::Window;
@@ -9,20 +9,20 @@ use super::{FaultSpan, LOCAL, ServedRun, ServiceCheck, ServiceFinding, Strikes};
 use crate::history::{Outcome, Record, Request, Response, code_of};
 use crate::words;
 
-/// Looks at every serializable read at a member that no longer is, or never again was, in a window.
+/// Checks every serializable read on a member that was stable earlier and has had only link faults since.
 pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(LOCAL);
     for record in run.records {
         let Request::Range(range) = &record.request else { continue };
         let due_ns = record.call_ns.saturating_add(run.settings.latency_ns);
-        if !range.serializable || due_ns > run.end_ns || run.impatient(record) {
+        if !range.serializable || due_ns > run.end_ns || run.client_gave_up_early(record) {
             continue;
         }
         let before = windows.partition_point(|window| window.to_ns <= record.call_ns);
-        let settled = |window: &&Window| window.had_settled(run, record.member, window.to_ns);
+        let settled = |window: &&Window| window.is_stable(run, record.member, window.to_ns);
         let Some(last) = windows[..before].iter().rev().find(settled) else { continue };
-        if is_struck(run, record.member, last.to_ns, due_ns)
-            || run.strikes_call(record.member, record.call_ns, due_ns)
+        if has_own_fault(run, record.member, last.to_ns, due_ns)
+            || run.affects_call(record.member, record.call_ns, due_ns)
         {
             continue;
         }
@@ -31,8 +31,8 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     check
 }
 
-/// Whether a fault strikes the member itself, and not only its links to others.
-fn is_struck(run: &ServedRun<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool {
+/// Returns whether a fault affects the member itself in this interval, rather than only its peer links.
+fn has_own_fault(run: &ServedRun<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool {
     let strikes = |span: &FaultSpan| {
         span.strikes == Strikes::Members
             && span.rest.is_empty()
@@ -46,17 +46,17 @@ fn is_struck(run: &ServedRun<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool
 fn unanswered(run: &ServedRun<'_>, record: &Record, cut_ns: u64) -> Option<ServiceFinding> {
     let (code, message) = match &record.response {
         Some(Response::Error(error)) => (error.code.as_str(), error.message.as_str()),
-        _ => ("", "no answer"),
+        _ => ("", "no response"),
     };
-    // What the request itself earns is an answer.
+    // Rejecting an invalid request counts as a response.
     let is_earned =
         is_refusal(record) && code_of(message).is_some_and(|code| code != "Unavailable");
     if record.outcome == Outcome::Ok || is_earned {
         return None;
     }
     let reason = format!(
-        "{} at m{}, called at {}, ended with \"{message}\" ({code}), {} after m{} was cut off from others: a \
-         serializable read needs none of them",
+        "{} on m{}, called at {}, failed with \"{message}\" ({code}), {} after m{} was partitioned from its peers: \
+         a serializable read needs no quorum",
         words::describe(record),
         record.member,
         words::time(record.call_ns),

@@ -1,14 +1,13 @@
-//! The service, judged beside its history: a cluster that is right and does not serve is broken too.
+//! Availability and latency checks: a cluster that is consistent but does not serve requests is broken too.
 //!
-//! The order of operations says whether answers are right. This room asks whether answers come. A
-//! **window** is a stretch of time in which the same members are able to serve: a quorum that no
-//! injected fault strikes, with no struck link among them ([`windows`]). A window is **steady** once
-//! the time to settle has passed. In its steady part the able members serve as if nothing had ever
-//! happened. Each exception needs an injected cause; load beyond the capacity is a fault like any
-//! other, and strikes every member. A fault of clients strikes no member: it excuses the calls and the
-//! streams that it strikes ([`clients`]).
+//! The history checks decide whether responses are correct; these decide whether they arrive. A **window** is an
+//! interval in which the same members are *healthy*: they form a quorum, and no injected fault affects them or the
+//! links between them ([`windows`]). A window becomes **steady** once the recovery timeout has passed. From then on,
+//! its healthy members must serve as if there had been no fault. Every exemption needs an injected cause; overload
+//! counts as a fault that affects all members. A client-side fault affects no member, and exempts only the calls and
+//! streams that it targets ([`clients`]).
 //!
-//! The room is pure: records, faults, leaders and settings in, checks out. It knows no server.
+//! The checks are a pure function of records, faults, leader changes and settings, independent of the server.
 
 mod answered;
 mod broken_links;
@@ -29,187 +28,187 @@ use std::collections::BTreeMap;
 
 use crate::history::Record;
 
-/// An operation in a steady window has a definite answer.
+/// Check name: every operation on a healthy, recovered quorum gets a definite response.
 pub const ANSWERED: &str = "service.answered";
-/// An operation in a steady window is answered in time.
+/// Check name: every operation on a healthy, recovered quorum completes within the latency limit.
 pub const LATENCY: &str = "service.latency";
-/// Most operations in steady windows are answered in a fraction of that time.
+/// Check name: 90% of operations on a healthy, recovered quorum complete within the typical latency.
 pub const THROUGHPUT: &str = "service.throughput";
-/// A watch stream does not end in a steady window.
+/// Check name: watch streams to a healthy, recovered quorum stay open.
 pub const STREAM: &str = "service.stream";
-/// Nobody becomes leader in a steady window.
+/// Check name: a healthy, recovered quorum keeps its leader.
 pub const LEADER: &str = "service.leader";
-/// Leader changes are bounded by the faults.
+/// Check name: the number of leader changes is bounded by the number and duration of faults.
 pub const ELECTIONS: &str = "service.elections";
-/// Writes succeed again soon after a quorum can talk.
+/// Check name: writes succeed again soon after a quorum is restored.
 pub const RECOVERY: &str = "service.recovery";
-/// A write that waits is answered or refused soon after an election.
+/// Check name: a write in flight during an election completes or is rejected soon afterwards.
 pub const PENDING: &str = "service.pending";
-/// A serializable read in a steady window is not old.
+/// Check name: serializable reads on a healthy, recovered quorum have bounded staleness.
 pub const STALE: &str = "service.stale";
 
-/// An answer in a steady window is of the leader's term, or a later one.
+/// Check name: responses from a healthy, recovered quorum carry the leader's term or a later one.
 pub const TERM: &str = "service.term";
 
-/// A member that is cut off answers serializable reads.
+/// Check name: a partitioned member still serves serializable reads.
 pub const LOCAL: &str = "service.local";
 
-/// Every rule, and what it asks. In a *steady window* a quorum has been able to serve for a while.
+/// The name and description of each availability check. A quorum is *stable* once it has recovered from faults.
 pub const RULES: [(&str, &str); 11] = [
-    (ANSWERED, "an operation in a steady window has a definite answer"),
-    (LATENCY, "an operation in a steady window is answered in time"),
-    (THROUGHPUT, "most operations in steady windows are answered in a fraction of that time"),
-    (STREAM, "a watch stream does not end in a steady window"),
-    (LEADER, "nobody becomes leader in a steady window"),
-    (ELECTIONS, "faults explain each change of leader"),
-    (RECOVERY, "writes succeed again soon after a quorum can talk"),
-    (PENDING, "a write that waits is answered or refused soon after an election"),
-    (STALE, "a serializable read in a steady window is not old"),
-    (LOCAL, "a member that is cut off answers serializable reads"),
-    (TERM, "an answer in a steady window is of the leader's term, or a later one"),
+    (ANSWERED, "every operation on a stable, fault-free quorum gets a definite response"),
+    (LATENCY, "every operation on a stable, fault-free quorum completes within the latency limit"),
+    (THROUGHPUT, "90% of operations on a stable, fault-free quorum meet the typical-latency limit"),
+    (STREAM, "watch streams to a stable, fault-free quorum stay open"),
+    (LEADER, "a stable, fault-free quorum keeps its leader"),
+    (ELECTIONS, "leader changes are bounded by the number and duration of faults"),
+    (RECOVERY, "writes succeed again soon after a quorum is restored"),
+    (PENDING, "a write in flight during an election completes or is rejected soon afterwards"),
+    (STALE, "serializable reads on a stable, fault-free quorum have bounded staleness"),
+    (LOCAL, "a partitioned member still serves serializable reads"),
+    (TERM, "responses from a stable, fault-free quorum carry the leader's term or a later one"),
 ];
 
-/// What is asked of the service.
+/// The limits that the availability checks enforce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServiceSettings {
-    /// The longest time to an answer in a steady window (ns).
+    /// The maximum latency of an operation once the cluster has recovered from faults (ns).
     pub latency_ns: u64,
-    /// The time within which nine calls of ten in steady windows are answered (ns).
+    /// The limit on 90th-percentile latency once the cluster has recovered from faults (ns).
     pub usual_ns: u64,
-    /// What each MiB of an answer adds to both, on its way through the network (ns).
+    /// The transfer time added to both latency limits per MiB of response (ns).
     pub mib_ns: u64,
-    /// From the moment that a quorum can talk to the first write that succeeds (ns).
+    /// The recovery timeout: the maximum time from a restored quorum to the first successful write (ns).
     pub recovery_ns: u64,
-    /// How long a client may take to hear that its stream is dead (ns): a machine without power does not
-    /// say so, and the client learns it from its own keepalive.
+    /// The maximum time for a client to detect a dead stream (ns). A machine that loses power does not close its
+    /// connections, so the client finds out only through its keepalive.
     pub silence_ns: u64,
-    /// From an election to the answer to a write that waited for it (ns).
+    /// The maximum time from an election to the response to a write that was waiting for it (ns).
     pub pending_ns: u64,
-    /// How many times a fault may change the leader, when it comes and when it goes together.
+    /// The number of leader changes allowed per fault, counting both its start and its end.
     pub changes_per_fault: u64,
-    /// While faults hold, one more change of leader is granted for each such time (ns).
+    /// The interval at which one more leader change is allowed while faults are active (ns).
     pub change_every_ns: u64,
-    /// Whether a member is known to have room for a thousand writes that wait, and for 64 MiB of them.
+    /// Whether members are known to queue at least 1,000 pending writes and 64 MiB before applying backpressure.
     pub has_waiting_room: bool,
 }
 
-/// A stretch of time in which an injected fault held.
+/// The interval during which an injected fault was active, and what it affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultSpan {
-    /// What it was, for sentences: `kill of m2`.
+    /// The fault's description in messages, such as `kill of m2`.
     pub what: String,
-    /// The members that it struck, or the one side of the links that it struck.
+    /// The affected members or, for a link fault, the members on one side of the links.
     pub group: Vec<u64>,
-    /// What it struck there.
+    /// Whether the fault affects the members themselves or their clients.
     pub strikes: Strikes,
-    /// The other side of the links; empty if the members themselves were struck.
+    /// For a link fault, the members on the other side; empty for a fault on the members themselves.
     pub rest: Vec<u64>,
-    /// Whether those whom it struck went on, only worse: a leader among them may stay leader, and
-    /// then all are as slow as that one.
+    /// Whether the affected members keep working, only slower. An affected leader may then keep its leadership and
+    /// slow down the whole cluster.
     pub degrades: bool,
-    /// Whether connections between members broke at its begin, and both ends heard of it.
+    /// Whether the fault starts by resetting peer connections, which both ends notice immediately.
     pub breaks: bool,
-    /// Whether a leader among those whom it struck is told to hand its office over.
+    /// Whether the fault asks an affected leader to transfer its leadership.
     pub hands_over: bool,
-    /// Begin (ns).
+    /// The start time (ns).
     pub start_ns: u64,
-    /// End (ns); `u64::MAX` if it held to the end.
+    /// The end time (ns); `u64::MAX` if the fault lasted until the end of the run.
     pub end_ns: u64,
 }
 
-/// What a fault strikes at the members of its group.
+/// What a fault affects at the members in [`FaultSpan::group`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strikes {
     /// The members, or links between them.
     #[default]
     Members,
-    /// Calls of clients to them.
+    /// Client calls to the members.
     Calls,
-    /// Watch streams of clients to them.
+    /// Client watch streams to the members.
     Streams,
-    /// Whatever goes between clients and them.
+    /// All client traffic to the members.
     Clients,
 }
 
-/// A member became leader.
+/// An election won by a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderChange {
-    /// When (ns).
+    /// The time at which the member became leader (ns).
     pub at_ns: u64,
-    /// Which member.
+    /// The new leader.
     pub member: u64,
-    /// Of which term.
+    /// The new leader's term.
     pub term: u64,
 }
 
-/// A member stood for election: it began a term, whether anybody heard of that or not. A pre-vote is no candidacy.
+/// A member becoming a candidate in a new term, whether or not any peer noticed. Pre-votes do not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidacy {
-    /// When (ns).
+    /// The time at which the member became a candidate (ns).
     pub at_ns: u64,
-    /// Which member.
+    /// The candidate.
     pub member: u64,
-    /// In which term.
+    /// The term that the candidate started.
     pub term: u64,
 }
 
-/// What the recorder knows of a call beside its record.
+/// Client-side details of a call that its history record does not contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Call {
-    /// How long the client was ready to wait (ns).
+    /// The client's timeout for the call (ns).
     pub deadline_ns: u64,
-    /// When the call ended for the client, whatever came of it (ns).
+    /// When the call ended for the client, regardless of its outcome (ns).
     pub ended_ns: u64,
-    /// Whether the client gave up by itself.
+    /// Whether the client canceled the call.
     pub cancelled: bool,
 }
 
-/// A run, as this room sees it.
+/// The inputs of the availability checks for one run.
 #[derive(Clone, Copy, Debug)]
 pub struct ServedRun<'a> {
-    /// What clients recorded.
+    /// The history recorded by the clients.
     pub records: &'a [Record],
     /// The calls, by the id of their record.
     pub calls: &'a BTreeMap<u64, Call>,
-    /// How many members there are, numbered from 1.
+    /// The number of members; they are numbered from 1.
     pub members: u64,
-    /// The faults.
+    /// The injected faults.
     pub faults: &'a [FaultSpan],
-    /// Who became leader, in order of time.
+    /// The leader changes, sorted by time.
     pub leaders: &'a [LeaderChange],
-    /// The first candidacy of each term, in order of time; `None` where nobody looked inside the members.
+    /// The first candidacy of each term, sorted by time; `None` if the members' Raft state was not observed.
     pub candidacies: Option<&'a [Candidacy]>,
     /// The end of the run (ns).
     pub end_ns: u64,
-    /// What is asked.
+    /// The limits to enforce.
     pub settings: ServiceSettings,
 }
 
-/// One rule, and what it found.
+/// The result of one availability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceCheck {
-    /// The rule's name.
+    /// The check's name.
     pub name: &'static str,
-    /// How many things it looked at.
+    /// The number of cases that the check examined.
     pub examined: u64,
-    /// The first thing that breaks it.
+    /// The earliest violation, if any.
     pub finding: Option<ServiceFinding>,
 }
 
-/// Something that breaks a rule.
+/// A violation of an availability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceFinding {
-    /// The sentence for users.
+    /// The message shown to the user.
     pub reason: String,
-    /// The ids of the records that show it.
+    /// The ids of the records that show the violation.
     pub evidence: Vec<u64>,
-    /// When (ns).
+    /// The time of the violation (ns).
     pub at_ns: u64,
 }
 
-/// Judges the service of a run.
+/// Runs all availability checks on a run.
 pub fn service(told: &ServedRun<'_>) -> Vec<ServiceCheck> {
-    let leaders = in_office(told.leaders);
+    let leaders = without_obsolete(told.leaders);
     let run = &ServedRun { leaders: &leaders, ..*told };
     let windows = windows::windows(run);
     let mut checks = answered::checks(run, &windows);
@@ -224,9 +223,9 @@ pub fn service(told: &ServedRun<'_>) -> Vec<ServiceCheck> {
     checks
 }
 
-/// Leaders without those whose term was over when they won it: a member that was paused hears of its votes
-/// after another one leads.
-fn in_office(leaders: &[LeaderChange]) -> Vec<LeaderChange> {
+/// Drops leaders whose term was already obsolete when they won it. A paused candidate may receive its votes after
+/// another member has become leader.
+fn without_obsolete(leaders: &[LeaderChange]) -> Vec<LeaderChange> {
     let mut latest = 0;
     let mut office = leaders.to_vec();
     office.retain(|one| {
@@ -242,7 +241,7 @@ impl ServiceCheck {
         ServiceCheck { name, examined: 0, finding: None }
     }
 
-    /// Takes note of something that was looked at; the earliest finding stays.
+    /// Counts one examined case, and keeps the earliest violation.
     fn look(&mut self, found: Option<ServiceFinding>) {
         self.examined += 1;
         if let Some(found) = found
@@ -254,13 +253,13 @@ impl ServiceCheck {
 }
 
 impl ServedRun<'_> {
-    /// When a call ended for its client (ns).
+    /// Returns when a call ended for its client (ns).
     fn ended_ns(&self, record: &Record) -> Option<u64> {
         record.return_ns.or_else(|| self.calls.get(&record.id).map(|call| call.ended_ns))
     }
 
-    /// Whether the client may have left before an answer was due.
-    fn impatient(&self, record: &Record) -> bool {
+    /// Returns whether the client canceled the call or used a timeout shorter than the latency limit.
+    fn client_gave_up_early(&self, record: &Record) -> bool {
         let call = self.calls.get(&record.id);
         call.is_some_and(|call| call.cancelled || call.deadline_ns < self.settings.latency_ns)
     }

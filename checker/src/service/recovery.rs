@@ -1,4 +1,4 @@
-//! After a quorum can talk, writes succeed again soon.
+//! Checks that writes succeed again soon after a quorum is restored.
 
 use super::answered::is_refusal;
 use super::windows::Window;
@@ -6,7 +6,7 @@ use super::{RECOVERY, ServedRun, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request};
 use crate::words;
 
-/// In each window that is long enough the first write succeeds in time, if any is asked for.
+/// Checks that a write succeeds within the recovery timeout of each long enough window, if clients attempt any.
 pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(RECOVERY);
     for window in windows {
@@ -16,17 +16,17 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
         }
         let asked = run.records.iter().filter(|record| {
             let inside = window.from_ns <= record.call_ns && record.call_ns < by_ns;
-            // Neither shows whether a write could have succeeded.
-            let shows_nothing =
-                is_refusal(record) || record.outcome != Outcome::Ok && run.impatient(record);
+            // A rejected request or an early client timeout does not show whether a write could have succeeded.
+            let shows_nothing = is_refusal(record)
+                || record.outcome != Outcome::Ok && run.client_gave_up_early(record);
             inside
                 && window.has(record.member)
                 && writes(record)
                 && !shows_nothing
-                && !run.strikes_call(record.member, record.call_ns, by_ns)
+                && !run.affects_call(record.member, record.call_ns, by_ns)
         });
-        // A write that began just before the bound shows nothing when it is still under way. Nor does
-        // one that failed long before: the cluster may have been ready soon after, and nobody asked.
+        // A write called just before the deadline and still in flight proves nothing. Neither does one that failed
+        // long before the deadline: the cluster may have recovered right afterwards, with no client retrying.
         let mut tried = None;
         let mut done = false;
         for record in asked {
@@ -53,8 +53,8 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
 fn finding(run: &ServedRun<'_>, window: &Window, record: &Record) -> ServiceFinding {
     let by_ns = window.steady_ns(run);
     let reason = format!(
-        "no write at a member able to serve succeeded until {}, {}; {} at m{}, called at {}, was one \
-         that was tried",
+        "no write on a healthy member succeeded by {}, {}; one attempt was {} on m{}, \
+         called at {}",
         words::time(by_ns),
         window.told(by_ns),
         words::describe(record),
@@ -64,7 +64,7 @@ fn finding(run: &ServedRun<'_>, window: &Window, record: &Record) -> ServiceFind
     ServiceFinding { reason, evidence: vec![record.id], at_ns: by_ns }
 }
 
-/// Whether a request has to go through the log.
+/// Returns whether the request is a put, a delete, or a transaction that may write.
 pub(super) fn writes(record: &Record) -> bool {
     match &record.request {
         Request::Put(_) | Request::DeleteRange(_) => true,

@@ -1,4 +1,4 @@
-//! In the steady part of a window a member's own store is not old, nor is it in a quiet time.
+//! Checks that serializable reads have bounded staleness in steady windows and in quiet periods.
 
 use super::answered::steady;
 use super::windows::Window;
@@ -8,23 +8,22 @@ use crate::words;
 
 /// A write that was acknowledged.
 #[derive(Clone, Copy)]
-struct Made<'a> {
+struct AcknowledgedWrite<'a> {
     at_ns: u64,
     revision: i64,
     writer: &'a Record,
 }
 
-/// A serializable read shows at least what had been acknowledged so long before it that every
-/// member must have heard.
+/// Checks that a serializable read includes every write acknowledged more than the latency limit before its call.
 pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(STALE);
-    let mut made: Vec<Made<'_>> = run
+    let mut made: Vec<AcknowledgedWrite<'_>> = run
         .records
         .iter()
         .filter(|record| makes_revision(record))
         .filter_map(|record| {
             let (at_ns, revision) = (record.return_ns?, revision(record)?);
-            Some(Made { at_ns, revision, writer: record })
+            Some(AcknowledgedWrite { at_ns, revision, writer: record })
         })
         .collect();
     made.sort_by_key(|one| (one.at_ns, one.revision));
@@ -49,24 +48,28 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
             |record: &&Record| record.call_ns >= from_ns && Some(record.call_ns) <= quiet.return_ns;
         for record in run.records.iter().filter(inside).filter(|record| is_answered(record)) {
             let after = words::duration(record.call_ns - quiet.call_ns);
-            let told = || format!("{after} after the quiet time began");
+            let told = || format!("{after} after the quiet period began");
             check.look(newest(quiet.call_ns).and_then(|newest| older(record, newest, told)));
         }
     }
     check
 }
 
-/// Whether a member answered from its own store.
+/// Returns whether the record is a successful serializable read.
 fn is_answered(record: &Record) -> bool {
     is_local(&record.request) && record.outcome == Outcome::Ok
 }
 
-/// The finding that a read shows less than a write had made; `told` says when.
-fn older(record: &Record, newest: Made<'_>, told: impl Fn() -> String) -> Option<ServiceFinding> {
-    let Made { at_ns, revision: newest, writer } = newest;
+/// Returns a violation if the read is older than the write `newest`. `told` describes the timing for the message.
+fn older(
+    record: &Record,
+    newest: AcknowledgedWrite<'_>,
+    told: impl Fn() -> String,
+) -> Option<ServiceFinding> {
+    let AcknowledgedWrite { at_ns, revision: newest, writer } = newest;
     let shown = revision(record).filter(|shown| *shown < newest)?;
     let reason = format!(
-        "{} at m{}, called at {}, was answered from revision {shown}, {} after {} was acknowledged \
+        "{} on m{}, called at {}, returned stale revision {shown}, {} after {} was acknowledged \
          at revision {newest}, {}",
         words::describe(record),
         record.member,

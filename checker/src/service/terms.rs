@@ -1,4 +1,4 @@
-//! In the steady part of a window an answer names the leader's term, or a later one.
+//! Checks that, once the cluster has recovered, responses carry the leader's term or a later one.
 
 use super::answered::steady;
 use super::windows::Window;
@@ -6,12 +6,12 @@ use super::{ServedRun, ServiceCheck, ServiceFinding, TERM};
 use crate::history::Response;
 use crate::words;
 
-/// Holds the term in the header of each answer against the last election before the call.
+/// Compares the term in each response header with the last election before the call.
 pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(TERM);
     for (record, _) in steady(run, windows) {
         let header = record.response.as_ref().and_then(Response::header);
-        // A recording may have no terms.
+        // Term 0 means that the history does not record terms.
         let Some(said) = header.map(|header| header.raft_term).filter(|term| *term != 0) else {
             continue;
         };
@@ -19,7 +19,7 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
         let Some(leader) = before.checked_sub(1).map(|last| run.leaders[last]) else { continue };
         check.look((said < leader.term).then(|| ServiceFinding {
             reason: format!(
-                "{} at m{}, called at {}, was answered in term {said}, and m{} leads term {} since {}",
+                "{} on m{}, called at {}, returned term {said}, but m{} has been leader of term {} since {}",
                 words::describe(record),
                 record.member,
                 words::time(record.call_ns),

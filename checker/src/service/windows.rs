@@ -1,77 +1,77 @@
-//! Windows: when which members are able to serve.
+//! Splits a run into windows: intervals in which the same quorum is healthy, meaning unaffected by any fault.
 
 use super::{FaultSpan, LeaderChange, ServedRun, Strikes};
 use crate::words;
 
-/// A set of members, by bit: member 1 is bit 0.
+/// A bit set of members; member 1 is bit 0.
 type Members = u32;
 
-/// A stretch of time in which the same quorum is able to serve.
+/// An interval in which the same quorum is healthy. It is *steady* once the recovery timeout has passed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Window {
-    /// Begin (ns).
+    /// The start time (ns).
     pub(super) from_ns: u64,
-    /// End (ns).
+    /// The end time (ns).
     pub(super) to_ns: u64,
     able: Members,
-    /// Since when each member has been able without a break (ns), by its place; for those who are.
+    /// Since when each member has been continuously healthy (ns), by member index. Valid only for healthy members.
     able_since_ns: Vec<u64>,
-    /// Whether all members are able.
+    /// Whether all members are healthy.
     pub(super) whole: bool,
-    /// What ended or began last, for sentences.
+    /// The event that started the window, as described in messages.
     since: String,
 }
 
 impl Window {
-    /// Whether a member is able in this window.
+    /// Returns whether a member is healthy in this window.
     pub(super) fn has(&self, member: u64) -> bool {
         bit(member).is_some_and(|bit| self.able & bit != 0)
     }
 
-    /// Whether a member has been able for so long before a moment that all had settled.
-    pub(super) fn had_settled(&self, run: &ServedRun<'_>, member: u64, at_ns: u64) -> bool {
+    /// Returns whether a member is stable at `at_ns`: healthy for at least the recovery timeout.
+    pub(super) fn is_stable(&self, run: &ServedRun<'_>, member: u64, at_ns: u64) -> bool {
         let place = member.checked_sub(1).and_then(|place| usize::try_from(place).ok());
         let since_ns = place.and_then(|place| self.able_since_ns.get(place));
         let settled = |since_ns: &u64| since_ns.saturating_add(run.settings.recovery_ns) <= at_ns;
         self.has(member) && since_ns.is_some_and(settled)
     }
 
-    /// Whether a leader and a quorum with it had been able for so long before a moment, and since its
-    /// election, that nobody else could win an election.
+    /// Returns whether, at `at_ns`, the leader had led and it and a quorum had been healthy for at least the recovery
+    /// timeout, so that no other member could win an election.
     pub(super) fn kept_quorum(
         &self,
         run: &ServedRun<'_>,
         leader: &LeaderChange,
         at_ns: u64,
     ) -> bool {
-        let settled = (1..=run.members).filter(|one| self.had_settled(run, *one, at_ns)).count();
+        let settled = (1..=run.members).filter(|one| self.is_stable(run, *one, at_ns)).count();
         let led_ns = at_ns.saturating_sub(leader.at_ns);
-        self.had_settled(run, leader.member, at_ns)
+        self.is_stable(run, leader.member, at_ns)
             && settled as u64 > run.members / 2
             && led_ns >= run.settings.recovery_ns
     }
 
-    /// From when on the window is steady (ns).
+    /// Returns the time at which the window becomes steady: its start plus the recovery timeout (ns).
     pub(super) fn steady_ns(&self, run: &ServedRun<'_>) -> u64 {
         self.from_ns.saturating_add(run.settings.recovery_ns)
     }
 
-    /// Whether a stretch of time lies in the steady part.
+    /// Returns whether an interval falls entirely within the steady part of the window.
     pub(super) fn covers(&self, run: &ServedRun<'_>, from_ns: u64, to_ns: u64) -> bool {
         from_ns >= self.steady_ns(run) && to_ns <= self.to_ns
     }
 
-    /// `2.1 s after the kill of m2 was over, with m1 and m3 able to serve`.
+    /// Describes a time in the window: `2.1 s after the kill of m2 began, with m1 and m3 healthy`.
     pub(super) fn told(&self, at_ns: u64) -> String {
         let after = words::duration(at_ns.saturating_sub(self.from_ns));
         if self.whole {
-            return format!("{after} after {}, with every member able to serve", self.since);
+            return format!("{after} after {}, with all members healthy", self.since);
         }
-        format!("{after} after {}, with {} able to serve", self.since, names(self.able))
+        format!("{after} after {}, with {} healthy", self.since, names(self.able))
     }
 }
 
-/// The windows of a run, in order of time.
+/// Returns the windows of a run, sorted by time.
 pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
     let of_members = run.faults.iter().filter(|span| span.strikes == Strikes::Members);
     let spans: Vec<FaultSpan> = of_members.map(lasting).collect();
@@ -89,7 +89,7 @@ pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
         let holding = spans.iter().filter(|span| span.start_ns <= from_ns && from_ns < span.end_ns);
         let holding: Vec<&FaultSpan> = holding.collect();
         let Some(able) = able(run.members, &holding) else { continue };
-        if led_from_outside(run, from_ns, able, &holding) {
+        if has_unhealthy_leader(run, from_ns, able, &holding) {
             continue;
         }
         let whole = u64::from(able.count_ones()) == run.members;
@@ -101,33 +101,33 @@ pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
                 _ => from_ns,
             })
             .collect();
-        // A fault that changes nothing for those who are able is an edge all the same: it may have
-        // changed who they follow.
+        // Every fault start or end begins a new window, even if the healthy set is unchanged: the fault may have
+        // changed the leader.
         windows.push(Window { from_ns, to_ns, able, able_since_ns, whole, since });
     }
     windows
 }
 
-/// A fault without a length has one: it is an edge.
+/// Extends an instantaneous fault to 1 ns, so that it still starts a new window.
 fn lasting(span: &FaultSpan) -> FaultSpan {
     let end_ns = span.end_ns.max(span.start_ns.saturating_add(1));
     FaultSpan { end_ns, ..span.clone() }
 }
 
-/// What happened at an edge.
+/// Describes the event at the window boundary `at_ns`.
 fn since(spans: &[FaultSpan], at_ns: u64) -> String {
     let over = spans.iter().find(|span| span.end_ns == at_ns);
     let begun = spans.iter().find(|span| span.start_ns == at_ns);
     match (over, begun) {
         (_, Some(begun)) => format!("the {} began", begun.what),
-        (Some(over), None) => format!("the {} was over", over.what),
-        (None, None) if at_ns == 0 => "the start".to_owned(),
+        (Some(over), None) => format!("the {} ended", over.what),
+        (None, None) if at_ns == 0 => "the run started".to_owned(),
         (None, None) => "an election".to_owned(),
     }
 }
 
-/// The one largest quorum that no fault strikes and that no struck link divides. Where two are
-/// equally large nobody can say who serves.
+/// Returns the largest quorum with no fault on its members or on the links between them. Returns `None` if there is
+/// none, or if several are equally large, because it is then unknown which one will serve.
 fn able(members: u64, holding: &[&FaultSpan]) -> Option<Members> {
     let everybody: Members = (1..=members).filter_map(bit).fold(0, |all, bit| all | bit);
     let quorum = (members / 2 + 1) as u32;
@@ -157,8 +157,8 @@ fn able(members: u64, holding: &[&FaultSpan]) -> Option<Members> {
     }
 }
 
-/// Whether the leader is none of those who are able, and nothing that holds takes the lead from it.
-fn led_from_outside(
+/// Returns whether the leader is outside the healthy quorum, and no active fault forces it to lose leadership.
+fn has_unhealthy_leader(
     run: &ServedRun<'_>,
     at_ns: u64,
     able: Members,
@@ -173,12 +173,12 @@ fn led_from_outside(
     let on = |side: &[u64]| side.contains(&leader);
     let struck = |span: &&&FaultSpan| on(&span.group) || on(&span.rest);
     let degrading: Vec<bool> = holding.iter().filter(struck).map(|span| span.degrades).collect();
-    // A cut that leaves a slow leader a quorum does not take the lead either.
+    // A slow leader also keeps its leadership during a partition that leaves it a quorum.
     !degrading.contains(&false)
         || degrading.contains(&true) && reaches_quorum(run.members, leader, holding)
 }
 
-/// Whether a leader and the members that can talk with the leader both ways, however badly, are a quorum.
+/// Returns whether the leader has two-way links, however slow, to enough members to form a quorum.
 fn reaches_quorum(members: u64, leader: u64, holding: &[&FaultSpan]) -> bool {
     let parts = |span: &FaultSpan, other: u64| {
         if span.rest.is_empty() {
@@ -196,7 +196,7 @@ fn bit(member: u64) -> Option<Members> {
     u32::try_from(place).ok().filter(|place| *place < 16).map(|place| 1 << place)
 }
 
-/// `m1 and m3`.
+/// Formats a set of members: `m1 and m3`.
 fn names(some: Members) -> String {
     let named = (1..=16).filter(|one| bit(*one).is_some_and(|bit| some & bit != 0));
     let all: Vec<String> = named.map(|one| format!("m{one}")).collect();

@@ -1,5 +1,4 @@
-//! Assigns the responses on watch streams to watchers: create requests, their answers, and what
-//! follows.
+//! Demultiplexes watch streams: matches create requests to their responses and assigns later responses to watchers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,12 +10,12 @@ use crate::model::Span;
 use crate::verdict::Violation;
 use crate::words;
 
-/// The guarantee about answers to create requests.
+/// The name of the check on watcher creation.
 pub const CREATED: &str = "watch.created";
-/// The guarantee about the ends of watchers.
+/// The name of the check on watcher cancellation.
 pub const CANCELED: &str = "watch.canceled";
 
-/// A watcher and the responses that arrived for the watcher.
+/// A watcher and the responses that it received.
 #[derive(Clone, Debug)]
 pub struct Watcher<'a> {
     /// The create request.
@@ -27,27 +26,27 @@ pub struct Watcher<'a> {
     pub span: Span,
     /// The first revision that the server must deliver.
     pub start: i64,
-    /// The answer to the create request.
+    /// The response to the create request.
     pub created: Arrival<'a>,
     /// The first cancel request.
     pub cancel: Option<&'a Record>,
-    /// The end of the watcher or of its stream; None if it lived until the end of the recording.
+    /// When the watcher or its stream closed; `None` if it was still active at the end of the recording.
     pub over_ns: Option<u64>,
-    /// The responses for the watcher, in order, without the answer to the create request.
+    /// The watcher's responses in arrival order, excluding the creation response.
     pub arrivals: Vec<Arrival<'a>>,
 }
 
 /// A response that a watcher received.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival<'a> {
-    /// The record of the arrival.
+    /// The record that contains the response.
     pub record: &'a Record,
     /// The response.
     pub response: &'a WatchResponse,
 }
 
 impl<'a> Watcher<'a> {
-    /// Whether the watcher's range and filters include such a change.
+    /// Returns whether a change matches the watcher's key range and filters.
     #[inline]
     pub fn wants(&self, key: &[u8], kind: EventType) -> bool {
         let filter = match kind {
@@ -57,8 +56,8 @@ impl<'a> Watcher<'a> {
         self.span.contains(key) && !self.request.filters.contains(&filter)
     }
 
-    /// The last revision up to which the watcher has certainly received every event: that of its
-    /// last event or progress notice. A part of a response may end within a revision.
+    /// Returns the revision up to which the watcher has received all events: that of its last event or progress
+    /// notification. A fragment may end in the middle of a revision, so its last revision does not count.
     pub fn heard(&self) -> i64 {
         let heard = self.arrivals.iter().map(|arrival| {
             let response = arrival.response;
@@ -71,13 +70,13 @@ impl<'a> Watcher<'a> {
         heard.max().unwrap_or(0)
     }
 
-    /// The responses, with the parts of a split response together: in a complete group every part
-    /// but the last is marked as a fragment.
+    /// Returns the responses, with the fragments of each split response grouped together. In a complete group, all
+    /// but the last have the `fragment` flag.
     pub fn groups(&self) -> impl Iterator<Item = &[Arrival<'a>]> {
         self.arrivals.chunk_by(|a, b| a.response.fragment && !b.response.events.is_empty())
     }
 
-    /// The watcher's events, with the record of each arrival.
+    /// Returns the watcher's events, each with the record that delivered it.
     pub fn events(&self) -> impl Iterator<Item = (&'a Record, &'a Event)> {
         let arrivals = self.arrivals.iter().copied();
         arrivals.flat_map(|arrival| {
@@ -86,60 +85,60 @@ impl<'a> Watcher<'a> {
     }
 }
 
-/// Whether a response only reports progress.
+/// Returns whether a response is a progress notification.
 pub fn is_progress(response: &WatchResponse) -> bool {
     response.events.is_empty() && !response.created && !response.canceled && !response.fragment
 }
 
-/// All watchers of a history, and the violations of the streams themselves.
+/// All watchers of a history, and the protocol violations found while assigning responses to them.
 #[derive(Debug, Default)]
 pub struct Streams<'a> {
     /// The watchers, in the order of their creation.
     pub watchers: Vec<Watcher<'a>>,
-    /// Create requests without an answer.
+    /// Create requests that received no response.
     pub unanswered: Vec<Unanswered<'a>>,
-    /// Create requests that were refused.
+    /// Create requests that were rejected.
     pub refused: Vec<Refused<'a>>,
-    /// Violations of the guarantees about streams.
+    /// Violations of `watch.created` and `watch.canceled`.
     pub wrong: Vec<Violation>,
     /// The number of responses.
     pub responses: u64,
-    /// Create requests without an answer on streams that continue, and their cancel requests.
+    /// Pending create requests on streams that are still open, and the cancel requests for them.
     pub asked: Vec<&'a Record>,
-    /// Watchers that are still alive, by their place in `watchers`.
+    /// The indexes in `watchers` of the watchers that are still active.
     pub live: Vec<usize>,
 }
 
-/// A create request without an answer.
+/// A create request that received no response.
 #[derive(Clone, Copy, Debug)]
 pub struct Unanswered<'a> {
     /// The record of the request.
     pub create: &'a Record,
-    /// The end of its stream.
+    /// When the request's stream closed; `None` if it is still open.
     pub over_ns: Option<u64>,
 }
 
-/// A create request that was refused.
+/// A create request that was rejected.
 #[derive(Clone, Copy, Debug)]
 pub struct Refused<'a> {
     /// The request.
     pub request: &'a WatchCreateRequest,
     /// The record of the request.
     pub create: &'a Record,
-    /// The refusal.
+    /// The response that rejected the request.
     pub answer: Arrival<'a>,
-    /// Whether the stream has or had a watcher of the number asked for.
+    /// Whether the requested watch id is or was in use on the stream.
     pub taken: bool,
 }
 
 #[derive(Default)]
 struct Stream<'a> {
     asked: VecDeque<(&'a Record, &'a WatchCreateRequest)>,
-    /// The live watchers, by id.
+    /// The active watchers: watch id to index in `Streams::watchers`.
     live: BTreeMap<i64, usize>,
     /// The ids of canceled watchers, with the response that canceled each.
     canceled: BTreeMap<i64, &'a Record>,
-    /// Cancel requests for watchers whose creation is not answered yet.
+    /// Cancel requests for watchers whose creation is not yet confirmed.
     early: BTreeMap<i64, &'a Record>,
 }
 
@@ -148,9 +147,8 @@ pub fn streams(records: &[Record]) -> Streams<'_> {
     streams_of(records.iter(), &BTreeMap::new())
 }
 
-/// The sort key of a record on its stream. Responses with equal times keep their recorded order.
-/// Requests sent at that time come first, and the end of the stream comes last, since the lines of
-/// a file may stand in any order.
+/// Returns the sort key of a watch record. At equal timestamps, requests sort first, then responses, then the end
+/// of the stream, because a file may list records in any order. A stable sort keeps responses in recorded order.
 pub fn moment(record: &Record) -> (u64, u8) {
     let rank = match record.request.op() {
         Op::WatchResponse => 1,
@@ -160,8 +158,8 @@ pub fn moment(record: &Record) -> (u64, u8) {
     (record.return_ns.unwrap_or(record.call_ns), rank)
 }
 
-/// The streams of a part of a history; `starts` names the first revision to check for some
-/// watchers, by the id of their create request.
+/// Like [`streams`], for part of a history. `starts` overrides the first revision to check for some watchers, keyed
+/// by the record id of their create request.
 pub fn streams_of<'a>(
     records: impl Iterator<Item = &'a Record>,
     starts: &BTreeMap<u64, i64>,
@@ -236,11 +234,11 @@ impl<'a> Streams<'a> {
             let id = response.watch_id;
             if let Some(end) = stream.canceled.get(&id).copied() {
                 let gap = words::since(arrival.record, end);
-                let what = format!("a response came for watcher {id}, {gap} it had been cancelled");
+                let what = format!("received a response for watcher {id} {gap} its cancellation");
                 return self.wrong(CANCELED, what, &[arrival.record, end]);
             }
             let what = format!(
-                "a response came for watcher {id}, but no watcher of that number had been created"
+                "received a response for watcher {id}, but no watcher with that id had been created"
             );
             return self.wrong(CREATED, what, &[arrival.record]);
         };
@@ -256,7 +254,7 @@ impl<'a> Streams<'a> {
         let response = arrival.response;
         let Some((create, request)) = stream.asked.pop_front() else {
             let what = format!(
-                "watcher {} was created, but every request to create one had been answered by then",
+                "watcher {} was created, but no create request was pending",
                 response.watch_id
             );
             return self.wrong(CREATED, what, &[arrival.record]);
@@ -270,7 +268,7 @@ impl<'a> Streams<'a> {
         if request.watch_id != 0 && request.watch_id != response.watch_id {
             let (asked, got) = (request.watch_id, response.watch_id);
             let what = format!(
-                "{} was answered with watcher {got}, but asked for number {asked}",
+                "{} was assigned watch id {got}, but requested id {asked}",
                 words::describe(create)
             );
             return self.wrong(CREATED, what, &[arrival.record, create]);
@@ -279,7 +277,7 @@ impl<'a> Streams<'a> {
             let other = &self.watchers[*other];
             let (before, first) = (other.create, other.created.record);
             let what = format!(
-                "{} was answered with watcher {}, the number of {}, which is still there",
+                "{} was assigned watch id {}, which is still in use by {}",
                 words::describe(create),
                 response.watch_id,
                 words::describe(before)

@@ -1,24 +1,24 @@
-//! Checks a watcher's responses and events against each other, without the replay.
+//! Checks a watcher's responses and events for consistency with each other.
 
 use super::asked::{AT_EVENT, AT_RESPONSE};
-use super::promise::{Group, Heard};
-use super::walk::{Found, Walk};
+use super::promise::{Group, ReceivedEvent};
+use super::walk::{Found, WatcherCheck};
 use crate::history::{Blob, Event, EventType, Record};
 use crate::streams::is_progress;
 
-/// How often each key was told of, in the revision told last.
-struct Last<'a> {
+/// Event counts for the highest revision delivered so far.
+struct LastRevision<'a> {
     revision: i64,
-    /// Where it was told of.
+    /// The record that delivered the first event of this revision.
     record: Option<&'a Record>,
-    /// Sorted. Most revisions tell of one key, and one allocation serves a whole watcher.
+    /// Counts by key and event type, sorted. Most revisions change one key, so a reused `Vec` is cheaper than a map.
     told: Vec<((&'a Blob, EventType), usize)>,
 }
 
-impl Walk<'_, '_> {
+impl WatcherCheck<'_, '_> {
     /// Checks the responses of a watcher one by one.
     pub(super) fn alone(&self) -> Found {
-        let mut last = Last { revision: i64::MIN, record: None, told: Vec::new() };
+        let mut last = LastRevision { revision: i64::MIN, record: None, told: Vec::new() };
         let mut noticed: (i64, Option<&Record>) = (0, None);
         let mut groups = self.watcher.groups().peekable();
         while let Some(parts) = groups.next() {
@@ -36,7 +36,7 @@ impl Walk<'_, '_> {
             let mut place = 0;
             for arrival in parts {
                 for event in &arrival.response.events {
-                    let heard = Heard {
+                    let heard = ReceivedEvent {
                         event,
                         record: arrival.record,
                         place,
@@ -58,8 +58,8 @@ impl Walk<'_, '_> {
     }
 }
 
-impl<'a> Last<'a> {
-    /// Takes note of an event; how often its revision told of such a thing by now.
+impl<'a> LastRevision<'a> {
+    /// Counts an event, and returns how many events with its key and type this revision has had so far.
     fn tell(&mut self, event: &'a Event, record: &'a Record) -> usize {
         let revision = event.kv.mod_revision;
         if revision > self.revision {

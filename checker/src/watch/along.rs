@@ -1,8 +1,8 @@
-//! Along the replay: everything owed comes, nothing else does, and it is what was written.
+//! Checks a watcher's responses against the replayed store.
 
 use super::asked::AT_CHANGE;
-use super::promise::{Missing, Told};
-use super::walk::{Found, Position, Walk};
+use super::promise::{EventWithChange, MissingChange};
+use super::walk::{Found, Position, WatcherCheck};
 use super::{
     atomic, bookmarkable, canceled, compacted, event, header, ordered, range, reliable, resumable,
 };
@@ -11,8 +11,8 @@ use crate::linearizability::place_of;
 use crate::model::Change;
 use crate::streams::{Arrival, is_progress};
 
-impl Walk<'_, '_> {
-    /// Everything owed comes, nothing else does, and it is what was written.
+impl WatcherCheck<'_, '_> {
+    /// Checks that the watcher received every watched change, no others, and that each event matches its write.
     pub(super) fn along(&self) -> Found<Position> {
         let mut position = Position { done: self.watcher.start.saturating_sub(1), open: false };
         header::reached(self, self.watcher.created)?;
@@ -22,7 +22,7 @@ impl Walk<'_, '_> {
             let response = arrival.response;
             header::reached(self, arrival)?;
             if response.canceled && response.compact_revision == 0 {
-                canceled::told_to_end(self, arrival)?;
+                canceled::was_requested(self, arrival)?;
             } else if response.canceled {
                 compacted::canceled(self, arrival, &position)?;
             } else if is_progress(response) {
@@ -32,10 +32,10 @@ impl Walk<'_, '_> {
                 self.events(group, &mut position)?;
             }
         }
-        // An event that contradicts the start says more than a notice does.
+        // Check progress notifications last: a violation that involves an event is more informative.
         for arrival in self.watcher.arrivals.iter().filter(|one| is_progress(one.response)) {
             bookmarkable::not_before_start(self, *arrival)?;
-            bookmarkable::not_unasked(self, *arrival)?;
+            bookmarkable::was_enabled(self, *arrival)?;
         }
         Ok(position)
     }
@@ -56,7 +56,7 @@ impl Walk<'_, '_> {
             event::of_a_write(self, first, record)?;
             if revision <= self.store.floor() {
                 position.done = position.done.max(revision);
-                continue; // nobody recorded what was written there
+                continue; // This revision predates the recording, so its write is unknown.
             }
             self.nothing_missing(position, revision - 1, record, false)?;
             let partial = left == 0 && position.open;
@@ -66,7 +66,7 @@ impl Walk<'_, '_> {
         Ok(())
     }
 
-    /// Everything wanted up to a revision has come.
+    /// Checks that every watched change up to revision `up_to` has been delivered, and advances `position`.
     fn nothing_missing(
         &self,
         position: &mut Position,
@@ -75,7 +75,8 @@ impl Walk<'_, '_> {
         notice: bool,
     ) -> Found {
         if let Some((revision, change)) = self.first_missing(position.done, up_to) {
-            let missing = Missing { revision, change, done: position.done, up_to, record, notice };
+            let missing =
+                MissingChange { revision, change, done: position.done, up_to, record, notice };
             bookmarkable::all_before(self, &missing)?;
             resumable::all_from_start(self, &missing)?;
             return reliable::before_next(self, &missing);
@@ -84,8 +85,8 @@ impl Walk<'_, '_> {
         Ok(())
     }
 
-    /// The events of one revision are what its write did, in its order; `partial` if the rest of
-    /// them may still be on the way.
+    /// Checks that the events of one revision match the changes of its write, in order. `partial` means that more
+    /// fragments may still be in flight.
     fn one_revision(&self, events: &[(&Record, &Event)], revision: i64, partial: bool) -> Found {
         let changes: Vec<Change<'_>> = self.store.changes(revision).collect();
         let mut place = 0;
@@ -93,9 +94,9 @@ impl Walk<'_, '_> {
             let Some(at) = place_of(&changes, place, event) else {
                 return event::not_next(self, event, &changes, record);
             };
-            ordered::none_passed(self, events, &changes[place..at], record, event)?;
+            ordered::none_skipped(self, events, &changes[place..at], record, event)?;
             self.none_wanted(&changes[place..at], revision, record)?;
-            let told = Told { event, record, change: &changes[at] };
+            let told = EventWithChange { event, record, change: &changes[at] };
             for ask in AT_CHANGE {
                 ask(self, &told)?;
             }
@@ -107,7 +108,7 @@ impl Walk<'_, '_> {
         }
     }
 
-    /// The watcher wants none of `changes`, of which no event told.
+    /// Checks that none of `changes`, for which no event arrived, should have been delivered.
     #[inline]
     fn none_wanted(&self, changes: &[Change<'_>], revision: i64, record: &Record) -> Found {
         let Some(change) = changes.iter().find(|change| self.wants(change)) else { return Ok(()) };

@@ -1,15 +1,15 @@
-//! What the walk asks in each of its places, in the order of the table. The lists are picked when
-//! compiling: the walk asks at every event.
+//! The check functions registered for each hook, in the order of `WATCH_GUARANTEES`. The lists are built at
+//! compile time because the hooks run for every event.
 
-use super::PROMISES;
+use super::WATCH_GUARANTEES;
 use super::promise::{AtChange, AtEvent, AtResponse};
 
-macro_rules! picked {
+macro_rules! registered {
     ($place:ident, $asks:ty) => {{
         const COUNT: usize = {
             let (mut count, mut row) = (0, 0);
-            while row < PROMISES.len() {
-                if PROMISES[row].$place.is_some() {
+            while row < WATCH_GUARANTEES.len() {
+                if WATCH_GUARANTEES[row].$place.is_some() {
                     count += 1;
                 }
                 row += 1;
@@ -17,27 +17,27 @@ macro_rules! picked {
             count
         };
         const NOTHING: $asks = |_, _| Ok(());
-        const PICKED: [$asks; COUNT] = {
-            let mut picked = [NOTHING; COUNT];
+        const REGISTERED: [$asks; COUNT] = {
+            let mut registered = [NOTHING; COUNT];
             let (mut count, mut row) = (0, 0);
-            while row < PROMISES.len() {
-                if let Some(ask) = PROMISES[row].$place {
-                    picked[count] = ask;
+            while row < WATCH_GUARANTEES.len() {
+                if let Some(ask) = WATCH_GUARANTEES[row].$place {
+                    registered[count] = ask;
                     count += 1;
                 }
                 row += 1;
             }
-            picked
+            registered
         };
-        &PICKED
+        &REGISTERED
     }};
 }
 
-/// Of each response with events.
-pub(super) const AT_RESPONSE: &[AtResponse] = picked!(response, AtResponse);
+/// The checks that run on each response that has events.
+pub(super) const AT_RESPONSE: &[AtResponse] = registered!(response, AtResponse);
 
-/// Of each event, after those before it.
-pub(super) const AT_EVENT: &[AtEvent] = picked!(event, AtEvent);
+/// The checks that run on each event, in arrival order.
+pub(super) const AT_EVENT: &[AtEvent] = registered!(event, AtEvent);
 
-/// Of each event beside the change that it tells of.
-pub(super) const AT_CHANGE: &[AtChange] = picked!(change, AtChange);
+/// The checks that compare each event with the corresponding change in the replayed store.
+pub(super) const AT_CHANGE: &[AtChange] = registered!(change, AtChange);

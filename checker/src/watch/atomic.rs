@@ -1,7 +1,7 @@
-//! **Atomic**: the events of one revision come in one response, or in the parts of one.
+//! **Atomic**: all events of one revision arrive in one response, or in the fragments of one response.
 
-use super::promise::{Heard, Promise};
-use super::walk::{Found, Walk, shown, since};
+use super::promise::{ReceivedEvent, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown, since};
 use crate::history::Record;
 use crate::linearizability::kind_of;
 use crate::model::Change;
@@ -10,35 +10,35 @@ use crate::words;
 
 const ATOMIC: &str = "watch.atomic";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     event: Some(atomic),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: ATOMIC,
-        question: "the events of one revision come together",
+        question: "all events of one revision arrive in the same response",
         needs_order: true,
         survives_inferred_start: false,
     })
 };
 
-/// No response begins in the middle of a revision.
-fn atomic(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
+/// Checks that a response does not start in the middle of a revision.
+fn atomic(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let revision = heard.event.kv.mod_revision;
     if revision != heard.last || heard.place > 0 {
         return Ok(());
     }
     let at: Vec<&Record> = [Some(heard.record), heard.last_record].into_iter().flatten().collect();
     let what = format!(
-        "{} of revision {revision} came in a response of its own, {} another event of that \
-         revision: they have to come together",
+        "received {} at revision {revision} in a separate response, {} another event of that \
+         revision: the events of one revision must arrive together",
         shown(heard.event),
         since(&at)
     );
     walk.wrong_with(ATOMIC, revision, what, &at)
 }
 
-/// A change that did not come with the others of its revision did not come elsewhere either.
+/// Reports a split revision if a change missing from its revision's response arrived in another response.
 pub(super) fn nowhere_else(
-    walk: &Walk<'_, '_>,
+    walk: &WatcherCheck<'_, '_>,
     change: &Change<'_>,
     revision: i64,
     record: &Record,
@@ -54,10 +54,10 @@ pub(super) fn nowhere_else(
     Ok(())
 }
 
-/// `the change of /a at revision 7 did not come with the others of that revision`
+/// Formats the message for a change that is missing from its revision's response.
 pub(super) fn apart(change: &Change<'_>, revision: i64) -> String {
     format!(
-        "the change of {} at revision {revision} did not come with the others of that revision",
+        "the change of {} at revision {revision} was not delivered with the other events of that revision",
         words::short(change.key)
     )
 }

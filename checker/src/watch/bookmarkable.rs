@@ -1,35 +1,35 @@
-//! **Bookmarkable**: a progress notice of revision R promises that every event up to R came before
-//! the notice. So no later event is of revision R or below. A notice comes no sooner than the revision
-//! from which the watcher starts.
+//! **Bookmarkable**: a progress notification for revision R guarantees that all events up to R were delivered before
+//! it, so no later event has revision R or lower. R is never below the watcher's start revision.
 
-use super::promise::{Heard, Missing, Promise};
-use super::walk::{Found, Walk, shown, since};
+use super::promise::{MissingChange, ReceivedEvent, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown, since};
 use crate::history::{EVERY_WATCHER, Record};
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
 
 const BOOKMARKABLE: &str = "watch.bookmarkable";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     event: Some(none_after),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: BOOKMARKABLE,
-        question: "after a progress notice of R nothing up to R comes, and all of it came before; R is not below the start",
+        question: "a progress notification for revision R follows all events up to R, and R is not below the \
+                   watcher's start revision",
         needs_order: true,
         survives_inferred_start: false,
     })
 };
 
-/// Nothing up to a notice comes after it.
-fn none_after(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
+/// Checks that an event's revision is above that of every earlier progress notification.
+fn none_after(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let revision = heard.event.kv.mod_revision;
     if revision > heard.noticed {
         return Ok(());
     }
     let at: Vec<&Record> = [Some(heard.record), heard.notice].into_iter().flatten().collect();
     let what = format!(
-        "{} of revision {revision} came {} a progress notice of revision {}, which promises that \
-         nothing up to there is still to come",
+        "received {} at revision {revision} {} a progress notification for revision {}, which \
+         guarantees that all events up to that revision were already delivered",
         shown(heard.event),
         since(&at),
         heard.noticed
@@ -37,36 +37,36 @@ fn none_after(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
     walk.wrong_with(BOOKMARKABLE, revision, what, &at)
 }
 
-/// A notice for one watcher comes only to one that asked for notices. The answer to a question for progress is for
-/// every watcher of the stream.
+/// Checks that only watchers with `progress_notify` get individual progress notifications. The response to a manual
+/// progress request is exempt, because it addresses all watchers of the stream.
 ///
 /// # Source
 /// etcd `v3rpc/watch.go`, `sws.progress` and `WatchRequest_ProgressRequest`.
-pub(super) fn not_unasked(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
+pub(super) fn was_enabled(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let response = arrival.response;
     if response.watch_id == EVERY_WATCHER || walk.watcher.request.progress_notify {
         return Ok(());
     }
     let notice = response.header.revision;
     let what =
-        format!("a progress notice of revision {notice} came, and it did not ask for notices");
+        format!("received a progress notification for revision {notice} without progress_notify");
     let evidence = vec![arrival.record.id, walk.watcher.create.id];
     walk.broken(BOOKMARKABLE, notice, what, evidence, arrival.record)
 }
 
-/// A notice comes only when the store has reached the revision that the watcher asked to start from.
-/// Whoever resumes after a notice below that one would be told what it did not ask for.
+/// Checks that a progress notification is not below the watcher's start revision. A client that resumed from such a
+/// notification would receive events that it did not request.
 ///
 /// # Source
 /// etcd `mvcc/watchable_store.go`, `progressIfSync`.
-pub(super) fn not_before_start(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
+pub(super) fn not_before_start(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let (notice, start) = (arrival.response.header.revision, walk.watcher.request.start_revision);
     if notice >= start {
         return Ok(());
     }
     let what = format!(
-        "a progress notice of revision {notice} came, but it starts at revision {start}, which the \
-         store had not reached"
+        "received a progress notification for revision {notice}, which is before the watcher's \
+         start revision {start}"
     );
     walk.broken(
         BOOKMARKABLE,
@@ -77,15 +77,15 @@ pub(super) fn not_before_start(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Fou
     )
 }
 
-/// All up to a notice came before it. What never came, though later events did, is missing whether
-/// there was a notice or not.
-pub(super) fn all_before(walk: &Walk<'_, '_>, missing: &Missing<'_>) -> Found {
+/// Reports a change that had not been delivered before a progress notification that covers it. If the change never
+/// arrives although later events do, it is left to be reported as a lost event.
+pub(super) fn all_before(walk: &WatcherCheck<'_, '_>, missing: &MissingChange<'_>) -> Found {
     let revision = missing.revision;
     let later = walk.watcher.events().any(|(_, event)| event.kv.mod_revision == revision);
     let beyond = walk.watcher.events().any(|(_, event)| event.kv.mod_revision > revision);
     if !missing.notice || !later && beyond {
         return Ok(());
     }
-    let came = format!("a progress notice of revision {} came", missing.up_to);
+    let came = format!("received a progress notification for revision {}", missing.up_to);
     walk.wrong(BOOKMARKABLE, revision, missing.after(&came), missing.record)
 }

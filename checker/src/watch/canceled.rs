@@ -1,38 +1,38 @@
-//! **Canceled**: a watcher ends only when it was told to, for a compaction, or because the cluster
-//! asks who its clients are; nothing comes for it afterwards, which `streams` sees to.
+//! **Canceled**: a watcher is canceled only on request, by a compaction, or by an auth error. The `streams` module
+//! checks that no response follows the cancellation.
 
 use super::created::is_auth;
-use super::promise::Promise;
-use super::walk::{Found, Walk};
+use super::promise::WatchGuarantee;
+use super::walk::{Found, WatcherCheck};
 use crate::streams::{Arrival, CANCELED};
 use crate::verdict::Guarantee;
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: CANCELED,
-    question: "a watcher ends only when told to, for a compaction, or for want of a permission; nothing comes for it afterwards",
+    question: "a watcher is canceled only on request, by a compaction or by an auth error, and receives nothing \
+               afterwards",
     needs_order: true,
     survives_inferred_start: true,
 });
 
-/// A watcher ends without a compaction only when it was told to. Etcd has no other reason but want
-/// of a permission.
-pub(super) fn told_to_end(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
+/// Checks a cancellation that is not due to a compaction. Etcd sends one only on request or for an auth error.
+pub(super) fn was_requested(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let Arrival { record, response } = arrival;
     let reason = &response.cancel_reason;
     if walk.watcher.cancel.is_some() || walk.settings.auth && is_auth(reason) {
         return Ok(());
     }
     let what = if reason.is_empty() {
-        "it was cancelled, though nobody asked for that and no reason was given".to_owned()
+        "the watcher was canceled without a cancel request or a reason".to_owned()
     } else if is_auth(reason) {
         format!(
-            "it was cancelled with \"{reason}\", which is not expected of this cluster; --believe \
-             auth does"
+            "the watcher was canceled with \"{reason}\", which is not expected from this cluster; \
+             pass --believe auth to allow it"
         )
     } else {
         format!(
-            "it was cancelled with \"{reason}\", though nobody asked for that and etcd has no such \
-             reason"
+            "the watcher was canceled without a cancel request, with a reason that etcd never \
+             gives: \"{reason}\""
         )
     };
     walk.wrong(CANCELED, response.header.revision, what, record)

@@ -1,10 +1,10 @@
-//! Each watcher of a history against every promise.
+//! Runs every watch check on every watcher of a history.
 
 use super::compactions::compactions;
 use super::created;
-use super::live::{self, Due};
-use super::reach::Reach;
-use super::walk::{Walk, Watched};
+use super::live::{self, Deadlines};
+use super::reach::RevisionTimes;
+use super::walk::{Watched, WatcherCheck};
 use crate::cluster_settings::ClusterSettings;
 use crate::linearizability::Placement;
 use crate::linearizability::ops::Ops;
@@ -18,14 +18,14 @@ pub(crate) fn watches(
     settings: &ClusterSettings,
 ) -> Watched {
     let compactions = compactions(ops.records);
-    let reach = Reach::new(ops, placement);
-    let due = Due::new(ops, streams);
+    let reach = RevisionTimes::new(ops, placement);
+    let due = Deadlines::new(ops, streams);
     let mut watched = Watched { wrong: streams.wrong.clone(), due: 0 };
     let refused = streams.refused.iter();
     watched.wrong.extend(refused.filter_map(|refused| created::refused(refused, settings)));
     watched.wrong.extend(streams.watchers.iter().filter_map(created::accepted));
     for watcher in &streams.watchers {
-        let walk = Walk {
+        let walk = WatcherCheck {
             watcher,
             ops,
             store: &placement.store,

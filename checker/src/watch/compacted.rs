@@ -1,8 +1,7 @@
-//! **Compacted**: a start that was compacted away ends the watcher and names the compaction, and only
-//! such a start does.
+//! **Compacted**: a watcher is canceled with the compaction revision if and only if it needs a compacted revision.
 
-use super::promise::Promise;
-use super::walk::{Found, Position, Walk};
+use super::promise::WatchGuarantee;
+use super::walk::{Found, Position, WatcherCheck};
 use crate::history::{Outcome, Record};
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
@@ -10,20 +9,19 @@ use crate::words;
 
 const COMPACTED: &str = "watch.compacted";
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: COMPACTED,
-    question: "a start that was compacted away ends the watcher and names the compaction",
+    question: "a watcher is canceled with the compaction revision if and only if it needs a compacted revision",
     needs_order: true,
     survives_inferred_start: false,
 });
 
-/// A watcher that starts below what its member had compacted hears of nothing.
+/// Checks that a watcher whose start revision its member had already compacted receives only a cancellation.
 ///
-/// That the member answered the compaction itself is no proof: it may have restarted since and
-/// stand further back in the log, with the history still whole. But the compaction was applied
-/// before the write that made the revision after its answer's; a member whose answer to the
-/// create request knows that write has compacted, whichever member was asked to.
-pub(super) fn not_compacted(walk: &Walk<'_, '_>) -> Found {
+/// It is not enough that the same member acknowledged the compaction: it may have restarted and not yet reapplied
+/// it. But a compaction with header revision R precedes the write of R + 1 in the log. So any member that confirms
+/// the watch at a revision above R has applied the compaction, whichever member received that request.
+pub(super) fn not_compacted(walk: &WatcherCheck<'_, '_>) -> Found {
     let watcher = walk.watcher;
     if watcher.request.start_revision == 0 {
         return Ok(());
@@ -31,16 +29,16 @@ pub(super) fn not_compacted(walk: &Walk<'_, '_>) -> Found {
     let known = walk.compactions.iter().find(|compaction| {
         compaction.revision > watcher.start
             && compaction.record.outcome == Outcome::Ok
-            && answered_at(compaction.record)
+            && header_revision(compaction.record)
                 .is_some_and(|at| at < watcher.created.response.header.revision)
     });
     let Some(compaction) = known else { return Ok(()) };
     let heard = watcher.arrivals.iter().find(|arrival| !arrival.response.canceled);
     let Some(arrival) = heard else { return Ok(()) };
     let what = format!(
-        "it was sent a response, though it starts at revision {}, which {} had made unreadable: \
-         its member knew that, since it had answered the watch from revision {} and the \
-         compaction was applied before that; it had to be cancelled",
+        "the watcher received a response instead of being canceled, although its start revision \
+         {} was compacted by {}; its member had applied that compaction, because it created the \
+         watcher at the later revision {}",
         watcher.start,
         words::describe(compaction.record),
         watcher.created.response.header.revision
@@ -52,15 +50,19 @@ pub(super) fn not_compacted(walk: &Walk<'_, '_>) -> Found {
     found
 }
 
-/// A watcher is ended for a compaction only by one, and only if it still needs what is gone.
-pub(super) fn canceled(walk: &Walk<'_, '_>, arrival: Arrival<'_>, position: &Position) -> Found {
+/// Checks a cancellation due to compaction: the compaction must exist and have removed a revision still needed.
+pub(super) fn canceled(
+    walk: &WatcherCheck<'_, '_>,
+    arrival: Arrival<'_>,
+    position: &Position,
+) -> Found {
     let Arrival { record, response } = arrival;
     let compacted = response.compact_revision;
     let next = position.done.saturating_add(1);
     if next >= compacted {
         let what = format!(
-            "it was cancelled for the compaction at {compacted}, but needed only revisions \
-             from {next} on"
+            "the watcher was canceled by the compaction at revision {compacted}, but it only needed \
+             revisions from {next} on"
         );
         return walk.wrong(COMPACTED, compacted, what, record);
     }
@@ -71,12 +73,13 @@ pub(super) fn canceled(walk: &Walk<'_, '_>, arrival: Arrival<'_>, position: &Pos
     if known || past {
         return Ok(());
     }
-    let what =
-        format!("it was cancelled for a compaction at {compacted} that nobody had asked for");
+    let what = format!(
+        "the watcher was canceled by a compaction at revision {compacted} that no client had requested"
+    );
     walk.wrong(COMPACTED, compacted, what, record)
 }
 
-/// The revision that the answer to a compaction names; it was applied at this one or before.
-fn answered_at(record: &Record) -> Option<i64> {
+/// Returns the header revision of a compaction's response. The compaction was applied at or before it.
+fn header_revision(record: &Record) -> Option<i64> {
     Some(record.response.as_ref()?.header()?.revision)
 }

@@ -1,15 +1,15 @@
-//! The compactions that may have taken something from a watcher.
+//! Collects the compactions that may have removed revisions that a watcher needed.
 
 use crate::history::{Outcome, Record, Request};
 
-/// A compaction that was done or perhaps done.
+/// A compaction that succeeded or whose outcome is unknown.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Compaction<'a> {
     pub(super) record: &'a Record,
     pub(super) revision: i64,
 }
 
-/// All compactions of a history.
+/// Returns all compactions that did not definitely fail.
 pub(super) fn compactions(records: &[Record]) -> Vec<Compaction<'_>> {
     let asked = records.iter().filter(|record| record.outcome != Outcome::Fail);
     asked

@@ -1,8 +1,8 @@
-//! **Event**: an event is what the write of its revision did.
+//! **Event**: each event matches the write that created its revision.
 
 use super::ordered;
-use super::promise::{Promise, Told};
-use super::walk::{Found, Walk, difference, shown};
+use super::promise::{EventWithChange, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, difference, shown};
 use crate::history::{Event, Record};
 use crate::linearizability::place_of;
 use crate::model::Change;
@@ -10,44 +10,44 @@ use crate::verdict::Guarantee;
 
 pub(crate) const EVENT: &str = "watch.event";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     change: Some(same),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: EVENT,
-        question: "an event is what the write of its revision did",
+        question: "each event matches the write that created its revision",
         needs_order: true,
         survives_inferred_start: false,
     })
 };
 
-/// An event tells of its key what the write made of it.
+/// Checks that an event's key-value pair equals the one that the write stored.
 #[inline]
-fn same(walk: &Walk<'_, '_>, told: &Told<'_>) -> Found {
+fn same(walk: &WatcherCheck<'_, '_>, told: &EventWithChange<'_>) -> Found {
     let revision = told.event.kv.mod_revision;
     let mut expected = told.change.kv();
     walk.recorded.fade_event_kv(&mut expected);
     let Some(difference) = difference(&expected, &told.event.kv) else { return Ok(()) };
-    let what = format!("{} of revision {revision} came with {difference}", shown(told.event));
+    let what = format!("received {} at revision {revision} with {difference}", shown(told.event));
     walk.wrong(EVENT, revision, what, told.record)
 }
 
-/// Some write made the revision of an event.
+/// Checks that some write created the event's revision.
 #[inline]
-pub(super) fn of_a_write(walk: &Walk<'_, '_>, event: &Event, record: &Record) -> Found {
+pub(super) fn of_a_write(walk: &WatcherCheck<'_, '_>, event: &Event, record: &Record) -> Found {
     let (revision, top) = (event.kv.mod_revision, walk.store.revision());
     if revision <= top {
         return Ok(());
     }
     let what = format!(
-        "{} of revision {revision} came, but no write made that revision: the last is {top}",
+        "received {} at revision {revision}, but no write created that revision: the latest is {top}",
         shown(event)
     );
     walk.wrong(EVENT, revision, what, record)
 }
 
-/// An event is not among the changes that are left of its revision.
+/// Reports an event that matches none of the remaining changes of its revision.
 pub(super) fn not_next(
-    walk: &Walk<'_, '_>,
+    walk: &WatcherCheck<'_, '_>,
     event: &Event,
     changes: &[Change<'_>],
     record: &Record,
@@ -58,10 +58,10 @@ pub(super) fn not_next(
     let revision = event.kv.mod_revision;
     let known = changes.iter().any(|change| *change.key == event.kv.key);
     let what = if known {
-        "came, but that revision did something else to the key"
+        "but that revision changed the key differently"
     } else {
-        "came, but that revision did not change the key"
+        "but that revision did not change the key"
     };
-    let what = format!("{} of revision {revision} {what}", shown(event));
+    let what = format!("received {} at revision {revision}, {what}", shown(event));
     walk.wrong(EVENT, revision, what, record)
 }

@@ -1,11 +1,11 @@
-//! How much each guarantee had to look at: a guarantee that looked at nothing shows nothing.
+//! Counts the cases that each watch check covered, so that a vacuous pass is visible.
 
 use std::collections::BTreeMap;
 
 use crate::history::Event;
 use crate::streams::{CANCELED, CREATED, Streams, Watcher, is_progress};
 
-/// How many watchers, responses or events a guarantee could be asked of.
+/// Returns the number of watchers, responses or events to which the check `name` applied.
 pub(crate) fn examined(name: &str, streams: &Streams<'_>) -> u64 {
     let all = &streams.watchers;
     let responses = |fits: fn(&Watcher<'_>) -> usize| all.iter().map(fits).sum::<usize>() as u64;
@@ -33,7 +33,7 @@ fn count(watcher: &Watcher<'_>, fits: fn(&crate::history::WatchResponse) -> bool
     watcher.arrivals.iter().filter(|arrival| fits(arrival.response)).count()
 }
 
-/// The revisions of which a watcher heard several events.
+/// Counts the revisions for which a watcher received more than one event.
 fn shared_revisions(watcher: &Watcher<'_>) -> usize {
     let mut events: BTreeMap<i64, usize> = BTreeMap::new();
     for (_, Event { kv, .. }) in watcher.events() {

@@ -1,39 +1,36 @@
-//! **Fragment**: a response comes in parts only where that was asked for, and its parts come one
-//! after another.
+//! **Fragment**: a response is fragmented only if the watcher allowed it, and its fragments arrive consecutively.
 
-use super::promise::{Group, Promise};
-use super::walk::{Found, Walk};
+use super::promise::{Group, WatchGuarantee};
+use super::walk::{Found, WatcherCheck};
 use crate::verdict::Guarantee;
 
 const FRAGMENT: &str = "watch.fragment";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     response: Some(fragment),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: FRAGMENT,
-        question: "a response comes in parts only where that was asked for, and its parts one after another",
+        question: "a response is fragmented only if the watcher allowed it, and its fragments arrive consecutively",
         needs_order: true,
         survives_inferred_start: true,
     })
 };
 
-/// A response is split only where that was asked for, and what was begun is finished before anything
-/// else comes.
-fn fragment(walk: &Walk<'_, '_>, group: &Group<'_, '_>) -> Found {
+/// Checks that fragmentation was requested, and that no other response arrives between the fragments.
+fn fragment(walk: &WatcherCheck<'_, '_>, group: &Group<'_, '_>) -> Found {
     let Some(part) = group.parts.iter().find(|arrival| arrival.response.fragment) else {
         return Ok(());
     };
     let revision = part.response.header.revision;
     if !walk.watcher.request.fragment {
-        let what = "a part of a response came, though fragments were not asked for; the rest \
-                    has to be in it"
-            .to_owned();
+        let what =
+            "received a response fragment, but the watcher did not enable fragmentation".to_owned();
         return walk.wrong(FRAGMENT, revision, what, part.record);
     }
     let open = group.parts.last().is_some_and(|arrival| arrival.response.fragment);
     if open && !group.last {
         let what =
-            "a part of a response came, and the next response was not the rest of it".to_owned();
+            "received a response fragment, but the next response did not continue it".to_owned();
         return walk.wrong(FRAGMENT, revision, what, part.record);
     }
     Ok(())

@@ -1,8 +1,8 @@
-//! **Header**: a response is not older than the events in it, nor newer than any write can have made
-//! the store.
+//! **Header**: a watch response's header revision is at least that of its events, and no higher than the store can
+//! have reached.
 
-use super::promise::{Heard, Promise};
-use super::walk::{Found, Walk, shown};
+use super::promise::{ReceivedEvent, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown};
 use crate::history::Record;
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
@@ -10,33 +10,34 @@ use crate::words;
 
 pub(crate) const HEADER: &str = "watch.header";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     event: Some(not_older),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: HEADER,
-        question: "a response is not older than its events, nor newer than any write can have made the store",
+        question: "the header revision of a watch response is at least that of its events, and no higher than the \
+                   store can have reached",
         needs_order: true,
         survives_inferred_start: false,
     })
 };
 
-/// A response names no lower revision than those of its events.
+/// Checks that a response's header revision is not lower than the revision of any of its events.
 #[inline]
-fn not_older(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
+fn not_older(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let (revision, named) = (heard.event.kv.mod_revision, heard.store);
     if revision <= named {
         return Ok(());
     }
     let what = format!(
-        "a response that names revision {named} as the store's tells of {} of revision {revision}",
+        "a response with header revision {named} contains {} at the later revision {revision}",
         shown(heard.event)
     );
     walk.wrong(HEADER, revision, what, heard.record)
 }
 
-/// A response names a revision that had been reached.
+/// Checks that the store can have reached a response's header revision by the time the response arrived.
 #[inline]
-pub(super) fn reached(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
+pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let revision = arrival.response.header.revision;
     let at = arrival.record.call_ns;
     let top = walk.store.revision();
@@ -45,8 +46,8 @@ pub(super) fn reached(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
     if let Some((_, writer)) = called.filter(|(called, _)| *called > at) {
         let writer: &Record = walk.ops.record(*writer);
         let what = format!(
-            "a response named revision {revision}, {} before {} was called, which made revision \
-             {} and had to be done first",
+            "received header revision {revision} {} before {} was called, although that write \
+             created revision {} and must have come first",
             words::duration(writer.call_ns - at),
             words::describe(writer),
             words::revision(writer).unwrap_or(revision)
@@ -57,8 +58,8 @@ pub(super) fn reached(walk: &Walk<'_, '_>, arrival: Arrival<'_>) -> Found {
     let spare = walk.reach.spare.partition_point(|called| *called <= at) as i64;
     if revision.saturating_sub(top) > spare {
         let what = format!(
-            "a response named revision {revision}, but the writes called by then cannot have \
-             made more than {}",
+            "received header revision {revision}, but the writes called by then can only have \
+             reached revision {}",
             top + spare
         );
         return walk.wrong(HEADER, revision, what, arrival.record);

@@ -1,33 +1,34 @@
-//! **Creation**: an event says that it created its key exactly when it did, where clients recorded
-//! that by itself. Elsewhere `create_revision` shows it, and **Event** judges it.
+//! **Creation**: an event's `is_create` flag, if recorded, is set exactly when the write created the key. Histories
+//! without the flag carry `create_revision` instead, which `watch.event` checks.
 
-use super::promise::{Promise, Told};
-use super::walk::{Found, Walk, shown};
+use super::promise::{EventWithChange, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown};
 use crate::linearizability::wrong_creation;
 use crate::verdict::Guarantee;
 
 const IS_CREATE: &str = "watch.is_create";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     change: Some(is_create),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: IS_CREATE,
-        question: "an event says that it created its key exactly when it did (etcd's reports record that by itself; elsewhere `create_revision` shows it, and `watch.event` judges it)",
+        question: "an event's `is_create` flag is set exactly when the write created the key (etcd's robustness \
+                   reports record this flag; for other histories `watch.event` checks `create_revision`)",
         needs_order: true,
         survives_inferred_start: false,
     })
 };
 
-/// If an event claims that it created its key, or that it did not, the claim is right.
-fn is_create(walk: &Walk<'_, '_>, told: &Told<'_>) -> Found {
+/// Checks that an event's `is_create` flag, if recorded, matches the write.
+fn is_create(walk: &WatcherCheck<'_, '_>, told: &EventWithChange<'_>) -> Found {
     let (Some(did), Some(said)) = (wrong_creation(told.change, told.event), told.event.is_create)
     else {
         return Ok(());
     };
     let revision = told.event.kv.mod_revision;
-    let said = if said.0 { "a creation" } else { "no creation" };
+    let said = said.0;
     let what = format!(
-        "{} of revision {revision} came as {said}, but that revision {did}",
+        "received {} at revision {revision} with is_create={said}, but that revision {did}",
         shown(told.event)
     );
     walk.wrong(IS_CREATE, revision, what, told.record)

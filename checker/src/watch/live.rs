@@ -1,12 +1,12 @@
-//! **Live**: when the recording says that it waited, everything that was due has come. What came alone cannot say that: a recording must say
-//! that it waited ([`QuiescedRequest`](crate::history::QuiescedRequest)).
+//! **Live**: pending watch responses are delivered by the end of a quiet period. A missing response looks the same
+//! as a slow one unless the history marks such a period ([`QuiescedRequest`](crate::history::QuiescedRequest)).
 //!
-//! Of a quiet time from A to B: all that answers had shown until A is owed by B, to each watcher
-//! that was created until A and neither over nor told to end before B; a create request sent until
-//! A is answered by B, a request to cancel a live watcher as well.
+//! For a quiet period from A to B, every revision that any response had shown by A must be delivered by B to each
+//! watcher that was created by A and neither closed nor canceled before B. A create request, or a cancel request for
+//! an active watcher, that was sent by A must get its response by B.
 
-use super::promise::Promise;
-use super::walk::{Found, Position, Walk, Watched};
+use super::promise::WatchGuarantee;
+use super::walk::{Found, Position, Watched, WatcherCheck};
 use crate::history::{Outcome, Record, Request};
 use crate::linearizability::ops::Ops;
 use crate::streams::{Streams, Unanswered, Watcher};
@@ -15,45 +15,47 @@ use crate::words;
 
 pub(crate) const LIVE: &str = "watch.live";
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: LIVE,
-    question: "when the recording says that it waited (`quiesced`), everything that was due has come; `examined` says for how many watchers it could be asked",
+    question: "all pending events and responses are delivered by the end of a fault-free period (a `quiesced` \
+               record); `examined` counts the watchers that were active throughout one",
     needs_order: true,
     survives_inferred_start: false,
 });
 
-/// A time in which nothing was wrong.
+/// A quiet period: an interval without faults, marked by a `quiesced` record.
 #[derive(Clone, Copy, Debug)]
-struct Quiet<'a> {
+struct QuietPeriod<'a> {
     record: &'a Record,
-    /// What answers had shown when it began.
+    /// The highest revision that any response had shown when the period began.
     revision: i64,
 }
 
-/// All quiet times of a history.
+/// The quiet periods of a history, which set the deadlines for watch responses.
 #[derive(Debug)]
-pub(super) struct Due<'a> {
-    quiet: Vec<Quiet<'a>>,
-    /// Whether the recording goes on: then what lives on is owed nothing yet.
+pub(super) struct Deadlines<'a> {
+    quiet: Vec<QuietPeriod<'a>>,
+    /// Whether the recording is still in progress. If so, open watchers are not checked yet.
     goes_on: bool,
 }
 
-/// What one watcher is owed.
+/// The responses that one watcher must receive by the end of a quiet period.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Owed<'a> {
-    quiet: Quiet<'a>,
-    /// The end of the watcher, which was asked for in time.
+pub(super) struct Obligation<'a> {
+    quiet: QuietPeriod<'a>,
+    /// The watcher's cancel request, if it was sent before the period began.
     end: Option<&'a Record>,
 }
 
-impl<'a> Due<'a> {
+impl<'a> Deadlines<'a> {
     pub(super) fn new(ops: &Ops<'a>, streams: &Streams<'_>) -> Self {
         let times = ops.records.iter().filter(|record| {
             matches!(record.request, Request::Quiesced(_)) && record.outcome == Outcome::Ok
         });
-        let mut quiet: Vec<Quiet<'a>> = times.map(|record| Quiet { record, revision: 1 }).collect();
+        let mut quiet: Vec<QuietPeriod<'a>> =
+            times.map(|record| QuietPeriod { record, revision: 1 }).collect();
         if quiet.is_empty() {
-            return Due { quiet, goes_on: ops.goes_on };
+            return Deadlines { quiet, goes_on: ops.goes_on };
         }
         let mut shown: Vec<(u64, i64)> = Vec::new();
         ops.each_slot(|slot, place| {
@@ -67,50 +69,50 @@ impl<'a> Due<'a> {
             highest = highest.max(*revision);
             *revision = highest;
         }
-        for Quiet { record, revision } in &mut quiet {
+        for QuietPeriod { record, revision } in &mut quiet {
             let before = shown.partition_point(|(at, _)| *at <= record.call_ns);
             *revision = before.checked_sub(1).map_or(1, |place| shown[place].1);
             if let Some(earlier) = ops.quiet.get(&record.id) {
                 *revision = (*revision).max(*earlier);
             }
         }
-        Due { quiet, goes_on: ops.goes_on }
+        Deadlines { quiet, goes_on: ops.goes_on }
     }
 
-    /// What a watcher is owed, in the last quiet time that it lived through.
-    pub(super) fn of(&self, watcher: &Watcher<'a>) -> Option<Owed<'a>> {
+    /// Returns what a watcher must have received by the end of the last quiet period that it was active throughout.
+    pub(super) fn of(&self, watcher: &Watcher<'a>) -> Option<Obligation<'a>> {
         if self.goes_on && watcher.over_ns.is_none() {
             return None;
         }
-        let lived = self.quiet.iter().filter(|Quiet { record, .. }| {
+        let lived = self.quiet.iter().filter(|QuietPeriod { record, .. }| {
             watcher.created.record.call_ns <= record.call_ns
                 && watcher.over_ns.is_none_or(|over| Some(over) > record.return_ns)
         });
         let quiet = *lived.max_by_key(|quiet| quiet.record.call_ns)?;
         match watcher.cancel {
             Some(cancel) if cancel.call_ns <= quiet.record.call_ns => {
-                Some(Owed { quiet, end: Some(cancel) })
+                Some(Obligation { quiet, end: Some(cancel) })
             }
             Some(cancel) if Some(cancel.call_ns) <= quiet.record.return_ns => None,
-            None | Some(_) => Some(Owed { quiet, end: None }),
+            None | Some(_) => Some(Obligation { quiet, end: None }),
         }
     }
 
-    /// Create requests that had time to be answered, and were not.
+    /// Reports create requests that still had no response after a full quiet period.
     pub(super) fn unanswered(&self, streams: &Streams<'_>, watched: &mut Watched) {
         let over = |at: &&Unanswered<'_>| !self.goes_on || at.over_ns.is_some();
         for asked in streams.unanswered.iter().filter(over) {
-            let lived = self.quiet.iter().find(|Quiet { record, .. }| {
+            let lived = self.quiet.iter().find(|QuietPeriod { record, .. }| {
                 asked.create.call_ns <= record.call_ns
                     && asked.over_ns.is_none_or(|over| Some(over) > record.return_ns)
             });
-            let Some(Quiet { record, .. }) = lived else { continue };
+            let Some(QuietPeriod { record, .. }) = lived else { continue };
             watched.due += 1;
             let reason = format!(
-                "{}, asked at {}: {}, and the request was not answered",
+                "{}, sent at {}, received no response {}",
                 words::describe(asked.create),
                 words::time(asked.create.call_ns),
-                waited(record)
+                describe_period(record)
             );
             watched.wrong.push(Violation {
                 checker: LIVE,
@@ -122,13 +124,17 @@ impl<'a> Due<'a> {
     }
 }
 
-/// Everything that was due has come.
-pub(super) fn live(walk: &Walk<'_, '_>, position: Position, owed: &Owed<'_>) -> Found {
-    let Quiet { record, revision } = owed.quiet;
-    let waited = waited(record);
+/// Checks that the watcher received everything that was due by the end of the quiet period.
+pub(super) fn live(
+    walk: &WatcherCheck<'_, '_>,
+    position: Position,
+    owed: &Obligation<'_>,
+) -> Found {
+    let QuietPeriod { record, revision } = owed.quiet;
+    let period = describe_period(record);
     if let Some(cancel) = owed.end {
         let what = format!(
-            "it was told to end at {}, {waited}, and it did not",
+            "the cancel request sent at {} was not confirmed {period}",
             words::time(cancel.call_ns)
         );
         let mut found = walk.wrong(LIVE, revision, what, record);
@@ -140,12 +146,12 @@ pub(super) fn live(walk: &Walk<'_, '_>, position: Position, owed: &Owed<'_>) -> 
     if position.open {
         let part = walk.watcher.arrivals.last().map_or(record, |arrival| arrival.record);
         let what = format!(
-            "a part of a response came at {}, {waited}, and its rest did not",
+            "a response fragment arrived at {}, but the rest did not arrive {period}",
             words::time(part.call_ns)
         );
         return walk.wrong_with(LIVE, revision, what, &[record, part]);
     }
-    // A start below 1 is not one that etcd promises anything for.
+    // Etcd guarantees nothing for a negative start revision.
     if walk.watcher.request.start_revision < 0 {
         return Ok(());
     }
@@ -154,16 +160,16 @@ pub(super) fn live(walk: &Walk<'_, '_>, position: Position, owed: &Owed<'_>) -> 
     };
     let kind = if change.now.is_deletion() { "deletion" } else { "put" };
     let what = format!(
-        "revision {revision} had been shown, {waited}, and yet the {kind} of {} at revision \
-         {missing} did not come",
+        "clients had seen revision {revision}, but the {kind} of {} at revision {missing} was not \
+         delivered {period}",
         words::short(change.key)
     );
     walk.wrong(LIVE, missing, what, record)
 }
 
-/// `then nothing was wrong for 19 s from 22.760000 s on`
-fn waited(quiet: &Record) -> String {
+/// Formats a quiet period: `during 19 s without faults starting at 22.760000 s`.
+fn describe_period(quiet: &Record) -> String {
     let length = quiet.return_ns.unwrap_or(quiet.call_ns) - quiet.call_ns;
     let from = words::time(quiet.call_ns);
-    format!("then nothing was wrong for {} from {from} on", words::duration(length))
+    format!("during {} without faults starting at {from}", words::duration(length))
 }

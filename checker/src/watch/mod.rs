@@ -1,9 +1,8 @@
-//! What a watcher is promised, checked against the replay of the writes.
+//! Checks etcd's watch guarantees against the store replayed from the history's writes.
 //!
-//! A file holds one guarantee: definition, name, question, and the functions that judge it.
-//! [`PROMISES`] has a row for each guarantee. `alone` walks over the responses of a watcher and compares
-//! them with each other; `along` compares them with the replay. Both ask each guarantee in its place.
-//! The first broken guarantee is the verdict on the watcher.
+//! Each guarantee has a file with its name, description and check functions; [`WATCH_GUARANTEES`] lists them all.
+//! Two passes run over each watcher's responses: `alone` compares the responses with each other, and `along`
+//! compares them with the replayed store. Only the first violation of each watcher is reported.
 
 mod alone;
 mod along;
@@ -38,24 +37,24 @@ pub(crate) use header::HEADER;
 pub(crate) use live::LIVE;
 pub(crate) use walk::Watched;
 
-use promise::Promise;
+use promise::WatchGuarantee;
 
-/// All of them, in the order in which they are reported, and asked where several are in one place.
-pub(crate) const PROMISES: [Promise; 16] = [
-    created::PROMISE,
-    ordered::PROMISE,
-    unique::PROMISE,
-    atomic::PROMISE,
-    range::PROMISE,
-    bookmarkable::PROMISE,
-    reliable::PROMISE,
-    resumable::PROMISE,
-    event::PROMISE,
-    is_create::PROMISE,
-    prev_kv::PROMISE,
-    compacted::PROMISE,
-    header::PROMISE,
-    fragment::PROMISE,
-    canceled::PROMISE,
-    live::PROMISE,
+/// All watch guarantees, in report order. Checks registered for the same hook also run in this order.
+pub(crate) const WATCH_GUARANTEES: [WatchGuarantee; 16] = [
+    created::GUARANTEE,
+    ordered::GUARANTEE,
+    unique::GUARANTEE,
+    atomic::GUARANTEE,
+    range::GUARANTEE,
+    bookmarkable::GUARANTEE,
+    reliable::GUARANTEE,
+    resumable::GUARANTEE,
+    event::GUARANTEE,
+    is_create::GUARANTEE,
+    prev_kv::GUARANTEE,
+    compacted::GUARANTEE,
+    header::GUARANTEE,
+    fragment::GUARANTEE,
+    canceled::GUARANTEE,
+    live::GUARANTEE,
 ];

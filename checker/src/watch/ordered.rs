@@ -1,9 +1,8 @@
-//! **Ordered**: events come in the order of their revisions, and within one revision in the order of
-//! its changes.
+//! **Ordered**: events arrive in revision order and, within a revision, in the order in which they were applied.
 
-use super::promise::{Heard, Promise};
-use super::unique::was_heard;
-use super::walk::{Found, Walk, shown, since};
+use super::promise::{ReceivedEvent, WatchGuarantee};
+use super::unique::was_received;
+use super::walk::{Found, WatcherCheck, shown, since};
 use crate::history::{Event, Record};
 use crate::linearizability::kind_of;
 use crate::model::Change;
@@ -12,25 +11,25 @@ use crate::words;
 
 const ORDERED: &str = "watch.ordered";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     event: Some(ordered),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: ORDERED,
-        question: "events come in the order of revisions, and within one in the order of its changes",
+        question: "events arrive in revision order and, within a revision, in the order in which they were applied",
         needs_order: true,
         survives_inferred_start: true,
     })
 };
 
-/// No event is of a lower revision than one before it.
-fn ordered(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
+/// Checks that an event's revision is not lower than that of an earlier event.
+fn ordered(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let revision = heard.event.kv.mod_revision;
-    if revision >= heard.last || was_heard(walk, heard.event) {
+    if revision >= heard.last || was_received(walk, heard.event) {
         return Ok(());
     }
     let at: Vec<&Record> = [Some(heard.record), heard.last_record].into_iter().flatten().collect();
     let what = format!(
-        "{} of revision {revision} came {} an event of revision {}",
+        "received {} at revision {revision} {} an event of revision {}",
         shown(heard.event),
         since(&at),
         heard.last
@@ -38,9 +37,9 @@ fn ordered(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
     walk.wrong_with(ORDERED, revision, what, &at)
 }
 
-/// No change that an event passes over is told of later in its revision.
-pub(super) fn none_passed(
-    walk: &Walk<'_, '_>,
+/// Checks that none of the changes that `event` skipped (`passed`) is delivered later in the same revision.
+pub(super) fn none_skipped(
+    walk: &WatcherCheck<'_, '_>,
     events: &[(&Record, &Event)],
     passed: &[Change<'_>],
     record: &Record,
@@ -53,8 +52,8 @@ pub(super) fn none_passed(
         if events.iter().any(told) && walk.wants(change) {
             let revision = event.kv.mod_revision;
             let what = format!(
-                "{} of revision {revision} came before the change of {}, which its transaction made \
-                 before it",
+                "received {} at revision {revision} before the change of {}, which the \
+                 transaction applied first",
                 shown(event),
                 words::short(change.key)
             );
@@ -64,11 +63,11 @@ pub(super) fn none_passed(
     Ok(())
 }
 
-/// An event came after a change that stands behind it in its revision.
-pub(super) fn too_late(walk: &Walk<'_, '_>, event: &Event, record: &Record) -> Found {
+/// Reports an event that arrived after a change that the same transaction applied later.
+pub(super) fn too_late(walk: &WatcherCheck<'_, '_>, event: &Event, record: &Record) -> Found {
     let revision = event.kv.mod_revision;
     let what = format!(
-        "{} of revision {revision} came after a change that its transaction made after it",
+        "received {} at revision {revision} after a change that the transaction applied later",
         shown(event)
     );
     walk.wrong(ORDERED, revision, what, record)

@@ -1,94 +1,93 @@
-//! What one guarantee is to the walk over a watcher: its name, and where the walk asks it.
+//! The definition of a watch guarantee, the hooks that it can register, and the hooks' arguments.
 
-use super::walk::{Found, Walk};
+use super::walk::{Found, WatcherCheck};
 use crate::history::{Event, Record};
 use crate::model::Change;
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
 use crate::words;
 
-/// A question about a response, its parts together.
-pub(super) type AtResponse = fn(&Walk<'_, '_>, &Group<'_, '_>) -> Found;
+/// A check of one response, with its fragments grouped together.
+pub(super) type AtResponse = fn(&WatcherCheck<'_, '_>, &Group<'_, '_>) -> Found;
 
-/// A question about an event, in the order of arrival.
-pub(super) type AtEvent = fn(&Walk<'_, '_>, &Heard<'_, '_>) -> Found;
+/// A check of one event, called in arrival order.
+pub(super) type AtEvent = fn(&WatcherCheck<'_, '_>, &ReceivedEvent<'_, '_>) -> Found;
 
-/// A question about an event together with its change in the replay.
-pub(super) type AtChange = fn(&Walk<'_, '_>, &Told<'_>) -> Found;
+/// A check that compares an event with the corresponding change in the replayed store.
+pub(super) type AtChange = fn(&WatcherCheck<'_, '_>, &EventWithChange<'_>) -> Found;
 
-/// A guarantee, and the places where the walks ask it. Most guarantees have one place; a guarantee
-/// without any is asked by the walk itself.
+/// A watch guarantee and its check hooks. A guarantee without hooks is checked by direct calls instead.
 #[derive(Clone, Copy)]
-pub(crate) struct Promise {
+pub(crate) struct WatchGuarantee {
     pub(crate) guarantee: Guarantee,
-    /// Asked of each response with events, its parts together.
+    /// Runs on each response that has events, with its fragments grouped together.
     pub(super) response: Option<AtResponse>,
-    /// Asked of each event, in the order of arrival.
+    /// Runs on each event, in arrival order.
     pub(super) event: Option<AtEvent>,
-    /// Asked of each event together with its change in the replay.
+    /// Runs on each event together with the corresponding change in the replayed store.
     pub(super) change: Option<AtChange>,
 }
 
-impl Promise {
-    /// A guarantee without a place: the walk itself asks it.
+impl WatchGuarantee {
+    /// Creates a guarantee without hooks.
     pub(super) const fn of(guarantee: Guarantee) -> Self {
-        Promise { guarantee, response: None, event: None, change: None }
+        WatchGuarantee { guarantee, response: None, event: None, change: None }
     }
 }
 
-/// A response with events: its parts, if it came in several.
+/// A response with events, as a list of its fragments (just one if it was not split).
 pub(super) struct Group<'a, 'b> {
     pub(super) parts: &'b [Arrival<'a>],
     /// Whether this is the watcher's last response.
     pub(super) last: bool,
 }
 
-/// An event, and what the watcher had heard until then.
-pub(super) struct Heard<'a, 'b> {
+/// A received event, with a summary of what the watcher had received before it.
+pub(super) struct ReceivedEvent<'a, 'b> {
     pub(super) event: &'a Event,
     pub(super) record: &'a Record,
-    /// How many events stand before it in its response.
+    /// The index of the event in its response.
     pub(super) place: usize,
-    /// The revision that its response names as the store's.
+    /// The store revision in the response's header.
     pub(super) store: i64,
-    /// The highest revision of the events before it.
+    /// The highest revision among the earlier events.
     pub(super) last: i64,
     /// The record of the first event of revision `last`.
     pub(super) last_record: Option<&'a Record>,
-    /// How many events so far told of the same key, kind of change and revision.
+    /// The number of events so far, including this one, with the same key, type and revision.
     pub(super) times: usize,
-    /// The highest revision that a progress notice has promised so far.
+    /// The highest revision of any earlier progress notification.
     pub(super) noticed: i64,
     pub(super) notice: Option<&'b Record>,
 }
 
-/// An event beside the change of the replay that it tells of.
-pub(super) struct Told<'b> {
+/// A received event, paired with the corresponding change in the replayed store.
+pub(super) struct EventWithChange<'b> {
     pub(super) event: &'b Event,
     pub(super) record: &'b Record,
     pub(super) change: &'b Change<'b>,
 }
 
-/// A change that the watcher wants, and that had not come when something later did.
-pub(super) struct Missing<'b> {
+/// A watched change that had not been delivered when a later event or progress notification arrived.
+pub(super) struct MissingChange<'b> {
     pub(super) revision: i64,
     pub(super) change: Change<'b>,
-    /// All up to here had come.
+    /// The revision up to which all changes had been delivered.
     pub(super) done: i64,
-    /// All up to here had to have come.
+    /// The revision up to which all changes should have been delivered.
     pub(super) up_to: i64,
-    /// What came.
+    /// The response that revealed the gap.
     pub(super) record: &'b Record,
-    /// Whether that was a progress notice.
+    /// Whether that response was a progress notification.
     pub(super) notice: bool,
 }
 
-impl Missing<'_> {
-    /// What came, and what had not.
+impl MissingChange<'_> {
+    /// Appends the missing change to `came`, which describes the response that revealed the gap.
     pub(super) fn after(&self, came: &str) -> String {
         let kind = if self.change.now.is_deletion() { "deletion" } else { "put" };
         format!(
-            "{came}, but the {kind} of {} at revision {} had not come",
+            "{came}, but the {kind} of {} at revision {} had not been delivered",
             words::short(self.change.key),
             self.revision
         )

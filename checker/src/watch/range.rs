@@ -1,32 +1,32 @@
-//! **Range**: only keys that are watched, and only kinds that no filter leaves out.
+//! **Range**: a watcher receives only events that match its key range and filters.
 
-use super::promise::Promise;
-use super::walk::{Found, Walk, shown};
+use super::promise::WatchGuarantee;
+use super::walk::{Found, WatcherCheck, shown};
 use crate::history::{Event, Record};
 use crate::verdict::Guarantee;
 
 const RANGE: &str = "watch.range";
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: RANGE,
-    question: "only what is watched and not filtered out",
+    question: "a watcher receives only events that match its key range and filters",
     needs_order: true,
     survives_inferred_start: true,
 });
 
-/// Only what the watcher asked for.
+/// Checks that every event matches the watcher's key range and filters.
 #[inline]
-pub(super) fn wanted(walk: &Walk<'_, '_>, events: &[(&Record, &Event)]) -> Found {
+pub(super) fn wanted(walk: &WatcherCheck<'_, '_>, events: &[(&Record, &Event)]) -> Found {
     let strange = |(_, event): &&(&Record, &Event)| !walk.watcher.wants(&event.kv.key, event.kind);
     let Some((record, event)) = events.iter().find(strange) else { return Ok(()) };
     let what = format!(
-        "{} of revision {} came, which {}",
+        "received {} at revision {}, which {}",
         shown(event),
         event.kv.mod_revision,
         if walk.watcher.span.contains(&event.kv.key) {
-            "its filters leave out"
+            "the watcher's filters exclude"
         } else {
-            "is a key that it does not watch"
+            "is outside the watched range"
         }
     );
     walk.wrong(RANGE, event.kv.mod_revision, what, record)

@@ -1,22 +1,22 @@
-//! When each revision can first have been seen.
+//! Computes the earliest time at which each revision can have been observed.
 
 use crate::history::Outcome;
 use crate::linearizability::Placement;
 use crate::linearizability::ops::Ops;
 
-/// When each revision can first have been seen.
-pub(super) struct Reach {
-    /// The first revision whose write is known here.
+/// The earliest time at which each revision can have been observed.
+pub(super) struct RevisionTimes {
+    /// The first revision whose write is in the checked records.
     pub(super) first: i64,
-    /// For revision r at place r - first: when its write was called, and by which record; at the
-    /// latest of those up to there, since a revision stands on all before it.
+    /// At index `r - first`: the call time and operation index of the latest-called write up to revision `r`.
+    /// A revision cannot exist before the writes of all earlier revisions have been called.
     pub(super) called: Vec<(u64, u32)>,
-    /// When the writes of unknown outcome that have no revision were called, in order: each may
-    /// have made one more at the end.
+    /// The sorted call times of the indeterminate writes that were not assigned a revision. Each may have created
+    /// one more revision after the last known one.
     pub(super) spare: Vec<u64>,
 }
 
-impl Reach {
+impl RevisionTimes {
     pub(super) fn new(ops: &Ops<'_>, placement: &Placement) -> Self {
         let mut called = Vec::new();
         let mut latest = (0, 0);
@@ -24,7 +24,7 @@ impl Reach {
         let first = ops.base + 1;
         for revision in first..=placement.store.revision() {
             let unknown = placed.next_if(|(at, _)| *at == revision).map(|(_, place)| *place);
-            // A placed write is one of several that fit: only the answered ones bind.
+            // An indeterminate write is only one of several candidates, so only acknowledged writes give a bound.
             if let (None, Some(place)) = (unknown, ops.mutator(revision)) {
                 latest = latest.max((ops.record(place).call_ns, place));
             }
@@ -32,14 +32,14 @@ impl Reach {
         }
         let mut taken: Vec<u32> = placement.placed.iter().map(|(_, place)| *place).collect();
         taken.sort_unstable();
-        // An answered revocation made the revision in its header, or made no revision.
+        // Exclude acknowledged revocations: they created either the revision in their header or none.
         let free = ops.unknown.iter().filter(|place| {
             let open = ops.record(**place).outcome == Outcome::Unknown;
             open && taken.binary_search(place).is_err()
         });
         let spare = free.map(|place| ops.record(*place).call_ns);
-        // As many were done before: nobody knows which, but all of those had been called by then.
+        // Each revision with an ambiguous writer used up one of these writes, so drop that many of the earliest.
         let spare = spare.skip(ops.ambiguities.len()).collect();
-        Reach { first, called, spare }
+        RevisionTimes { first, called, spare }
     }
 }

@@ -1,30 +1,30 @@
-//! **Reliable**: no event between two others is missing.
+//! **Reliable**: no event is skipped between two delivered events.
 
 use super::atomic::apart;
-use super::promise::{Missing, Promise};
-use super::walk::{Found, Walk};
+use super::promise::{MissingChange, WatchGuarantee};
+use super::walk::{Found, WatcherCheck};
 use crate::history::Record;
 use crate::model::Change;
 use crate::verdict::Guarantee;
 
 const RELIABLE: &str = "watch.reliable";
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: RELIABLE,
-    question: "no event between two others is missing",
+    question: "no event is skipped between two delivered events",
     needs_order: true,
     survives_inferred_start: false,
 });
 
-/// An event is missing before the next one.
-pub(super) fn before_next(walk: &Walk<'_, '_>, missing: &Missing<'_>) -> Found {
-    let came = format!("the next event was of revision {}", missing.up_to.saturating_add(1));
+/// Reports an event that was skipped before a later event.
+pub(super) fn before_next(walk: &WatcherCheck<'_, '_>, missing: &MissingChange<'_>) -> Found {
+    let came = format!("the next event had revision {}", missing.up_to.saturating_add(1));
     walk.wrong(RELIABLE, missing.revision, missing.after(&came), missing.record)
 }
 
-/// A change of a revision is missing among its events.
+/// Reports a change that is missing from the events of its revision.
 pub(super) fn within_revision(
-    walk: &Walk<'_, '_>,
+    walk: &WatcherCheck<'_, '_>,
     change: &Change<'_>,
     revision: i64,
     record: &Record,

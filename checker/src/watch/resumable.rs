@@ -1,38 +1,42 @@
-//! **Resumable**: a start revision is respected: the first event is the first one from there on.
+//! **Resumable**: a watcher's first event is the first watched change at or after its start revision.
 
-use super::promise::{Missing, Promise};
-use super::walk::{Found, Walk, shown};
+use super::promise::{MissingChange, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown};
 use crate::history::{Event, Record};
 use crate::verdict::Guarantee;
 
 const RESUMABLE: &str = "watch.resumable";
 
-pub(super) const PROMISE: Promise = Promise::of(Guarantee {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: RESUMABLE,
-    question: "the first event is the first one from the start revision on",
+    question: "a watcher's first event is the first watched change at or after its start revision",
     needs_order: true,
     survives_inferred_start: false,
 });
 
-/// Nothing comes from before the start.
-pub(super) fn not_before_start(walk: &Walk<'_, '_>, event: &Event, record: &Record) -> Found {
+/// Checks that an event is not older than the watcher's start revision.
+pub(super) fn not_before_start(
+    walk: &WatcherCheck<'_, '_>,
+    event: &Event,
+    record: &Record,
+) -> Found {
     let revision = event.kv.mod_revision;
     if revision >= walk.watcher.start {
         return Ok(());
     }
     let what = format!(
-        "{} of revision {revision} came, which is before the revision {} that it starts with",
+        "received {} at revision {revision}, which is before the watcher's start revision {}",
         shown(event),
         walk.watcher.start
     );
     walk.wrong(RESUMABLE, revision, what, record)
 }
 
-/// Nothing is missing between the start and the first event.
-pub(super) fn all_from_start(walk: &Walk<'_, '_>, missing: &Missing<'_>) -> Found {
+/// Reports a change that was skipped between an explicit start revision and the first event.
+pub(super) fn all_from_start(walk: &WatcherCheck<'_, '_>, missing: &MissingChange<'_>) -> Found {
     if missing.done >= walk.watcher.start || walk.watcher.request.start_revision <= 0 {
         return Ok(());
     }
-    let came = format!("its first event was of revision {}", missing.up_to.saturating_add(1));
+    let came = format!("the first event had revision {}", missing.up_to.saturating_add(1));
     walk.wrong(RESUMABLE, missing.revision, missing.after(&came), missing.record)
 }

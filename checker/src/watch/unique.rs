@@ -1,7 +1,7 @@
-//! **Unique**: no event comes twice.
+//! **Unique**: no event is delivered twice.
 
-use super::promise::{Heard, Promise};
-use super::walk::{Found, Walk, shown};
+use super::promise::{ReceivedEvent, WatchGuarantee};
+use super::walk::{Found, WatcherCheck, shown};
 use crate::history::Event;
 use crate::linearizability::kind_of;
 use crate::verdict::Guarantee;
@@ -9,21 +9,21 @@ use crate::words;
 
 const UNIQUE: &str = "watch.unique";
 
-pub(super) const PROMISE: Promise = Promise {
+pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     event: Some(unique),
-    ..Promise::of(Guarantee {
+    ..WatchGuarantee::of(Guarantee {
         name: UNIQUE,
-        question: "no event comes twice",
+        question: "no event is delivered twice",
         needs_order: true,
         survives_inferred_start: true,
     })
 };
 
-/// An event tells of nothing that was told before. A transaction may change a key twice: delete it
-/// and put it again.
-fn unique(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
+/// Checks that an event is not a duplicate. One transaction may change a key more than once, for example by
+/// deleting it and putting it again.
+fn unique(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let went_back = heard.event.kv.mod_revision < heard.last;
-    let twice = went_back && was_heard(walk, heard.event);
+    let twice = went_back && was_received(walk, heard.event);
     if !twice && (heard.times <= 1 || heard.times <= times(walk, heard.event)) {
         return Ok(());
     }
@@ -32,15 +32,15 @@ fn unique(walk: &Walk<'_, '_>, heard: &Heard<'_, '_>) -> Found {
     let first = before.next().map_or(record, |(record, _)| record);
     let revision = event.kv.mod_revision;
     let what = format!(
-        "{} of revision {revision} came a second time, {} the first",
+        "received {} at revision {revision} a second time, {} the first",
         shown(event),
         words::since(record, first)
     );
     walk.wrong_with(UNIQUE, revision, what, &[record, first])
 }
 
-/// Whether an equal event came earlier.
-pub(super) fn was_heard(walk: &Walk<'_, '_>, event: &Event) -> bool {
+/// Returns whether the watcher received an event with the same revision, key and type earlier.
+pub(super) fn was_received(walk: &WatcherCheck<'_, '_>, event: &Event) -> bool {
     let mut before = walk.watcher.events().take_while(|(_, one)| !std::ptr::eq(*one, event));
     before.any(|(_, one)| is_same(one, event))
 }
@@ -50,10 +50,10 @@ fn is_same(one: &Event, other: &Event) -> bool {
         == (other.kv.mod_revision, &other.kv.key, other.kind)
 }
 
-/// How often the write of an event's revision did such a thing to its key.
-fn times(walk: &Walk<'_, '_>, event: &Event) -> usize {
+/// Counts the changes in the event's revision that have the event's key and type.
+fn times(walk: &WatcherCheck<'_, '_>, event: &Event) -> usize {
     if event.kv.mod_revision <= walk.store.floor() {
-        return usize::MAX; // nobody recorded what was written there
+        return usize::MAX; // This revision predates the recording, so its write is unknown.
     }
     let changes = walk.store.changes(event.kv.mod_revision);
     changes.filter(|change| *change.key == event.kv.key && kind_of(change) == event.kind).count()

@@ -1,9 +1,9 @@
-//! A walk over one watcher's responses: the evidence it is checked against, and the words of a violation.
+//! The context for checking one watcher's responses, and helpers that build violation messages.
 
 use std::fmt::Write as _;
 
 use super::compactions::Compaction;
-use super::reach::Reach;
+use super::reach::RevisionTimes;
 use crate::cluster_settings::ClusterSettings;
 use crate::history::{EXPIRY_PROCESS, Event, EventType, KeyValue, Record, Recorded};
 use crate::linearizability::kind_of;
@@ -13,39 +13,39 @@ use crate::streams::Watcher;
 use crate::verdict::Violation;
 use crate::words;
 
-/// What the watchers' promises came to.
+/// The result of the watch checks.
 pub(crate) struct Watched {
-    /// What is wrong, the first for each watcher.
+    /// The violations found, including the first one of each watcher.
     pub(crate) wrong: Vec<Violation>,
-    /// For how many watchers and create requests it was due that all had come.
+    /// The number of watchers and create requests that the liveness check covered.
     pub(crate) due: u64,
 }
 
 pub(super) type Found<T = ()> = Result<T, Box<Violation>>;
 
 /// A watcher, and the evidence that its responses are checked against.
-pub(super) struct Walk<'a, 'b> {
+pub(super) struct WatcherCheck<'a, 'b> {
     pub(super) watcher: &'b Watcher<'a>,
     pub(super) ops: &'b Ops<'a>,
     pub(super) store: &'b Store,
     pub(super) compactions: &'b [Compaction<'a>],
-    pub(super) reach: &'b Reach,
-    /// Writes of unknown outcome that took a revision.
+    pub(super) reach: &'b RevisionTimes,
+    /// The indeterminate writes that were assigned a revision, as `(revision, operation index)`.
     pub(super) placed: &'b [(i64, u32)],
     pub(super) recorded: Recorded,
     pub(super) settings: &'b ClusterSettings,
 }
 
-/// Where a walk over a watcher's responses is.
+/// How far a watcher's responses have been checked.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
-    /// Every change up to this revision came, or the watcher did not want it.
+    /// The revision up to which every change was either delivered or not watched.
     pub(super) done: i64,
-    /// Whether the last response was a fragment whose other parts did not come.
+    /// Whether the last response was a fragment whose continuation has not arrived.
     pub(super) open: bool,
 }
 
-impl Walk<'_, '_> {
+impl WatcherCheck<'_, '_> {
     pub(super) fn wrong<T>(
         &self,
         checker: &'static str,
@@ -56,7 +56,7 @@ impl Walk<'_, '_> {
         self.wrong_with(checker, revision, what, &[at])
     }
 
-    /// The same with several records to show. The write of the revision is named and shown too.
+    /// Reports a violation with the records `at` as evidence, and adds the write that created `revision`.
     pub(super) fn wrong_with<T>(
         &self,
         checker: &'static str,
@@ -71,18 +71,18 @@ impl Walk<'_, '_> {
             let writer = self.ops.record(writer);
             let when = match (writer.return_ns, at.first()) {
                 (Some(done), Some(told)) if done <= told.call_ns => {
-                    format!(", acknowledged {} before", words::duration(told.call_ns - done))
+                    format!(", acknowledged {} earlier", words::duration(told.call_ns - done))
                 }
                 _ => String::new(),
             };
-            let _ = write!(what, "; {} made revision {revision}{when}", words::describe(writer));
+            let _ = write!(what, "; {} created revision {revision}{when}", words::describe(writer));
             evidence.push(writer.id);
         } else if let Some((_, guess)) = self.placed.iter().find(|placed| placed.0 == revision) {
             let guess = self.ops.record(*guess);
             let who = words::describe(guess);
             let _ = write!(
                 what,
-                "; in the order found {who}, never answered, made revision {revision}"
+                "; in the order the checker inferred, {who} (outcome unknown) created revision {revision}"
             );
             if guess.process != EXPIRY_PROCESS {
                 evidence.push(guess.id);
@@ -92,7 +92,7 @@ impl Walk<'_, '_> {
         self.broken(checker, revision, what, evidence, at[0])
     }
 
-    /// The same with the evidence as it is; `at` says when.
+    /// Reports a violation with exactly the given evidence. `at` supplies the timestamp in the message.
     pub(super) fn broken<T>(
         &self,
         checker: &'static str,
@@ -109,19 +109,19 @@ impl Walk<'_, '_> {
         Err(Box::new(Violation { checker, reason, evidence, revision: Some(revision) }))
     }
 
-    /// Whether a past revision may have been compacted away by the time of a record.
+    /// Returns whether `revision` may have been compacted by the time of `record`.
     pub(super) fn forgotten(&self, revision: i64, record: &Record) -> bool {
         self.compactions.iter().any(|compaction| {
             compaction.revision > revision && compaction.record.call_ns <= record.call_ns
         })
     }
 
-    /// Whether the watcher wants to hear of a change.
+    /// Returns whether a change matches the watcher's range and filters.
     pub(super) fn wants(&self, change: &Change<'_>) -> bool {
         self.watcher.wants(change.key, kind_of(change))
     }
 
-    /// The first change that the watcher wants, after a revision and up to another.
+    /// Returns the first watched change with a revision in `(after, up_to]`.
     pub(super) fn first_missing(&self, after: i64, up_to: i64) -> Option<(i64, Change<'_>)> {
         let wants = |change: &Change<'_>| self.watcher.wants(change.key, kind_of(change));
         let first = after.max(self.store.floor()).saturating_add(1);
@@ -132,7 +132,7 @@ impl Walk<'_, '_> {
     }
 }
 
-/// `put /a=v7`
+/// Formats an event without its revision: `put /a=v7`.
 pub(super) fn shown(event: &Event) -> String {
     match event.kind {
         EventType::Put => {
@@ -142,14 +142,14 @@ pub(super) fn shown(event: &Event) -> String {
     }
 }
 
-/// The first field in which two keys differ.
+/// Describes the first field in which two key-value pairs differ.
 pub(super) fn difference(expected: &KeyValue, got: &KeyValue) -> Option<String> {
     let number = |field: &str, expected: i64, got: i64| {
-        (expected != got).then(|| format!("{field} {got}, must be {expected}"))
+        (expected != got).then(|| format!("{field} {got}, expected {expected}"))
     };
     if expected.value != got.value {
         return Some(format!(
-            "value {}, must be {}",
+            "value {}, expected {}",
             words::short(&got.value),
             words::short(&expected.value)
         ));
@@ -160,7 +160,7 @@ pub(super) fn difference(expected: &KeyValue, got: &KeyValue) -> Option<String> 
         .or_else(|| number("lease", expected.lease, got.lease))
 }
 
-/// When the first of these arrived, seen from the second.
+/// Formats when the first record arrived relative to the second: `12 ms after`.
 pub(super) fn since(at: &[&Record]) -> String {
     match at {
         [record, earlier, ..] => words::since(record, earlier),

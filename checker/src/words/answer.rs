@@ -1,11 +1,11 @@
-//! Describes the answer of a record.
+//! Formats the response of a record.
 
 use super::{event, key_value, named, time};
 use crate::history::{
     KeyValue, Op, RangeResponse, Record, Response, ResponseOp, TxnResponse, WatchResponse,
 };
 
-/// The answer with its revision: `revision 41: /a=v7 @40`.
+/// Formats a record's response with its revision: `revision 41: /a=v7 @40`.
 pub fn answer(record: &Record) -> String {
     let words = describe_answer(record);
     match revision(record) {
@@ -14,14 +14,14 @@ pub fn answer(record: &Record) -> String {
     }
 }
 
-/// The answer without its revision.
+/// Formats a record's response without its revision.
 pub fn describe_answer(record: &Record) -> String {
     let Some(response) = &record.response else {
         if let (Op::Quiesced, Some(end)) = (record.request.op(), record.return_ns) {
             return format!("until {}", time(end));
         }
         let sent = record.request.op().is_watch();
-        return if sent { "sent" } else { "no answer" }.to_owned();
+        return if sent { "sent" } else { "no response" }.to_owned();
     };
     match response {
         Response::Range(range) => found(range),
@@ -42,7 +42,7 @@ pub fn describe_answer(record: &Record) -> String {
     }
 }
 
-/// The revision in the answer's header.
+/// Returns the revision in a record's response header.
 pub fn revision(record: &Record) -> Option<i64> {
     Some(record.response.as_ref()?.header()?.revision)
 }

@@ -1,9 +1,9 @@
-//! Escapes text where it leaves a program, so that a key, a title or a file name cannot control a terminal.
+//! Escapes output so that an untrusted key, title or file name cannot inject terminal controls or markup.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Control characters other than line feed and tab, the marks that reorder text, and what XML cannot hold.
+/// Returns whether `c` is a control character (except line feed and tab), a bidirectional mark, or invalid in XML.
 fn is_unsafe(c: char) -> bool {
     let reorders = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     reorders
@@ -11,7 +11,7 @@ fn is_unsafe(c: char) -> bool {
         || (c.is_control() && !matches!(c, '\n' | '\t'))
 }
 
-/// The text with each unsafe character written as `\u001b`. Applied to JSON, this preserves the value.
+/// Replaces each unsafe character with an escape such as `\u001b`. Applied to JSON, this preserves the value.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_unsafe) {
         return Cow::Borrowed(text);
@@ -27,7 +27,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// [`printable`] text for an element or a double-quoted attribute of XML or HTML.
+/// Escapes text for an XML or HTML element or double-quoted attribute, after applying [`printable`].
 pub fn xml(text: &str) -> String {
     let text = printable(text);
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")

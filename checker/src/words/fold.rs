@@ -1,14 +1,13 @@
-//! Breaks long sentences for a terminal, or cuts them.
+//! Wraps or truncates long lines for terminal output.
 
 use super::cut;
 
-/// A line as it fits into `width` characters; one that is longer ends in `…`.
+/// Truncates a line to `width` characters, ending it with `…` if it is too long.
 pub fn fitted(line: &str, width: usize) -> String {
     if line.chars().count() <= width { line.to_owned() } else { cut(line, width - 1) }
 }
 
-/// Breaks a text between words into lines of at most `width` characters; a longer word gets a line
-/// of its own.
+/// Word-wraps `text` into lines of at most `width` characters. A longer word gets its own line.
 pub fn folded(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     let mut length = 0;

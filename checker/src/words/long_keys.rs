@@ -1,14 +1,14 @@
-//! The keys that descriptions shorten, in full.
+//! Lists in full the keys that a record's one-line description abbreviates.
 
 use super::{VALUE_CHARS, abridged};
 use crate::history::{Blob, PlainOp, Record, Request, Response, ResponseOp};
 
-/// The most keys of one record.
+/// The maximum number of keys listed per record.
 const KEYS_MAX: usize = 8;
-/// Even the details shorten a key beyond this length.
+/// The length in characters beyond which a key is abbreviated even in this list.
 const CHARS_MAX: usize = 1_000;
 
-/// The first keys of a record's request and response that are too long for its description.
+/// Returns the first few keys of a record's request and response that are too long for its one-line description.
 pub fn long_keys(record: &Record) -> Vec<String> {
     let mut keys: Vec<&Blob> = Vec::new();
     keys.extend(record.request.ops().map(|op| match op {

@@ -1,9 +1,9 @@
-//! Describes a field that differs from the model's answer.
+//! Describes how a recorded response differs from the response that the model expects.
 
 use super::short;
 use crate::model::{Mismatch, Scope};
 
-/// The mismatch after "was answered": `with value v5 of /a, but must be v7`.
+/// Formats a mismatch as a clause that follows "returned": `with value v5 of /a, expected v7`.
 pub(crate) fn mismatch(mismatch: &Mismatch) -> String {
     let Mismatch { field, scope, expected, got } = mismatch;
     let (expected, got) = &clipped(visible(&expected.to_string()), visible(&got.to_string()));
@@ -11,7 +11,9 @@ pub(crate) fn mismatch(mismatch: &Mismatch) -> String {
     let inside = match field.strip_prefix("responses[") {
         Some(rest) => {
             let place = rest.split(']').next().and_then(|place| place.parse::<usize>().ok());
-            place.map_or_else(String::new, |place| format!(" in its operation {}", place + 1))
+            place.map_or_else(String::new, |place| {
+                format!(" in transaction operation {}", place + 1)
+            })
         }
         None => String::new(),
     };
@@ -23,14 +25,14 @@ pub(crate) fn mismatch(mismatch: &Mismatch) -> String {
     if last == "response" {
         return match got.as_str() {
             "an answer" if expected.starts_with("etcdserver:") => {
-                format!("with success, but had to be refused with \"{expected}\"")
+                format!("with success, but should have been rejected with \"{expected}\"")
             }
-            "an answer" => format!("as if it changed nothing, but it must be {expected}"),
-            _ => format!("with {got}, but must be {expected}"),
+            "an answer" => format!("as if it changed nothing, expected {expected}"),
+            _ => format!("with {got}, expected {expected}"),
         };
     }
     if got == "another" {
-        return format!("with an answer of another kind{inside}");
+        return format!("with a response of the wrong type{inside}");
     }
     if got == "a key twice" {
         return format!("with {got}{inside}");
@@ -41,38 +43,38 @@ pub(crate) fn mismatch(mismatch: &Mismatch) -> String {
     }
     if last == "deleted" {
         let deletions = if got == "1" { "deletion" } else { "deletions" };
-        return format!("with {got} {deletions}{inside}, but must be {expected}");
+        return format!("with {got} {deletions}{inside}, expected {expected}");
     }
     if last == "length" && (field.ends_with("responses.length")) {
-        return format!("with answers to {got} operations{inside}, but must be {expected}");
+        return format!("with responses to {got} operations{inside}, expected {expected}");
     }
     if expected == "absent" {
-        return format!("with {before}{got}{inside}, which must be absent");
+        return format!("with {before}{got}{inside}, which should be absent");
     }
     if got == "absent" || got == "without it" {
         return format!("without {before}{expected}{inside}");
     }
     if last.starts_with("kvs") || last.starts_with("prev_kv") {
-        return format!("with {before}{got}{inside}, but must be {expected}");
+        return format!("with {before}{got}{inside}, expected {expected}");
     }
     if last == "length" {
         let keys = if got == "1" { "key" } else { "keys" };
-        return format!("with {got} {before}{keys}{inside}, but must be {expected}");
+        return format!("with {got} {before}{keys}{inside}, expected {expected}");
     }
     let name = match last {
         "more" => "\"more\"",
         "revision" => "revision",
         name => name,
     };
-    format!("with {before}{name} {got}{of}{inside}, but must be {expected}")
+    format!("with {before}{name} {got}{of}{inside}, expected {expected}")
 }
 
-/// An empty text is quoted.
+/// Renders an empty string as `""` so that it is visible.
 fn visible(text: &str) -> &str {
     if text.is_empty() { "\"\"" } else { text }
 }
 
-/// Cuts long texts to the part that differs.
+/// Shortens two long strings to the region around their first difference.
 fn clipped(expected: &str, got: &str) -> (String, String) {
     const MOST: usize = 80;
     const BEFORE: usize = 12;

@@ -1,5 +1,4 @@
-//! Records of a history as text, for the reasons of verdicts, terminals and pages: short enough for
-//! a line, exact enough to show a contradiction.
+//! Formats history records as short, precise text for violation messages, terminal output and HTML reports.
 
 mod answer;
 mod escape;
@@ -23,14 +22,14 @@ pub use request::request;
 pub(crate) use request::{event, key_value};
 pub use together::together;
 
-/// The most keys or events that are named; the rest is counted.
+/// The maximum number of keys or events to list; the rest are only counted.
 const NAMED: usize = 4;
-/// The most characters shown of a key or a value.
+/// The maximum number of characters shown of a key or value.
 const VALUE_CHARS: usize = 40;
-/// The most characters of a request in the middle of a sentence.
+/// The maximum number of characters shown of a request inside a message.
 const SENTENCE_CHARS: usize = 160;
 
-/// `put /a=v7 by c3`, for the middle of a sentence.
+/// Formats a record's request and client for use inside a message: `put /a=v7 by c3`.
 pub fn describe(record: &Record) -> String {
     if let (Request::LeaseRevoke(lease), EXPIRY_PROCESS) = (&record.request, record.process) {
         return format!("the expiry of lease {}", lease.id);
@@ -38,18 +37,18 @@ pub fn describe(record: &Record) -> String {
     format!("{} by {}", cut(&request(&record.request), SENTENCE_CHARS), who(record.process))
 }
 
-/// `c3`: the client that is process 3.
+/// Formats a process id as a client name: `c3`.
 pub fn who(process: u64) -> String {
     format!("c{process}")
 }
 
-/// `12.345678 s`
+/// Formats a timestamp in seconds: `12.345678 s`.
 pub fn time(ns: u64) -> String {
     let micros = ns / 1000;
     format!("{}.{:06} s", micros / 1_000_000, micros % 1_000_000)
 }
 
-/// A span of time with a fitting unit: `12.3 ms`.
+/// Formats a duration in a suitable unit: `1.2 ms`.
 pub fn duration(ns: u64) -> String {
     let parts = |unit: u64| (ns / unit, ns % unit * 10 / unit);
     let (unit, name) = match ns {
@@ -64,7 +63,7 @@ pub fn duration(ns: u64) -> String {
     }
 }
 
-/// `12 ms after`: the arrival of a record relative to an earlier one.
+/// Formats when `record` arrived relative to `earlier`: `12 ms after`.
 pub(crate) fn since(record: &Record, earlier: &Record) -> String {
     if record.id == earlier.id {
         return "in the same response as".to_owned();
@@ -75,35 +74,35 @@ pub(crate) fn since(record: &Record, earlier: &Record) -> String {
     }
 }
 
-/// The time of one operation relative to another: `answered 12 ms before the read began`.
+/// Formats the timing of `record` relative to `to`: `returned 12 ms before the read began`.
 pub(crate) fn relative(record: &Record, to: &Record) -> String {
     let came = to.request.op() == Op::WatchResponse;
-    let (begun, done) = if came { ("came", "had come") } else { ("began", "had been answered") };
+    let (begun, done) = if came { ("arrived", "arrived") } else { ("began", "returned") };
     match (record.return_ns, to.return_ns) {
         (Some(returned), _) if returned < to.call_ns => {
-            format!("answered {} before the {} {begun}", duration(to.call_ns - returned), noun(to))
+            format!("returned {} before the {} {begun}", duration(to.call_ns - returned), noun(to))
         }
         (_, Some(returned)) if returned < record.call_ns => {
             let gap = duration(record.call_ns - returned);
             format!("called {gap} after the {} {done}", noun(to))
         }
-        (Some(_), _) => "running at the same time".to_owned(),
-        (None, _) => "never answered".to_owned(),
+        (Some(_), _) => "running concurrently".to_owned(),
+        (None, _) => "never returned".to_owned(),
     }
 }
 
-/// `1 write`, `9 writes`.
+/// Formats a count with a pluralized noun: `1 write`, `9 writes`.
 pub(crate) fn count(number: usize, one: &str) -> String {
     let more = if number == 1 { "" } else { "s" };
     format!("{number} {one}{more}")
 }
 
-/// The kind of an operation, for the middle of a sentence.
+/// Returns the noun for a record's operation, such as `read` or `write`.
 pub(crate) fn noun(record: &Record) -> &'static str {
     record.request.op().noun()
 }
 
-/// A range of keys in short form.
+/// Formats a key range: `/a`, `/a*` (prefix), `/a … /c`, `/a …` (unbounded) or `all keys`.
 pub(crate) fn span(key: &Blob, range_end: &Blob) -> String {
     let (first, end) = (key.as_slice(), range_end.as_slice());
     if end.is_empty() {
@@ -127,9 +126,9 @@ pub(crate) fn span(key: &Blob, range_end: &Blob) -> String {
     }
 }
 
-/// A key or a value, shortened in the middle: related keys differ at their ends.
+/// Formats a key or value. Long ones are elided in the middle, because related keys differ in their suffix.
 pub(crate) fn short(blob: &Blob) -> String {
-    // A character is at most four bytes long, and a value may have a million.
+    // Values can be megabytes long, so format only the two ends. A UTF-8 character takes at most four bytes.
     let part = 4 * VALUE_CHARS;
     let text = match blob.len().checked_sub(part) {
         Some(tail) if tail > part => {
@@ -140,7 +139,7 @@ pub(crate) fn short(blob: &Blob) -> String {
     if text.is_empty() { "\"\"".to_owned() } else { abridged(&text, VALUE_CHARS) }
 }
 
-/// A text of at most `most` characters, with `…` in place of its middle. The end gets the larger share.
+/// Shortens `text` to at most `most` characters by replacing its middle with `…`, keeping more of the end.
 pub fn abridged(text: &str, most: usize) -> String {
     let length = text.chars().count();
     if length <= most {
@@ -151,7 +150,7 @@ pub fn abridged(text: &str, most: usize) -> String {
     text.chars().take(head).chain(['…']).chain(tail).collect()
 }
 
-/// The first characters of a text.
+/// Truncates `text` to `most` characters, appending `…` if anything was removed.
 pub fn cut(text: &str, most: usize) -> String {
     match text.char_indices().nth(most) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -159,7 +158,7 @@ pub fn cut(text: &str, most: usize) -> String {
     }
 }
 
-/// The first few elements by name, and the number of the rest.
+/// Lists the first few elements and counts the rest.
 fn named<T>(all: &[T], name: fn(&T) -> String) -> String {
     let mut text = all.iter().take(NAMED).map(name).collect::<Vec<_>>().join(", ");
     if all.len() > NAMED {
@@ -168,7 +167,7 @@ fn named<T>(all: &[T], name: fn(&T) -> String) -> String {
     text
 }
 
-/// `last written by put /a=1 by c3 at revision 7, answered 12 ms before the read began`
+/// Describes a key's last write: `last written by put /a=1 by c3 at revision 7, running concurrently`.
 pub(crate) fn last_written(revision: i64, writer: &Record, seen_by: &Record) -> String {
     format!(
         "last written by {} at revision {revision}, {}",

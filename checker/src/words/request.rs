@@ -1,4 +1,4 @@
-//! Describes the request of a record.
+//! Formats the request of a record.
 
 use std::fmt::Write as _;
 
@@ -8,51 +8,51 @@ use crate::history::{
     RangeRequest, Request, RequestOp, TxnRequest, WatchCreateRequest,
 };
 
-/// `put /a=v7`
+/// Formats a request: `put /a=v7`.
 pub fn request(request: &Request) -> String {
     match request {
-        Request::Range(range) => ask_range(range),
+        Request::Range(range) => format_range(range),
         Request::Put(put) => {
             let with = if put.prev_kv { " with prev_kv" } else { "" };
-            format!("{}{with}", ask_put(put))
+            format!("{}{with}", format_put(put))
         }
         Request::DeleteRange(delete) => format!("delete {}", span(&delete.key, &delete.range_end)),
-        Request::Txn(txn) => ask_txn(txn),
+        Request::Txn(txn) => format_txn(txn),
         Request::Compact(compact) => format!("compact at revision {}", compact.revision),
-        Request::WatchCreate(watch) => ask_watch(watch),
+        Request::WatchCreate(watch) => format_watch(watch),
         Request::WatchCancel(cancel) => {
             format!("cancel watch {} on stream {}", cancel.watch_id, cancel.stream)
         }
-        Request::WatchProgress(on) => format!("ask for progress on stream {}", on.stream),
+        Request::WatchProgress(on) => format!("progress request on stream {}", on.stream),
         Request::WatchResponse(on) => format!("response on stream {}", on.stream),
         Request::WatchEnd(on) => format!("end of stream {}", on.stream),
-        Request::Quiesced(_) => "quiet: nothing wrong, all wait".to_owned(),
+        Request::Quiesced(_) => "quiet period without faults".to_owned(),
         Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl }) => {
-            format!("grant of a lease of any number for {ttl} s")
+            format!("grant of a lease (server-chosen id) for {ttl} s")
         }
         Request::LeaseGrant(grant) => format!("grant of lease {} for {} s", grant.id, grant.ttl),
         Request::LeaseRevoke(lease) => format!("revocation of lease {}", lease.id),
         Request::LeaseKeepAlive(lease) => format!("renewal of lease {}", lease.id),
-        Request::LeaseTimeToLive(lease) => format!("time left of lease {}", lease.id),
+        Request::LeaseTimeToLive(lease) => format!("TTL query for lease {}", lease.id),
         Request::LeaseLeases(_) => "list of leases".to_owned(),
     }
 }
 
-fn ask_put(put: &PutRequest) -> String {
+fn format_put(put: &PutRequest) -> String {
     let value = if put.ignore_value {
-        " keeping its value".to_owned()
+        " with ignore_value".to_owned()
     } else {
         format!("={}", short(&put.value))
     };
     let lease = match (put.lease, put.ignore_lease) {
-        (_, true) => " keeping its lease".to_owned(),
+        (_, true) => " with ignore_lease".to_owned(),
         (0, false) => String::new(),
         (lease, false) => format!(" with lease {lease}"),
     };
     format!("put {}{value}{lease}", short(&put.key))
 }
 
-fn ask_range(range: &RangeRequest) -> String {
+fn format_range(range: &RangeRequest) -> String {
     let mut text = String::from(if range.serializable { "serializable get " } else { "get " });
     text += &span(&range.key, &range.range_end);
     if range.revision > 0 {
@@ -70,7 +70,7 @@ fn ask_range(range: &RangeRequest) -> String {
     text
 }
 
-fn ask_watch(watch: &WatchCreateRequest) -> String {
+fn format_watch(watch: &WatchCreateRequest) -> String {
     let mut text =
         format!("watch {} on stream {}", span(&watch.key, &watch.range_end), watch.stream);
     if watch.start_revision > 0 {
@@ -79,7 +79,7 @@ fn ask_watch(watch: &WatchCreateRequest) -> String {
     text
 }
 
-fn ask_txn(txn: &TxnRequest) -> String {
+fn format_txn(txn: &TxnRequest) -> String {
     let operations = |list: &[RequestOp]| {
         if list.is_empty() {
             return "nothing".to_owned();
@@ -100,12 +100,12 @@ fn ask_txn(txn: &TxnRequest) -> String {
 
 fn operation(op: &RequestOp) -> String {
     match op {
-        RequestOp::Range(range) => ask_range(range),
-        RequestOp::Put(put) => ask_put(put),
+        RequestOp::Range(range) => format_range(range),
+        RequestOp::Put(put) => format_put(put),
         RequestOp::DeleteRange(delete) => {
             format!("delete {}", span(&delete.key, &delete.range_end))
         }
-        RequestOp::Txn(txn) => format!("({})", ask_txn(txn)),
+        RequestOp::Txn(txn) => format!("({})", format_txn(txn)),
     }
 }
 
@@ -126,7 +126,7 @@ fn compare(compare: &Compare) -> String {
     format!("{what} of {} {sign} {value}", span(&compare.key, &compare.range_end))
 }
 
-/// `put /a=v7 @41`
+/// Formats a watch event with its revision: `put /a=v7 @41`.
 pub(crate) fn event(event: &Event) -> String {
     let revision = event.kv.mod_revision;
     match event.kind {
@@ -137,7 +137,7 @@ pub(crate) fn event(event: &Event) -> String {
     }
 }
 
-/// `/a=v7 @41`
+/// Formats a key-value pair with its mod revision: `/a=v7 @41`.
 pub(crate) fn key_value(kv: &KeyValue) -> String {
     format!("{}={} @{}", short(&kv.key), short(&kv.value), kv.mod_revision)
 }

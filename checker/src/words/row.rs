@@ -1,43 +1,43 @@
-//! A row: one record as text, with its times and its revision.
+//! Converts records into the rows shown in timelines and tables.
 
 use std::collections::BTreeMap;
 
 use crate::history::{History, Op, Outcome, Record, Response, makes_revision};
 use crate::words;
 
-/// One operation or watch record.
+/// One operation or watch record, formatted for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// The record's id; for a log the line.
+    /// The record id, or the line number for an imported log.
     pub id: u64,
-    /// The client.
+    /// The client's process id.
     pub process: u64,
-    /// The member that was asked; 0 if unknown.
+    /// The member that the request was sent to; 0 if unknown.
     pub member: u64,
-    /// The kind of the request.
+    /// The request type.
     pub op: Op,
-    /// The time of the call: nanoseconds, or the number of the event in a log without times.
+    /// The call time in nanoseconds, or the event index for a log without timestamps.
     pub call: u64,
-    /// The time of the return.
+    /// The return time, in the same unit as `call`.
     pub returned: Option<u64>,
     /// The outcome.
     pub outcome: Outcome,
-    /// Whether the client waited until its deadline.
+    /// Whether the call failed with `DeadlineExceeded`.
     pub ran_out: bool,
     /// The request as text.
     pub ask: String,
-    /// The answer as text, without the revision.
+    /// The response as text, without the revision.
     pub say: String,
-    /// The answer's revision; for a placed write the revision that it made.
+    /// The response's revision or, for an indeterminate write, the revision that the checker assigned to it.
     pub revision: Option<i64>,
-    /// Whether the operation made this revision.
+    /// Whether the operation created `revision`.
     pub made: bool,
     /// The number of watch events in the response.
     pub events: usize,
 }
 
 impl Row {
-    /// `revision 41: /a=v7 @40`
+    /// Formats the response with its revision: `revision 41: /a=v7 @40`.
     pub fn answer(&self) -> String {
         match (self.revision, self.outcome) {
             (Some(revision), Outcome::Unknown) => {
@@ -49,12 +49,12 @@ impl Row {
     }
 }
 
-/// The rows of a history.
+/// Returns the rows of a history. `placed` holds `(revision, record id)` for indeterminate writes.
 pub fn of_history(history: &History, placed: &[(i64, u64)]) -> Vec<Row> {
     each_of(history, placed).collect()
 }
 
-/// The rows of a history, one by one.
+/// Returns an iterator over the rows of a history; see [`of_history`].
 pub fn each_of<'a>(
     history: &'a History,
     placed: &[(i64, u64)],
@@ -65,7 +65,7 @@ pub fn each_of<'a>(
     records.map(move |record| of_record(record, at(record)))
 }
 
-/// The row of one record; `placed` is the revision that an indeterminate write made.
+/// Returns the row of one record. `placed` is the revision assigned to it, if it is an indeterminate write.
 pub fn of_record(record: &Record, placed: Option<i64>) -> Row {
     let events = match &record.response {
         Some(Response::Watch(watch)) => watch.events.len(),
@@ -92,8 +92,8 @@ pub fn of_record(record: &Record, placed: Option<i64>) -> Row {
     }
 }
 
-/// Whether the record itself made its placed revision. An expiry has no record: its placement names
-/// the record that kept the lease alive last.
+/// Returns whether a revision assigned to this record's id can be the record's own write. A lease expiry has no
+/// record, so its revision is listed under the id of the lease's last grant or renewal.
 pub fn took(record: &Record) -> bool {
     match record.request.op() {
         Op::LeaseRevoke => true,

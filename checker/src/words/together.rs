@@ -1,4 +1,4 @@
-//! A sentence about several contradicting operations.
+//! Describes a set of operations that cannot be linearized.
 
 use std::fmt::Write as _;
 
@@ -6,15 +6,15 @@ use super::row::Row;
 use super::{count, who};
 use crate::history::Outcome;
 
-/// The most operations that are named, the last ones.
+/// The maximum number of operations to list; the latest ones are kept.
 const NAMED: usize = 8;
 
-/// `no sequential order explains 2 operations, …: write 1 by c5, then read by c11 (2)`, for rows in the order of their
-/// calls. With `anywhere` the sentence says that no earlier state helps.
+/// Formats `no sequential order explains 2 operations, …: write 1 by c5, then read by c11 (2)`. `rows` must be
+/// sorted by call time. If `anywhere` is set, the message adds that this holds for any initial state.
 pub fn together(rows: &[&Row], anywhere: bool) -> String {
-    let before = if anywhere { "from any earlier state, " } else { "" };
+    let before = if anywhere { "from any initial state, " } else { "" };
     let mut text = format!(
-        "no sequential order explains {}, {before}whichever other writes took effect: ",
+        "no sequential order explains {}, {before}regardless of which other writes took effect: ",
         count(rows.len(), "operation")
     );
     let mut returned: Option<u64> = None;
@@ -25,7 +25,7 @@ pub fn together(rows: &[&Row], anywhere: bool) -> String {
     for (place, row) in rows[more..].iter().enumerate() {
         if place > 0 {
             let after = returned.is_some_and(|returned| returned < row.call);
-            text.push_str(if after { ", then " } else { ", at the same time " });
+            text.push_str(if after { ", then " } else { ", concurrently " });
         }
         text.push_str(&one(row));
         returned = Some(returned.unwrap_or(0).max(row.returned.unwrap_or(u64::MAX)));
@@ -33,7 +33,7 @@ pub fn together(rows: &[&Row], anywhere: bool) -> String {
     text
 }
 
-/// `read by c11, answered 2`
+/// Formats one operation with its result: `read by c11 (2)`.
 fn one(row: &Row) -> String {
     let said = row.outcome == Outcome::Ok && row.say != "done";
     let answer = if said { format!(" ({})", row.answer()) } else { String::new() };

@@ -1,7 +1,7 @@
-//! The fields of every message, in the order of their bits. **Add fields at the end. Never remove
-//! or reorder one:** existing files are read by this order.
+//! The binary field order of every message. **Only append fields; never remove or reorder them,** because existing
+//! files depend on this order.
 
-use super::pack::{Bad, Item, Pack, Packer, Unpacker};
+use super::pack::{DecodeError, Item, Pack, Packer, Unpacker};
 use crate::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest,
     DeleteRangeResponse, ErrorAnswer, Event, EventType, Header, IsCreate, KeyValue,
@@ -12,8 +12,8 @@ use crate::history::{
     TxnResponse, WatchCancelRequest, WatchCreateRequest, WatchFilter, WatchResponse,
 };
 
-/// Packs a message: a number with one bit per field present, then these fields. The compiler checks
-/// that every field is named.
+/// Implements `Pack` for a message: a bitmask of the present fields, then those fields. The struct is destructured,
+/// so a field missing from the list is a compile error.
 macro_rules! message {
     ($message:ident { $($field:ident),* $(,)? }) => {
         impl Pack for $message {
@@ -28,7 +28,7 @@ macro_rules! message {
             }
 
             #[allow(unused_mut, unused_assignments, reason = "a message may have no field")]
-            fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+            fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
                 let mut bits = from.number()?;
                 let mut message = $message::default();
                 $(if bits & 1 == 1 {
@@ -36,7 +36,7 @@ macro_rules! message {
                 }
                 bits >>= 1;)*
                 if bits != 0 {
-                    return Err(Bad("a field that is not known here: use a newer mettle-check"));
+                    return Err(DecodeError("unknown field: use a newer mettle-check"));
                 }
                 Ok(message)
             }
@@ -44,7 +44,7 @@ macro_rules! message {
     };
 }
 
-/// Packs a message as an item of a list.
+/// Implements `Item` for types that implement `Pack`, so that lists can contain them.
 macro_rules! item {
     ($($message:ident)*) => {$(
         impl Item for $message {
@@ -52,15 +52,15 @@ macro_rules! item {
                 self.pack(out);
             }
 
-            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
                 Self::unpack(from)
             }
         }
     )*};
 }
 
-/// Packs an enum without data as a number.
-macro_rules! words {
+/// Implements `Item` for a fieldless enum, encoded as one byte.
+macro_rules! byte_enum {
     ($kind:ident { $($word:ident = $number:literal),* }) => {
         impl Item for $kind {
             fn pack_item(&self, out: &mut Packer) {
@@ -69,32 +69,32 @@ macro_rules! words {
                 });
             }
 
-            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
                 match from.byte()? {
                     $($number => Ok($kind::$word),)*
-                    _ => Err(Bad("a word that is not known here: use a newer mettle-check")),
+                    _ => Err(DecodeError("unknown enum value: use a newer mettle-check")),
                 }
             }
         }
     };
 }
 
-/// Packs an enum that has a zero value as a field.
-macro_rules! word_field {
+/// Implements `Pack` for a fieldless enum with a default, so that it can be a message field.
+macro_rules! enum_field {
     ($($kind:ident)*) => {$(
         impl Pack for $kind {
             fn pack(&self, out: &mut Packer) {
                 self.pack_item(out);
             }
 
-            fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+            fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
                 Self::unpack_item(from)
             }
         }
     )*};
 }
 
-/// Packs one of several messages after the number of its kind.
+/// Implements `Item` for an enum of messages: a tag byte, then the message.
 macro_rules! choice {
     ($choice:ident { $($word:ident = $number:literal),* }) => {
         impl Item for $choice {
@@ -107,10 +107,10 @@ macro_rules! choice {
                 }
             }
 
-            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+            fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
                 match from.byte()? {
                     $($number => from.deeper(Pack::unpack).map($choice::$word),)*
-                    _ => Err(Bad("an operation that is not known here: use a newer mettle-check")),
+                    _ => Err(DecodeError("unknown transaction operation: use a newer mettle-check")),
                 }
             }
         }
@@ -168,17 +168,17 @@ message!(WatchResponse {
 });
 message!(Event { kind, kv, prev_kv, is_create });
 
-/// Packs both values: presence alone does not mean true.
+/// Uses an explicit byte: unlike a plain `bool` field, this one can be present and false.
 impl Pack for IsCreate {
     fn pack(&self, out: &mut Packer) {
         out.byte(u8::from(self.0));
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         match from.byte()? {
             0 => Ok(IsCreate(false)),
             1 => Ok(IsCreate(true)),
-            _ => Err(Bad("neither true nor false")),
+            _ => Err(DecodeError("invalid boolean value")),
         }
     }
 }
@@ -197,17 +197,17 @@ message!(LeaseStatus { id });
 
 item!(KeyValue Event LeaseStatus Blob);
 
-words!(SortOrder { None = 0, Ascend = 1, Descend = 2 });
-words!(SortTarget { Key = 0, Version = 1, Create = 2, Mod = 3, Value = 4 });
-words!(EventType { Put = 0, Delete = 1 });
-words!(WatchFilter { NoPut = 0, NoDelete = 1 });
-words!(CompareResult { Equal = 0, Greater = 1, Less = 2, NotEqual = 3 });
-word_field!(SortOrder SortTarget EventType);
+byte_enum!(SortOrder { None = 0, Ascend = 1, Descend = 2 });
+byte_enum!(SortTarget { Key = 0, Version = 1, Create = 2, Mod = 3, Value = 4 });
+byte_enum!(EventType { Put = 0, Delete = 1 });
+byte_enum!(WatchFilter { NoPut = 0, NoDelete = 1 });
+byte_enum!(CompareResult { Equal = 0, Greater = 1, Less = 2, NotEqual = 3 });
+enum_field!(SortOrder SortTarget EventType);
 
 choice!(RequestOp { Range = 0, Put = 1, DeleteRange = 2, Txn = 3 });
 choice!(ResponseOp { Range = 0, Put = 1, DeleteRange = 2, Txn = 3 });
 
-/// Packs key, range end, relation, compared field and operand.
+/// Encodes the key, range end, operator, compare target and operand, in that order.
 impl Item for Compare {
     fn pack_item(&self, out: &mut Packer) {
         let Compare { key, range_end, result, operand } = self;
@@ -228,7 +228,7 @@ impl Item for Compare {
         value.pack(out);
     }
 
-    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         Ok(Compare {
             key: Blob::unpack(from)?,
             range_end: Blob::unpack(from)?,
@@ -240,16 +240,14 @@ impl Item for Compare {
                 3 => Operand::Lease(i64::unpack(from)?),
                 4 => Operand::Value(Blob::unpack(from)?),
                 _ => {
-                    return Err(Bad(
-                        "a condition that is not known here: use a newer mettle-check",
-                    ));
+                    return Err(DecodeError("unknown compare target: use a newer mettle-check"));
                 }
             },
         })
     }
 }
 
-/// Packs the code and the text.
+/// Encodes the status code, then the message.
 impl Item for ErrorAnswer {
     fn pack_item(&self, out: &mut Packer) {
         let ErrorAnswer { code, message } = self;
@@ -257,7 +255,7 @@ impl Item for ErrorAnswer {
         message.pack(out);
     }
 
-    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         Ok(ErrorAnswer { code: String::unpack(from)?, message: String::unpack(from)? })
     }
 }

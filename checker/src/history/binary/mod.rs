@@ -1,31 +1,33 @@
-//! The compact form of a history: the same records as in lines of JSON, a tenth of their size, and
-//! read many times faster.
+//! The binary history format: the same records as the JSON format, in a tenth of the size and much faster to read.
 //!
-//! A file is [`MAGIC`] and then blocks: length (4 bytes, little-endian), CRC32C of the content (4
-//! bytes), content. The content's first byte says what it is:
+//! A file is [`MAGIC`] followed by blocks. Each block is a length (4 bytes, little-endian), the CRC32C of the
+//! content (4 bytes), and the content. The first content byte gives the block type:
 //!
 //! | byte | content |
 //! |---|---|
-//! | 0 | the first line of the JSON form (`{"version":1}`); the first block, and only that |
-//! | 1 | records, one after another to the end of the block |
-//! | 2 | how many records the file has, as a number; the last block |
+//! | 0 | the JSON header line (`{"version":1}`); always and only the first block |
+//! | 1 | consecutive records, up to the end of the block |
+//! | 2 | the number of records in the file; the last block |
 //!
-//! A file without its last block was cut off, and is refused.
+//! A file without its last block is truncated, and is rejected.
 //!
-//! **Numbers** are of variable length, seven bits a byte, the lowest first; signed ones in zigzag.
-//! **Bytes and texts** are numbers of a table: `0`, length, bytes for a new one, which gets the next
-//! number from 1 on; the number for one that came before. The table holds the first
-//! [`MOST_STRINGS`](pack::MOST_STRINGS) different ones.
+//! **Numbers** are little-endian base-128 varints; signed numbers are zigzag-encoded.
+//! **Byte strings** are interned in a table. A new string is written as `0`, its length and its bytes, and gets the
+//! next index, starting at 1; a repeated string is written as its index. The table holds the first
+//! [`MAX_STRINGS`](pack::MOST_STRINGS) distinct strings.
 //!
-//! **A message** is a number whose bit `n` says whether its field `n` is there, then those fields. A
-//! field of zero value is left out, as it may be in JSON. So fields can be added at the end: an old
-//! reader refuses what it does not know, a new one reads old files. The order of fields is that of
-//! [`fields`], where each message is one line.
+//! **A message** is a bitmask, in which bit `n` marks field `n` as present, followed by the present fields.
+//! Zero-valued fields are omitted, as they may be in JSON. Fields can therefore be appended: an old reader
+//! rejects unknown fields, and a new reader still reads old files. [`fields`] defines the field order of
+//! each message.
 //!
-//! **A record** is: kind of request (one byte); outcome, plus 3 with an answer or 6 with an error,
-//! plus 9 if the connection is known (one byte); the id less the one before, process, member, the
-//! connection if it is known, the call less the one before, if the outcome is not unknown the
-//! return less the call, the request, the answer.
+//! **A record** consists of:
+//!
+//! 1. the request type (one byte);
+//! 2. the outcome, plus 3 with a response or 6 with an error, plus 9 if the connection is known (one byte);
+//! 3. the id as a delta from the previous record, the process, the member, and the connection if known;
+//! 4. the call time as a delta from the previous record and, unless the outcome is unknown, the duration;
+//! 5. the request and the response.
 
 mod fields;
 mod pack;
@@ -38,10 +40,10 @@ mod write;
 pub use read::Reader;
 pub use write::Writer;
 
-/// The first bytes of a file: they are no text, and a transfer as text damages them.
+/// The file signature. It is not valid text, and a text-mode transfer corrupts it detectably.
 pub const MAGIC: [u8; 8] = *b"\x89MTLH\r\n\x1a";
 
-/// The kinds of blocks.
+/// Block types.
 const ORIGIN: u8 = 0;
 const RECORDS: u8 = 1;
 const END: u8 = 2;

@@ -1,26 +1,26 @@
-//! Packs numbers, texts and lists into bytes, and unpacks them.
+//! Encodes and decodes the primitives of the binary format: numbers, strings and lists.
 
 use std::collections::BTreeMap;
 
 use crate::history::Blob;
 use crate::history::weight::MOST_OBJECTS;
 
-/// The most texts in the table; later texts are written out each time.
-pub(super) const MOST_STRINGS: usize = 1 << 20;
-/// The greatest depth of nested transactions that is read.
-const DEEPEST: u32 = 64;
+/// The capacity of the string table. Strings that do not fit are written in full each time.
+pub(super) const MAX_STRINGS: usize = 1 << 20;
+/// The maximum transaction nesting depth that the decoder accepts.
+const MAX_DEPTH: u32 = 64;
 
-/// Why bytes cannot be unpacked.
+/// A decoding error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Bad(pub(super) &'static str);
+pub(super) struct DecodeError(pub(super) &'static str);
 
-/// A value that can be packed. A message leaves out fields with their zero value.
+/// A value with a binary encoding. Messages omit fields that equal their `Default`.
 pub(super) trait Pack: Sized + Default + PartialEq {
     fn pack(&self, out: &mut Packer);
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad>;
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError>;
 }
 
-/// The bytes packed so far.
+/// An encoder: the output buffer and the string table.
 #[derive(Default)]
 pub(super) struct Packer {
     pub(super) bytes: Vec<u8>,
@@ -51,18 +51,18 @@ impl Packer {
         self.number(0);
         self.number(blob.len() as u64);
         self.bytes.extend_from_slice(blob);
-        if self.table.len() < MOST_STRINGS {
+        if self.table.len() < MAX_STRINGS {
             self.table.insert(blob.clone(), self.table.len() as u64 + 1);
         }
     }
 }
 
-/// Unpacks the bytes of a block from front to back.
+/// A decoder that reads one block sequentially.
 pub(super) struct Unpacker<'a> {
     bytes: &'a [u8],
     at: usize,
     depth: u32,
-    /// The items of lists read so far.
+    /// The number of list items decoded so far.
     items: u64,
     table: &'a mut Vec<Blob>,
 }
@@ -72,18 +72,21 @@ impl<'a> Unpacker<'a> {
         Unpacker { bytes, at, depth: 0, items: 0, table }
     }
 
-    /// The number of bytes read.
+    /// Returns the current offset in the block.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    pub(super) fn byte(&mut self) -> Result<u8, Bad> {
-        let byte = *self.bytes.get(self.at).ok_or(Bad("the block stops inside a record"))?;
+    pub(super) fn byte(&mut self) -> Result<u8, DecodeError> {
+        let byte = *self
+            .bytes
+            .get(self.at)
+            .ok_or(DecodeError("the block ends in the middle of a record"))?;
         self.at += 1;
         Ok(byte)
     }
 
-    pub(super) fn number(&mut self) -> Result<u64, Bad> {
+    pub(super) fn number(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
@@ -96,45 +99,45 @@ impl<'a> Unpacker<'a> {
                 return Ok(number);
             }
         }
-        Err(Bad("a number is longer than 64 bits"))
+        Err(DecodeError("a varint exceeds 64 bits"))
     }
 
-    pub(super) fn signed(&mut self) -> Result<i64, Bad> {
+    pub(super) fn signed(&mut self) -> Result<i64, DecodeError> {
         let number = self.number()?;
         Ok((number >> 1) as i64 ^ -((number & 1) as i64))
     }
 
-    pub(super) fn blob(&mut self) -> Result<Blob, Bad> {
+    pub(super) fn blob(&mut self) -> Result<Blob, DecodeError> {
         let number = self.number()?;
         if let Some(place) = number.checked_sub(1) {
             let known = usize::try_from(place).ok().and_then(|place| self.table.get(place));
-            return known.cloned().ok_or(Bad("a text that did not come before"));
+            return known.cloned().ok_or(DecodeError("string table index out of range"));
         }
         let length = self.length()?;
         let blob = Blob::from(&self.bytes[self.at..self.at + length]);
         self.at += length;
-        if self.table.len() < MOST_STRINGS {
+        if self.table.len() < MAX_STRINGS {
             self.table.push(blob.clone());
         }
         Ok(blob)
     }
 
-    /// The number of items that follow; each takes a byte at least.
-    fn length(&mut self) -> Result<usize, Bad> {
+    /// Reads a length prefix. Each item takes at least one byte, so the length cannot exceed the remaining bytes.
+    fn length(&mut self) -> Result<usize, DecodeError> {
         let length = self.number()?;
         let left = self.bytes.len() - self.at;
         let length = usize::try_from(length).ok().filter(|length| *length <= left);
-        length.ok_or(Bad("longer than the block"))
+        length.ok_or(DecodeError("a length prefix exceeds the size of the block"))
     }
 
-    /// Unpacks a value one level deeper: a transaction may hold transactions.
+    /// Runs `read` one nesting level deeper, enforcing the depth limit for nested transactions.
     pub(super) fn deeper<T>(
         &mut self,
-        read: impl FnOnce(&mut Self) -> Result<T, Bad>,
-    ) -> Result<T, Bad> {
+        read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
         self.depth += 1;
-        if self.depth > DEEPEST {
-            return Err(Bad("nested too deeply"));
+        if self.depth > MAX_DEPTH {
+            return Err(DecodeError("transactions are nested too deeply"));
         }
         let read = read(self);
         self.depth -= 1;
@@ -147,7 +150,7 @@ impl Pack for u64 {
         out.number(*self);
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         from.number()
     }
 }
@@ -157,7 +160,7 @@ impl Pack for i64 {
         out.signed(*self);
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         from.signed()
     }
 }
@@ -166,7 +169,7 @@ impl Pack for i64 {
 impl Pack for bool {
     fn pack(&self, _: &mut Packer) {}
 
-    fn unpack(_: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(_: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         Ok(true)
     }
 }
@@ -176,7 +179,7 @@ impl Pack for Blob {
         out.blob(self);
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         from.blob()
     }
 }
@@ -186,8 +189,9 @@ impl Pack for String {
         out.blob(&Blob::from(&self[..]));
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
-        String::from_utf8(from.blob()?.to_vec()).map_err(|_| Bad("a text is not UTF-8"))
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
+        String::from_utf8(from.blob()?.to_vec())
+            .map_err(|_| DecodeError("a string is not valid UTF-8"))
     }
 }
 
@@ -199,15 +203,15 @@ impl<T: Pack> Pack for Option<T> {
         }
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         T::unpack(from).map(Some)
     }
 }
 
-/// An item of a list; it takes a byte at least.
+/// A list item. Its encoding must take at least one byte.
 pub(super) trait Item: Sized + PartialEq {
     fn pack_item(&self, out: &mut Packer);
-    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, Bad>;
+    fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError>;
 }
 
 impl<T: Item> Pack for Vec<T> {
@@ -218,13 +222,13 @@ impl<T: Item> Pack for Vec<T> {
         }
     }
 
-    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, Bad> {
+    fn unpack(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
         let length = from.length()?;
         from.items += length as u64;
         if from.items > MOST_OBJECTS {
-            return Err(Bad("more items than a record may have"));
+            return Err(DecodeError("too many list items in one record"));
         }
-        // The announced length may be wrong, so the memory is not allocated all at once.
+        // The length is untrusted, so cap the preallocation.
         let mut list = Vec::with_capacity(length.min(1024));
         for _ in 0..length {
             list.push(T::unpack_item(from)?);

@@ -1,11 +1,11 @@
-//! Reads the compact form block by block; errors name the byte.
+//! Reads the binary format block by block, and reports errors with their byte offset.
 
 use std::io::{BufRead, Read};
 
-use super::pack::{Bad, Unpacker};
-use super::record::{self, Before};
+use super::pack::{DecodeError, Unpacker};
+use super::record::{self, DeltaBase};
 use super::{END, MAGIC, ORIGIN, RECORDS};
-use crate::history::read::ALLOW_MORE;
+use crate::history::read::MEMORY_REMEDY;
 use crate::history::valid::valid;
 use crate::history::weight::weight_read;
 use crate::history::{Blob, Limits, Origin, ReadError, Record};
@@ -17,21 +17,21 @@ pub struct Reader<R> {
     limits: Limits,
     origin: Origin,
     block: Vec<u8>,
-    /// The place in the file where the block's content begins.
+    /// The file offset of the current block's content.
     begins: u64,
-    /// The number of bytes read of the block.
+    /// The read offset within the current block.
     at: usize,
-    before: Before,
+    before: DeltaBase,
     table: Vec<Blob>,
     records: u64,
     weight: u64,
     ended: bool,
 }
 
-const DAMAGED: &str = "the file is damaged or was cut off: record it again";
+const CORRUPT: &str = "the file is corrupt or truncated: record it again";
 
 impl<R: BufRead> Reader<R> {
-    /// Reads the first block; `file` is the name in errors.
+    /// Creates a reader and parses the header block. `file` is the name used in errors.
     pub fn new(file: String, from: R, limits: Limits) -> Result<Self, ReadError> {
         let mut reader = Reader {
             file,
@@ -41,7 +41,7 @@ impl<R: BufRead> Reader<R> {
             block: vec![0; MAGIC.len()],
             begins: 0,
             at: 0,
-            before: Before::default(),
+            before: DeltaBase::default(),
             table: Vec::new(),
             records: 0,
             weight: 0,
@@ -49,25 +49,27 @@ impl<R: BufRead> Reader<R> {
         };
         let all = reader.from.read_exact(&mut reader.block).is_ok();
         if !all || reader.block != MAGIC {
-            return Err(reader.wrong("is not a binary history", "see checker/README.md"));
+            return Err(reader.wrong("is not a binary history", "see docs/checker.md"));
         }
         reader.at = MAGIC.len();
         reader.next_block()?;
         if reader.block.first() != Some(&ORIGIN) {
-            return Err(reader.wrong("the first block is not the origin", DAMAGED));
+            return Err(reader.wrong("the first block is not the history header", CORRUPT));
         }
         let origin: Result<Origin, _> = serde_json::from_slice(&reader.block[1..]);
-        reader.origin =
-            origin.map_err(|error| reader.wrong(&format!("the origin: {error}"), DAMAGED))?;
+        reader.origin = origin
+            .map_err(|error| reader.wrong(&format!("invalid history header: {error}"), CORRUPT))?;
         if reader.origin.version != 1 {
-            let cause = format!("history version {} is not known here", reader.origin.version);
-            return Err(reader.wrong(&cause, "version 1 is; use a newer mettle-check"));
+            let cause = format!("history version {} is not supported", reader.origin.version);
+            return Err(
+                reader.wrong(&cause, "this build reads version 1 only; use a newer mettle-check")
+            );
         }
         reader.at = reader.block.len();
         Ok(reader)
     }
 
-    /// The content of the first block.
+    /// Returns the history header from the first block.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
@@ -92,10 +94,10 @@ impl<R: BufRead> Reader<R> {
             .map(|half| u32::from_le_bytes(half.try_into().expect("four bytes")));
         if u64::from(length) > self.limits.line_bytes {
             let cause = format!("a block is longer than {} bytes", self.limits.line_bytes);
-            return Err(self.wrong(&cause, DAMAGED));
+            return Err(self.wrong(&cause, CORRUPT));
         }
         if self.begins + u64::from(length) > self.limits.total_bytes {
-            let cause = format!("longer than {} bytes in all", self.limits.total_bytes);
+            let cause = format!("the file is larger than {} bytes", self.limits.total_bytes);
             return Err(self.wrong(&cause, "split the recording, or raise the limit"));
         }
         let mut block = std::mem::take(&mut self.block);
@@ -103,11 +105,11 @@ impl<R: BufRead> Reader<R> {
         self.block = block;
         match read {
             Ok(read) if read as u64 == u64::from(length) => {}
-            Ok(_) => return Err(self.wrong("the file stops inside a block", DAMAGED)),
-            Err(error) => return Err(self.wrong(&format!("cannot be read: {error}"), DAMAGED)),
+            Ok(_) => return Err(self.wrong("the file ends in the middle of a block", CORRUPT)),
+            Err(error) => return Err(self.wrong(&format!("cannot be read: {error}"), CORRUPT)),
         }
         if crc32c::crc32c(&self.block) != crc {
-            return Err(self.wrong("a block is not what was written (CRC32C)", DAMAGED));
+            return Err(self.wrong("block checksum mismatch (CRC32C)", CORRUPT));
         }
         self.begins += frame.len() as u64;
         Ok(())
@@ -116,20 +118,20 @@ impl<R: BufRead> Reader<R> {
     fn fill(&mut self, frame: &mut [u8]) -> Result<(), ReadError> {
         self.from.read_exact(frame).map_err(|error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
-                self.wrong("the file stops before its last block", DAMAGED)
+                self.wrong("the file ends before its last block", CORRUPT)
             }
             _ => self.wrong(&format!("cannot be read: {error}"), "check the disk and the file"),
         })
     }
 
-    /// Moves to the next record, if there is one.
+    /// Advances to the next record, loading blocks as needed. Returns false at the end of the history.
     fn ready(&mut self) -> Result<bool, ReadError> {
         while self.at == self.block.len() {
             self.next_block()?;
             match self.block.first() {
                 Some(&RECORDS) => self.at = 1,
                 Some(&END) => return self.end().map(|()| false),
-                _ => return Err(self.wrong("a block of a kind not known here", DAMAGED)),
+                _ => return Err(self.wrong("unknown block type", CORRUPT)),
             }
         }
         Ok(true)
@@ -140,11 +142,11 @@ impl<R: BufRead> Reader<R> {
         let promised = unpacker.number();
         self.at = unpacker.at();
         if promised != Ok(self.records) || self.at != self.block.len() {
-            return Err(self.wrong("the last block counts other records", DAMAGED));
+            return Err(self.wrong("wrong record count in the last block", CORRUPT));
         }
         match self.from.fill_buf() {
             Ok([]) => Ok(()),
-            _ => Err(self.wrong("something follows the last block", DAMAGED)),
+            _ => Err(self.wrong("trailing data after the last block", CORRUPT)),
         }
     }
 
@@ -152,15 +154,16 @@ impl<R: BufRead> Reader<R> {
         let mut unpacker = Unpacker::new(&self.block, self.at, &mut self.table);
         let record = record::unpack(&mut self.before, &mut unpacker);
         let after = unpacker.at();
-        let record = record.map_err(|Bad(cause)| {
+        let record = record.map_err(|DecodeError(cause)| {
             self.at = after;
-            self.wrong(cause, DAMAGED)
+            self.wrong(cause, CORRUPT)
         })?;
         valid(&record).map_err(|problem| self.wrong(&problem.cause, problem.remedy))?;
         self.weight += weight_read(&record);
         if self.weight > self.limits.memory_bytes {
-            let cause = format!("takes more than {} bytes of memory", self.limits.memory_bytes);
-            return Err(self.wrong(&cause, ALLOW_MORE));
+            let cause =
+                format!("the history needs more than {} bytes of memory", self.limits.memory_bytes);
+            return Err(self.wrong(&cause, MEMORY_REMEDY));
         }
         self.at = after;
         self.records += 1;

@@ -1,25 +1,25 @@
-//! Packs one record; ids and times are differences to the record before.
+//! Encodes and decodes one record. Ids and call times are stored as deltas from the previous record.
 
-use super::pack::{Bad, Item, Pack, Packer, Unpacker};
+use super::pack::{DecodeError, Item, Pack, Packer, Unpacker};
 use crate::history::{ErrorAnswer, Op, Outcome, Record, Request, Response};
 
-/// The record before, to which the next one is compared.
+/// The previous record's id and call time: the base for delta encoding.
 #[derive(Default)]
-pub(super) struct Before {
+pub(super) struct DeltaBase {
     id: u64,
     call_ns: u64,
 }
 
-const NO_ANSWER: u8 = 0;
-const ANSWER: u8 = 1;
+const NO_RESPONSE: u8 = 0;
+const RESPONSE: u8 = 1;
 const ERROR: u8 = 2;
 
-pub(super) fn pack(record: &Record, before: &mut Before, out: &mut Packer) {
+pub(super) fn pack(record: &Record, before: &mut DeltaBase, out: &mut Packer) {
     out.byte(record.request.op().byte());
     let answer = match record.response {
-        None => NO_ANSWER,
+        None => NO_RESPONSE,
         Some(Response::Error(_)) => ERROR,
-        Some(_) => ANSWER,
+        Some(_) => RESPONSE,
     };
     let outcome = match record.outcome {
         Outcome::Ok => 0,
@@ -38,7 +38,7 @@ pub(super) fn pack(record: &Record, before: &mut Before, out: &mut Packer) {
         let took = record.return_ns.unwrap_or(record.call_ns).wrapping_sub(record.call_ns);
         out.number(took);
     }
-    *before = Before { id: record.id, call_ns: record.call_ns };
+    *before = DeltaBase { id: record.id, call_ns: record.call_ns };
     match &record.request {
         Request::Range(request) => request.pack(out),
         Request::Put(request) => request.pack(out),
@@ -73,10 +73,13 @@ pub(super) fn pack(record: &Record, before: &mut Before, out: &mut Packer) {
     }
 }
 
-pub(super) fn unpack(before: &mut Before, from: &mut Unpacker<'_>) -> Result<Record, Bad> {
+pub(super) fn unpack(
+    before: &mut DeltaBase,
+    from: &mut Unpacker<'_>,
+) -> Result<Record, DecodeError> {
     let kind = from.byte()?;
     let op = Op::ALL.into_iter().find(|op| op.byte() == kind);
-    let op = op.ok_or(Bad("a kind of record that is not known here: use a newer mettle-check"))?;
+    let op = op.ok_or(DecodeError("unknown record type: use a newer mettle-check"))?;
     let ends = from.byte()?;
     let outcome = match ends % 3 {
         0 => Outcome::Ok,
@@ -92,20 +95,20 @@ pub(super) fn unpack(before: &mut Before, from: &mut Unpacker<'_>) -> Result<Rec
         Outcome::Unknown => None,
         _ => Some(call_ns.wrapping_add(from.number()?)),
     };
-    *before = Before { id, call_ns };
+    *before = DeltaBase { id, call_ns };
     let request = request(op, from)?;
     if ends >= 18 {
-        return Err(Bad("an outcome that is not known here: use a newer mettle-check"));
+        return Err(DecodeError("unknown outcome code: use a newer mettle-check"));
     }
     let response = match ends / 3 % 3 {
-        NO_ANSWER => None,
-        ANSWER => Some(response(op, from)?),
+        NO_RESPONSE => None,
+        RESPONSE => Some(response(op, from)?),
         _ => Some(Response::Error(ErrorAnswer::unpack_item(from)?)),
     };
     Ok(Record { id, process, member, connection, call_ns, return_ns, outcome, request, response })
 }
 
-fn request(op: Op, from: &mut Unpacker<'_>) -> Result<Request, Bad> {
+fn request(op: Op, from: &mut Unpacker<'_>) -> Result<Request, DecodeError> {
     Ok(match op {
         Op::Range => Request::Range(Pack::unpack(from)?),
         Op::Put => Request::Put(Pack::unpack(from)?),
@@ -126,7 +129,7 @@ fn request(op: Op, from: &mut Unpacker<'_>) -> Result<Request, Bad> {
     })
 }
 
-fn response(op: Op, from: &mut Unpacker<'_>) -> Result<Response, Bad> {
+fn response(op: Op, from: &mut Unpacker<'_>) -> Result<Response, DecodeError> {
     Ok(match op {
         Op::Range => Response::Range(Pack::unpack(from)?),
         Op::Put => Response::Put(Pack::unpack(from)?),
@@ -140,7 +143,7 @@ fn response(op: Op, from: &mut Unpacker<'_>) -> Result<Response, Bad> {
         Op::LeaseLeases => Response::LeaseLeases(Pack::unpack(from)?),
         Op::WatchResponse => Response::Watch(Pack::unpack(from)?),
         Op::WatchCreate | Op::WatchCancel | Op::WatchProgress | Op::WatchEnd | Op::Quiesced => {
-            return Err(Bad("an answer to what has none"));
+            return Err(DecodeError("unexpected response for a record type that has none"));
         }
     })
 }

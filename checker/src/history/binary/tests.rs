@@ -1,4 +1,4 @@
-//! There and back, and what is refused.
+//! Tests of the binary history format: round trips, and rejection of corrupt input.
 
 use proptest::prelude::*;
 
@@ -11,14 +11,14 @@ fn back(bytes: &[u8]) -> Result<History, ReadError> {
 }
 
 fn refused(bytes: &[u8]) -> String {
-    back(bytes).expect_err("must be refused").to_string()
+    back(bytes).expect_err("must be rejected").to_string()
 }
 
 fn written(history: &History) -> Vec<u8> {
     history.write_binary_to(Vec::new()).unwrap()
 }
 
-/// A block as it stands in a file.
+/// Frames `content` as a block, with its length and checksum.
 fn block(content: &[u8]) -> Vec<u8> {
     let mut block = (content.len() as u32).to_le_bytes().to_vec();
     block.extend(crc32c::crc32c(content).to_le_bytes());
@@ -59,9 +59,9 @@ fn several_blocks_are_one_history() {
     assert_eq!(back(&bytes).unwrap(), history);
 }
 
-/// The bytes of a small file, so that nobody changes the format unaware.
+/// Pins the bytes of a small file to catch accidental format changes.
 #[test]
-fn the_format_stays() {
+fn format_is_stable() {
     let progress =
         Record::sent(9, 3, 2, 7, crate::history::Request::WatchEnd(StreamRef { stream: 4 }));
     let history = History { records: vec![progress], ..History::default() };
@@ -70,32 +70,32 @@ fn the_format_stays() {
 }
 
 #[test]
-fn every_kind_has_a_number() {
+fn every_op_has_a_unique_code() {
     let kinds = Op::ALL.iter().map(|op| op.byte());
     let kinds: std::collections::BTreeSet<u8> = kinds.collect();
     assert_eq!(kinds.len(), Op::ALL.len());
 }
 
 #[test]
-fn what_could_not_be_read_back_is_not_written() {
+fn invalid_records_are_not_written() {
     let mut history = sample();
     history.records[0].return_ns = None;
-    let error = history.write_binary_to(Vec::new()).expect_err("refused").to_string();
+    let error = history.write_binary_to(Vec::new()).expect_err("must be rejected").to_string();
     assert!(error.contains("record 1: no return_ns"), "{error}");
 }
 
 #[test]
-fn every_cut_is_noticed() {
+fn every_truncation_is_detected() {
     let bytes = written(&sample());
     for cut in 8..bytes.len() {
         let error = refused(&bytes[..cut]);
         assert!(error.starts_with("bytes: at byte "), "{cut}: {error}");
     }
-    assert!(refused(&bytes[..bytes.len() - 10]).contains("stops before its last block"));
+    assert!(refused(&bytes[..bytes.len() - 10]).contains("ends before its last block"));
 }
 
 #[test]
-fn every_changed_byte_is_noticed() {
+fn every_corrupt_byte_is_detected() {
     let bytes = written(&sample());
     for place in 8..bytes.len() {
         let mut bytes = bytes.clone();
@@ -105,18 +105,18 @@ fn every_changed_byte_is_noticed() {
 }
 
 #[test]
-fn what_does_not_fit_is_told_with_its_place() {
+fn decode_errors_report_the_offset() {
     let good: &[u8] = &[RECORDS, 9, 0, 18, 3, 2, 14, 0, 1, 4];
     let cases: [(&[&[u8]], &str); 9] = [
-        (&[&[]], "at byte 38: a block of a kind not known here"),
-        (&[&[7]], "a block of a kind not known here"),
-        (&[good, &[END, 2]], "the last block counts other records, after 1 records"),
-        (&[good, &[END, 1, 0]], "counts other records"),
-        (&[good, &[END, 1], good], "something follows the last block"),
-        (&[&[RECORDS, 99]], "at byte 40: a kind of record that is not known here"),
-        (&[&[RECORDS, 9, 0, 18, 3, 2, 14, 0, 2, 4]], "a field that is not known here"),
-        (&[&[RECORDS, 1, 0, 18, 3, 2, 14, 0, 1, 5]], "a text that did not come before"),
-        (&[&[RECORDS, 9, 0, 18, 3, 2]], "stops inside a record"),
+        (&[&[]], "at byte 38: unknown block type"),
+        (&[&[7]], "unknown block type"),
+        (&[good, &[END, 2]], "wrong record count in the last block, after 1 records"),
+        (&[good, &[END, 1, 0]], "wrong record count"),
+        (&[good, &[END, 1], good], "trailing data after the last block"),
+        (&[&[RECORDS, 99]], "at byte 40: unknown record type"),
+        (&[&[RECORDS, 9, 0, 18, 3, 2, 14, 0, 2, 4]], "unknown field"),
+        (&[&[RECORDS, 1, 0, 18, 3, 2, 14, 0, 1, 5]], "string table index out of range"),
+        (&[&[RECORDS, 9, 0, 18, 3, 2]], "ends in the middle of a record"),
     ];
     for (blocks, expected) in cases {
         let error = refused(&file(blocks));
@@ -127,9 +127,9 @@ fn what_does_not_fit_is_told_with_its_place() {
     assert!(refused(&long).contains("a block is longer than"));
 }
 
-/// A record whose transaction holds itself again and again.
+/// A record with 100,000 nested transactions must be rejected rather than overflow the stack.
 #[test]
-fn deep_nesting_is_refused() {
+fn deep_nesting_is_rejected() {
     let mut content = vec![RECORDS, 3, 2, 2, 1, 1, 0];
     for _ in 0..100_000 {
         content.extend([0b010, 1, 3]); // success: one operation, a transaction

@@ -1,37 +1,37 @@
-//! Writes the compact form, block by block; equal histories give equal bytes.
+//! Writes the binary format block by block. The output is deterministic.
 
 use std::io::{self, Write};
 
 use super::pack::Packer;
-use super::record::{self, Before};
+use super::record::{self, DeltaBase};
 use super::{END, MAGIC, ORIGIN, RECORDS};
 use crate::history::valid::valid;
 use crate::history::{History, Origin, Record};
 
-/// The length from which a block is written out.
+/// The size in bytes at which a block is flushed.
 const BLOCK_BYTES: usize = 256 << 10;
 
 /// Writes records one by one.
 pub struct Writer<W> {
     out: W,
     packer: Packer,
-    before: Before,
+    before: DeltaBase,
     records: u64,
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the first block.
+    /// Creates a writer and writes the file signature and the header block.
     pub fn new(mut out: W, origin: &Origin) -> io::Result<Self> {
         out.write_all(&MAGIC)?;
         let mut writer =
-            Writer { out, packer: Packer::default(), before: Before::default(), records: 0 };
+            Writer { out, packer: Packer::default(), before: DeltaBase::default(), records: 0 };
         writer.packer.byte(ORIGIN);
         serde_json::to_writer(&mut writer.packer.bytes, origin)?;
         writer.flush_block()?;
         Ok(writer)
     }
 
-    /// Writes one record. A record that could not be read back is refused.
+    /// Writes one record. Rejects invalid records, since a reader would reject them too.
     pub fn write(&mut self, record: &Record) -> io::Result<()> {
         valid(record).map_err(|problem| {
             let cause = format!("record {}: {}; {}", record.id, problem.cause, problem.remedy);
@@ -69,7 +69,7 @@ impl<W: Write> Writer<W> {
 }
 
 impl History {
-    /// Writes the whole history in the compact form.
+    /// Writes the entire history in the binary format.
     pub fn write_binary_to<W: Write>(&self, out: W) -> io::Result<W> {
         let mut writer = Writer::new(out, &self.origin)?;
         for record in &self.records {
