@@ -24,7 +24,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         };
         if *revision < 1 || *revision > store.revision() {
             let reason = format!(
-                "{} on member {} returned revision {revision}, which no write created: the latest \
+                "{} on member {} returned revision {revision}, which no write produced: the latest \
                  revision in the history is {}",
                 words::describe(record),
                 record.member,
@@ -38,7 +38,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         let writer = ops.mutator(*revision).map(|writer| ops.record(writer));
         if let Some(writer) = writer.filter(|writer| Some(writer.call_ns) > record.return_ns) {
             let reason = format!(
-                "{} on member {} returned revision {revision} {} before {}, which created that \
+                "{} on member {} returned revision {revision} {} before {}, which produced that \
                  revision, was called",
                 words::describe(record),
                 record.member,

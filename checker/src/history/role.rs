@@ -8,7 +8,7 @@ pub const EXPIRY_PROCESS: u64 = u64::MAX;
 /// How a record relates to the store's sequence of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// A write that created this revision.
+    /// A write that produced this revision.
     Mutator(i64),
     /// A linearizable read of this revision.
     Observer(i64),
@@ -97,7 +97,7 @@ fn answered(record: &Record) -> Option<Role> {
     })
 }
 
-/// Returns whether the response shows that the operation created the revision in its header.
+/// Returns whether the response shows that the operation produced the revision in its header.
 pub(crate) fn makes_revision(record: &Record) -> bool {
     matches!(role(record), Role::Mutator(_))
 }

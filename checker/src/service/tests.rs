@@ -597,7 +597,7 @@ fn a_write_may_wait_longer_just_after_a_healing() {
 #[test]
 fn healthy_member_is_not_stale() {
     let mut run = healthy_run();
-    // The put at second s created revision s.
+    // The put at second s produced revision s.
     run.read(2, 20_500, 19);
     assert_eq!(run.broken(), [""; 0]);
     let mut quiet = healthy_run();

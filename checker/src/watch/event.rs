@@ -1,4 +1,4 @@
-//! **Event**: each event matches the write that created its revision.
+//! **Event**: each event matches the write that produced its revision.
 
 use super::ordered;
 use super::promise::{EventWithChange, WatchGuarantee};
@@ -14,7 +14,7 @@ pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee {
     change: Some(same),
     ..WatchGuarantee::of(Guarantee {
         name: EVENT,
-        question: "each event matches the write that created its revision",
+        question: "each event matches the write that produced its revision",
         needs_order: true,
         survives_inferred_start: false,
     })
@@ -31,7 +31,7 @@ fn same(walk: &WatcherCheck<'_, '_>, told: &EventWithChange<'_>) -> Found {
     walk.wrong(EVENT, revision, what, told.record)
 }
 
-/// Checks that some write created the event's revision.
+/// Checks that some write produced the event's revision.
 #[inline]
 pub(super) fn of_a_write(walk: &WatcherCheck<'_, '_>, event: &Event, record: &Record) -> Found {
     let (revision, top) = (event.kv.mod_revision, walk.store.revision());
@@ -39,7 +39,7 @@ pub(super) fn of_a_write(walk: &WatcherCheck<'_, '_>, event: &Event, record: &Re
         return Ok(());
     }
     let what = format!(
-        "received {} at revision {revision}, but no write created that revision: the latest is {top}",
+        "received {} at revision {revision}, but no write produced that revision: the latest is {top}",
         shown(event)
     );
     walk.wrong(EVENT, revision, what, record)

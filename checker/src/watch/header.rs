@@ -47,7 +47,7 @@ pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Foun
         let writer: &Record = walk.ops.record(*writer);
         let what = format!(
             "received header revision {revision} {} before {} was called, although that write \
-             created revision {} and must have come first",
+             produced revision {} and must have come first",
             words::duration(writer.call_ns - at),
             words::describe(writer),
             words::revision(writer).unwrap_or(revision)

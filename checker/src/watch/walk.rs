@@ -56,7 +56,7 @@ impl WatcherCheck<'_, '_> {
         self.wrong_with(checker, revision, what, &[at])
     }
 
-    /// Reports a violation with the records `at` as evidence, and adds the write that created `revision`.
+    /// Reports a violation with the records `at` as evidence, and adds the write that produced `revision`.
     pub(super) fn wrong_with<T>(
         &self,
         checker: &'static str,
@@ -75,14 +75,15 @@ impl WatcherCheck<'_, '_> {
                 }
                 _ => String::new(),
             };
-            let _ = write!(what, "; {} created revision {revision}{when}", words::describe(writer));
+            let _ =
+                write!(what, "; {} produced revision {revision}{when}", words::describe(writer));
             evidence.push(writer.id);
         } else if let Some((_, guess)) = self.placed.iter().find(|placed| placed.0 == revision) {
             let guess = self.ops.record(*guess);
             let who = words::describe(guess);
             let _ = write!(
                 what,
-                "; in the order the checker inferred, {who} (outcome unknown) created revision {revision}"
+                "; in the order the checker inferred, {who} (outcome unknown) produced revision {revision}"
             );
             if guess.process != EXPIRY_PROCESS {
                 evidence.push(guess.id);

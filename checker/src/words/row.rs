@@ -30,7 +30,7 @@ pub struct Row {
     pub say: String,
     /// The response's revision or, for an indeterminate write, the revision that the checker assigned to it.
     pub revision: Option<i64>,
-    /// Whether the operation created `revision`.
+    /// Whether the operation produced `revision`.
     pub made: bool,
     /// The number of watch events in the response.
     pub events: usize,
