@@ -1,25 +1,25 @@
-//! Counts the memory that a judgement takes, from the history, before anything is built.
+//! Estimates the memory needed to check a history, before anything is allocated.
 //!
-//! The structures grow linearly with records, changes, keys and values shown, and events. Each unit
-//! is charged what the dearest kind of history took, and somewhat more; `cli/tests/memory.rs`
-//! compares the charge with a counting allocator. Two structures grow otherwise and are counted
-//! while they grow: the choices of the search over indeterminate writes, and the fallback search.
-//! They get the remaining memory ([`Budget`]).
+//! The data structures grow linearly with the number of records, changes, returned keys and values,
+//! and events. Each item is charged its measured worst-case size plus a margin; `cli/tests/memory.rs`
+//! compares the estimate with a counting allocator. Two structures are not linear and are accounted
+//! for as they grow: the choice points of the search over indeterminate writes, and the fallback
+//! search. They get the remaining memory ([`Budget`]).
 
 use crate::cluster_settings::ClusterSettings;
 use crate::history::weight::weight;
 use crate::history::{History, Outcome, PlainOp, Record, Request, Response};
 use crate::verdict::{ASSUMPTIONS, Verdict};
 
-/// How much work a judgement may cost, and what is known of the cluster. Never a time: equal
-/// histories get equal verdicts.
+/// Resource limits and cluster settings for a check. There is no time limit, so that the same
+/// history always gets the same verdict.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Steps of replay and search for each attempt to order the operations.
+    /// Maximum number of replay and search steps per attempt to order the operations.
     pub steps: u64,
-    /// By how much a lease may end too soon: the clocks of server and recorder may run apart.
+    /// How early a lease may expire, in nanoseconds. Allows for clock drift between server and client.
     pub lease_tolerance_ns: u64,
-    /// Bytes for the whole judgement, including the history; counted, never asked of the system.
+    /// Memory limit for the whole check, including the history. Usage is estimated, not queried from the OS.
     pub memory_bytes: u64,
     /// The settings of the recorded cluster.
     pub cluster: ClusterSettings,
@@ -36,16 +36,16 @@ impl Default for Options {
     }
 }
 
-/// The cost allowed for the search over indeterminate writes.
+/// Step and memory limits for the search over indeterminate writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     pub(crate) steps: u64,
-    /// The bytes for its choices.
+    /// Memory available for the search's choice points.
     pub(crate) memory_bytes: u64,
 }
 
 impl Budget {
-    /// The remainder of the options for a history.
+    /// Returns the budget that remains after `needed` bytes are reserved for the history.
     pub(crate) fn left(options: &Options, needed: u64) -> Self {
         let memory_bytes = options.memory_bytes.saturating_sub(needed);
         Budget { steps: options.steps, memory_bytes }
@@ -58,29 +58,29 @@ impl From<u64> for Budget {
     }
 }
 
-/// For each record: its places in lists by revision and by time.
+/// Bytes per record, for its entries in the lists sorted by revision and by time.
 const RECORD: u64 = 128;
-/// For each requested change: a version, a version for its end, and a key.
+/// Bytes per requested key change: the new version, its eventual tombstone, and the key.
 pub const CHANGE: u64 = 320;
-/// For each watch record and each event.
+/// Bytes per watch record and per watch event.
 const WATCH: u64 = 128;
 const EVENT: u64 = 128;
-/// For each record about leases: it is judged twice if a lease may have expired early.
+/// Bytes per lease record. These are checked twice if a lease may have expired early.
 const LEASE: u64 = 512;
-/// For each indeterminate write, and then for each record, since its answer may be evidence.
+/// Bytes per indeterminate write. If there is one, every record also costs `EVIDENCE` bytes.
 const UNKNOWN: u64 = 640;
 const EVIDENCE: u64 = 96;
-/// For any history.
+/// Fixed overhead in bytes.
 pub(crate) const FIXED: u64 = 64 << 10;
 
-/// The most bytes that judging a history takes, including the history, without the searches that
-/// are counted while they grow: the least value of [`Options::memory_bytes`] that suffices.
+/// Returns an upper bound on the bytes needed to check `history`, including the history but excluding
+/// the searches. This is the smallest sufficient value of [`Options::memory_bytes`].
 pub fn needed_bytes(history: &History) -> u64 {
     let spare = history.records.capacity() - history.records.len();
     FIXED + (spare * size_of::<Record>()) as u64 + needed_for(history.records.iter())
 }
 
-/// The same bytes for any set of records, without the fixed part.
+/// Like [`needed_bytes`], but for any set of records and without the fixed overhead.
 pub(crate) fn needed_for<'a>(records: impl Iterator<Item = &'a Record>) -> u64 {
     let mut needed = 0;
     let (mut unknown, mut count) = (0, 0);
@@ -105,7 +105,7 @@ pub(crate) fn needed_for<'a>(records: impl Iterator<Item = &'a Record>) -> u64 {
     needed
 }
 
-/// The most changes that a request may make.
+/// Returns the number of puts and deletes in `request`, counting both branches of a transaction.
 fn changes(request: &Request) -> u64 {
     let Request::Txn(txn) = request else {
         return u64::from(matches!(request, Request::Put(_) | Request::DeleteRange(_)));
@@ -113,17 +113,17 @@ fn changes(request: &Request) -> u64 {
     txn.ops().filter(|op| !matches!(op, PlainOp::Range(_))).count() as u64
 }
 
-/// The verdict on a history that is too large for the memory allowed.
+/// Returns the `unknown` verdict for a history that does not fit in the memory limit.
 pub fn too_much(needed: u64, options: &Options) -> Verdict {
     let reason = format!(
-        "judging it takes up to {} MB of memory, and {} MB are allowed; --memory gives more",
+        "checking the history needs up to {} MB of memory, but the limit is {} MB; raise it with --memory",
         megabytes(needed),
         options.memory_bytes >> 20
     );
     Verdict::unknown(ASSUMPTIONS, reason, Vec::new())
 }
 
-/// Megabytes, rounded up.
+/// Converts bytes to megabytes, rounding up.
 pub fn megabytes(bytes: u64) -> u64 {
     bytes.div_ceil(1 << 20)
 }

@@ -1,4 +1,4 @@
-//! A case: a history, or a part of one, with everything that decides its order.
+//! Bundles a history, or one window of it, with the other inputs of the linearizability check.
 
 use crate::budget::Budget;
 use crate::history::History;
@@ -9,28 +9,28 @@ use crate::model::Store;
 use crate::streams::Streams;
 use crate::verdict::Verdict;
 
-/// The inputs of an order.
+/// The inputs of the search for a linearization.
 #[derive(Clone, Copy)]
 pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
     pub(crate) streams: &'a Streams<'a>,
-    /// The range of revisions that is judged.
+    /// The range of revisions to check.
     pub(crate) range: &'a JudgedRange,
-    /// The leases, if the records name any.
+    /// The leases, if the records mention any.
     pub(crate) leases: Option<&'a Leases<'a>>,
     pub(crate) budget: Budget,
 }
 
 impl Case<'_> {
-    /// The expiries that may have happened, starting from a store. If `tolerance_ns` is None, a
-    /// lease may expire at any time.
+    /// Returns the lease expiries that may have happened, given the initial `store`. If `tolerance_ns`
+    /// is `None`, a lease may expire at any time.
     pub(crate) fn ends(&self, store: &Store, tolerance_ns: Option<u64>) -> Ends {
         let Some(leases) = self.leases else { return Ends::default() };
         Ends::new(leases, self.history, store, self.range, tolerance_ns)
     }
 
-    /// The operations and expiries by their role in the order; an error if an answer names no
-    /// revision or two claim one.
+    /// Classifies the operations and lease expiries. Fails if a response has no revision or two
+    /// writes claim the same revision.
     pub(crate) fn ops<'b>(&'b self, ends: &'b Ends) -> Result<Ops<'b>, Verdict> {
         match self.leases {
             Some(leases) => ends.ops(leases, self.history, self.range),
@@ -38,7 +38,7 @@ impl Case<'_> {
         }
     }
 
-    /// Searches for an order of the operations, starting from a store.
+    /// Searches for a linearization of `ops`, starting from `store`.
     pub(crate) fn order(&self, ops: &Ops<'_>, store: Store) -> Ordered {
         order(ops, self.streams, store, self.range, self.budget)
     }

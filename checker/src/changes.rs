@@ -1,6 +1,5 @@
-//! What each write changed: the key, its value before and since when, and its value after. A replay
-//! of the writes in the order of revisions gives this, as far as the writer of each revision is
-//! known.
+//! Computes what each write changed (key, old value, old revision, new value) by replaying the writes
+//! in revision order. Revisions whose write is unknown are skipped.
 
 use std::collections::BTreeMap;
 
@@ -13,37 +12,37 @@ use crate::model::Store;
 use crate::words::row::took;
 use crate::words::short;
 
-/// Longer histories are not replayed for a page.
+/// Maximum history length, in records, for which changes are computed for the HTML report.
 pub const MOST_RECORDS: usize = 250_000;
-/// The most successive revisions without a known writer; a larger gap is a wrong header.
+/// Maximum run of consecutive revisions with no known write. A larger jump indicates a bad header.
 const MOST_HOLES: i64 = 100_000;
-/// The most keys kept of one write.
+/// Maximum number of changed keys listed per write.
 pub const MOST_KEYS: usize = 6;
-/// A key that stands for the unknown change of a revision.
-const HOLE: &[u8] = b"\0a revision that nobody acknowledged";
+/// Placeholder key that is written to advance the store past a revision whose write is unknown.
+const HOLE: &[u8] = b"\0placeholder for an unknown write";
 
-/// One changed key of one write.
+/// One key changed by a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
     /// The key.
     pub key: String,
-    /// The value before and the revision that wrote it; None if the key did not exist.
+    /// The old value and its `mod_revision`, or `None` if the key did not exist.
     pub before: Option<(String, i64)>,
-    /// The value after; None for a deletion.
+    /// The new value, or `None` for a delete.
     pub after: Option<String>,
 }
 
 /// The changes made by the writes of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// For each record id: the first few changed keys, and the number of further keys.
+    /// By record id: the first [`MOST_KEYS`] changed keys, and the number of keys omitted.
     pub by_id: BTreeMap<u64, (Vec<Changed>, usize)>,
-    /// The first revision with an unknown change, a **hole**: a value shown before a later write
-    /// may be out of date.
+    /// The first revision whose write is unknown. The old values reported for later writes may be
+    /// out of date.
     pub hole: Option<i64>,
 }
 
-/// Replays the writes; `placed` gives the revision of each placed indeterminate write, by id.
+/// Replays the writes. `placed` lists the indeterminate writes that took effect, as (revision, record id).
 pub fn changes(history: &History, placed: &[(i64, u64)]) -> Changes {
     let mut found = Changes::default();
     if history.records.len() > MOST_RECORDS || assumptions(history).is_err() {
@@ -76,7 +75,7 @@ pub fn changes(history: &History, placed: &[(i64, u64)]) -> Changes {
     found
 }
 
-/// The writer of each revision and its request; an expiry has no writer.
+/// Maps each revision to the record and request that produced it. A lease expiry has no record.
 fn made<'a>(
     history: &'a History,
     placed: &[(i64, u64)],
@@ -107,7 +106,7 @@ fn lease(record: &Record) -> Option<i64> {
     }
 }
 
-/// Skips a revision with an unknown change.
+/// Advances the store past a revision whose write is unknown.
 fn skip(store: &mut Store, hole: &mut Option<i64>) {
     hole.get_or_insert(store.revision() + 1);
     let put = PutRequest { key: Blob::from(HOLE), ..PutRequest::default() };

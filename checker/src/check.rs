@@ -1,5 +1,5 @@
-//! The entry of the judge: assumptions, then the order of operations, then the guarantees along
-//! that order.
+//! The checker's entry point. It validates the history, finds a linearization, and then checks the
+//! guarantees that depend on that order.
 
 use crate::anomaly;
 use crate::assumptions::assumptions;
@@ -24,7 +24,7 @@ use crate::streams::{Streams, streams};
 use crate::verdict::{ASSUMPTIONS, Check, Figures, Guarantee, LINEARIZABILITY, Report, Verdict};
 use crate::watch::{self, Watched, watches};
 
-/// Judges a history of etcd's key space.
+/// Checks a history against etcd's API guarantees.
 pub fn check(history: &History, options: &Options) -> Report {
     let mut figures = count(history);
     let needed = needed_bytes(history);
@@ -64,13 +64,13 @@ pub fn check(history: &History, options: &Options) -> Report {
     report
 }
 
-/// The inputs of a judgement of a whole recording.
+/// The inputs for checking a complete history.
 struct Asked<'a> {
     case: Case<'a>,
-    /// The inference of the initial store, if the recording does not name it.
+    /// Set if the history does not specify the initial store, so that it had to be inferred.
     inferred: Option<InferredStore>,
     tolerance_ns: u64,
-    /// Whether the memory allows judging copies of the history.
+    /// Whether there is enough memory to check copies of the history, as the minimizer does.
     spare: bool,
     settings: &'a ClusterSettings,
 }
@@ -79,18 +79,18 @@ struct Asked<'a> {
 struct OrderResult {
     /// The verdict on linearizability.
     order: Check,
-    /// A lease violation that only the order shows: an early expiry, or a renewal at its revocation.
+    /// A lease violation found during ordering: an early expiry, or a renewal at the revision that revoked it.
     lease: Option<Verdict>,
-    /// The verdicts of the guarantees along the order.
+    /// The results of the checks that depend on the order of writes.
     above: Vec<Check>,
-    /// The placed indeterminate writes, with their revisions.
+    /// The indeterminate writes that took effect, as (revision, record id).
     placed: Vec<(i64, u64)>,
-    /// If the initial store was inferred: whether a violation of the order holds all the same.
+    /// If the initial store was inferred: whether a linearizability violation holds for any initial store.
     doubted: Option<bool>,
 }
 
 impl Asked<'_> {
-    /// Searches for an order, and checks the guarantees along it.
+    /// Searches for a linearization, then runs the checks that depend on it.
     fn in_order(&self, ops: &Ops<'_>, store: Store, figures: &mut Figures) -> OrderResult {
         let mut ordered = self.case.order(ops, store);
         figures.steps = ordered.steps;
@@ -113,7 +113,7 @@ impl Asked<'_> {
             if let (Verdict::Unknown(_), Some(store)) = (&verdict, ordered.store.take()) {
                 verdict = self.search(store, verdict);
             }
-            // Without guesses the evidence is already minimal.
+            // If no indeterminate write was involved, the evidence is already minimal.
             if ordered.guessed && self.inferred.is_none() && self.spare {
                 verdict = minimize(self.case.history, verdict);
             }
@@ -140,7 +140,7 @@ impl Asked<'_> {
         }
     }
 
-    /// Judges operations that cannot be placed: an answer names no revision, or two claim one.
+    /// Handles a history that cannot be sorted by revision: a response has none, or two writes claim the same.
     fn without_order(&self, mut verdict: Verdict, store: Store, figures: &Figures) -> OrderResult {
         if self.knows_no_lease() && matches!(verdict, Verdict::Unknown(_)) {
             verdict = self.search(store, verdict);
@@ -150,7 +150,7 @@ impl Asked<'_> {
         OrderResult { order, lease: None, above, placed: Vec::new(), doubted: None }
     }
 
-    /// Whether an order exists if a lease expired early.
+    /// Checks whether an early lease expiry would make the history linearizable.
     fn early(&self) -> Option<Early> {
         let (mut store, _) = initial_store(self.case.history);
         self.case.leases?.prepare(&mut store);
@@ -161,13 +161,13 @@ impl Asked<'_> {
         self.case.leases.is_none_or(|leases| leases.examined == 0)
     }
 
-    /// Searches for an order that answers do not name.
+    /// Runs the general search, for histories whose revisions do not determine the order.
     fn search(&self, store: Store, doubt: Verdict) -> Verdict {
         fallback_search(&self.case.history.records, store, self.case.budget, doubt)
     }
 }
 
-/// The verdict on a history that cannot be judged, if any.
+/// Returns an `unknown` verdict if the history is too large or malformed.
 fn unfit(history: &History, needed: u64, options: &Options) -> Option<Verdict> {
     if needed > options.memory_bytes {
         return Some(too_much(needed, options));
@@ -177,14 +177,13 @@ fn unfit(history: &History, needed: u64, options: &Options) -> Option<Verdict> {
     Some(Verdict::unknown(ASSUMPTIONS, contradiction.to_string(), evidence))
 }
 
-/// The placed indeterminate writes, with their revisions.
+/// Returns the indeterminate writes that took effect, as (revision, record id).
 fn placed(ops: &Ops<'_>, ordered: &Ordered) -> Vec<(i64, u64)> {
     let placed = ordered.placement.iter().flat_map(|placement| &placement.placed);
     placed.map(|(at, place)| (*at, ops.record(*place).id)).collect()
 }
 
-/// If the initial store was inferred, a violation may only mean that the inference was wrong: it is
-/// reported as unknown.
+/// Downgrades violations to `unknown` if they could be caused by a wrongly inferred initial store.
 fn doubt(checks: &mut [Check], order_is_sure: bool) {
     for check in checks {
         let Verdict::Broken(violation) = &check.verdict else { continue };
@@ -196,15 +195,15 @@ fn doubt(checks: &mut [Check], order_is_sure: bool) {
             continue;
         }
         let reason = format!(
-            "the store was not fresh, and the recording does not say what it held; unless it held \
-             something else: {}",
+            "the store was not empty at the start and the history does not give its contents; if the \
+             inferred contents are right: {}",
             violation.reason
         );
         check.verdict = Verdict::unknown(check.name, reason, violation.evidence.clone());
     }
 }
 
-/// Runs the checks that need no order, and counts the watchers.
+/// Runs the checks that do not depend on the order of writes, and counts watchers and events.
 fn before(
     history: &History,
     streams: &Streams<'_>,
@@ -220,12 +219,12 @@ fn before(
     ]
 }
 
-/// Whether a history has enough to check. If no operation succeeded and no watch event arrived, no store could have
-/// failed the checks, so the verdict is unknown. The rule applies to every format and model.
+/// Returns `unknown` if no operation succeeded and no watch event arrived, because any store would pass
+/// such a history. Otherwise returns `legal`. Applies to every input format and model.
 pub fn sufficient(figures: &Figures) -> Verdict {
     let reason = match *figures {
         Figures { ok: 1.., .. } | Figures { events: 1.., .. } => return Verdict::Legal,
-        Figures { fail: 0, unknown: 0, .. } => "the history holds no operation".to_owned(),
+        Figures { fail: 0, unknown: 0, .. } => "the history contains no operations".to_owned(),
         Figures { fail, unknown, .. } => {
             format!("no operation succeeded ({fail} failed, {unknown} of unknown outcome)")
         }
@@ -233,7 +232,7 @@ pub fn sufficient(figures: &Figures) -> Verdict {
     Verdict::unknown(ASSUMPTIONS, format!("{reason}, so there is nothing to check"), Vec::new())
 }
 
-/// Watch events cannot be checked without a replay.
+/// Reports the watch events as unchecked. Used when no order of writes was found.
 pub(crate) fn unplaced(streams: &Streams<'_>) -> Vec<Check> {
     if streams.responses == 0 {
         return Vec::new();
@@ -243,7 +242,7 @@ pub(crate) fn unplaced(streams: &Streams<'_>) -> Vec<Check> {
     vec![Check { name: watch::EVENT, verdict, examined: 0 }]
 }
 
-/// Runs the checks that need the replay; serializable reads are checked up to a revision.
+/// Runs the checks that depend on the order of writes. Serializable reads are checked up to revision `up_to`.
 pub(crate) fn above(
     ops: &Ops<'_>,
     streams: &Streams<'_>,
@@ -270,7 +269,7 @@ pub(crate) fn above(
         found.push(Check { name, verdict, examined });
     }
     if let Some((reason, candidates)) = &ordered.inconclusive {
-        // The watchers may have seen another order: a contradiction of this order proves nothing.
+        // The search gave up, so another order may fit the watch events. These violations are not proven.
         for check in &mut found {
             if let Verdict::Broken(violation) = &check.verdict {
                 let mut evidence = violation.evidence.clone();

@@ -13,8 +13,8 @@
 //! # Ok::<(), history::ReadError>(())
 //! ```
 //!
-//! The judge knows nothing of the server that answered: it has a model of etcd of its own
-//! ([`model`]), and judges what clients recorded ([`history`]).
+//! The checker shares no code with the server under test. It checks the operations that clients
+//! recorded ([`history`]) against its own model of etcd ([`model`]).
 
 pub mod anomaly;
 mod assumptions;

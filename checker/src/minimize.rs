@@ -1,9 +1,9 @@
-//! Minimizes a contradiction among operations on the key space that was found by a search over
-//! indeterminate writes.
+//! Minimizes the evidence for a linearizability violation that involves indeterminate writes.
 //!
-//! An answer is forgotten as in [`search::shrink`](mettle_search::shrink): an operation that made
-//! no revision is left out, and a write becomes indeterminate. An order of all operations is also
-//! an order of the rest. So if the rest has no order, it proves the violation.
+//! As in [`search::shrink`](mettle_search::shrink), the minimizer *forgets* responses: it drops an
+//! operation that produced no revision, and makes a write indeterminate. A linearization of the full
+//! history is also one of the reduced history. So if the reduced history is not linearizable, it
+//! proves the violation.
 
 use std::fmt::Write as _;
 
@@ -18,18 +18,18 @@ use crate::verdict::{LINEARIZABILITY, Verdict, Violation};
 use crate::words;
 use mettle_search::shrink::fewest;
 
-/// The most records copied and steps taken altogether: a fraction of a second.
+/// Total work limit, in records copied plus steps taken. Amounts to a fraction of a second.
 const BUDGET: u64 = 400_000;
-/// The most steps of one attempt, per record.
+/// Step limit of one attempt, per record.
 const STEPS_EACH: u64 = 8;
-/// If the contradiction needs more acknowledged writes than this, none is forgotten: hundreds of
-/// indeterminate writes are hard to search, and a reader starts from acknowledged writes.
+/// With more acknowledged writes than this, only reads are minimized. Hundreds of indeterminate
+/// writes are expensive to search, and users take acknowledged writes as given anyway.
 const MOST_WRITES: usize = 32;
-/// More operations than this help no reader: the original evidence stays.
+/// If the minimized evidence has more operations than this, the original evidence is kept.
 const MOST_EVIDENCE: usize = 24;
 
-/// Minimizes the evidence of a violation in a history without leases as far as the budget allows.
-/// The evidence stays as it was if its few records do not suffice and no small set does.
+/// Minimizes the evidence of a violation within a fixed work limit. The history must not use leases.
+/// Returns the verdict unchanged if no small set of operations proves the violation.
 pub(crate) fn minimize(history: &History, verdict: Verdict) -> Verdict {
     match verdict {
         Verdict::Broken(found) => Verdict::Broken(fewer(history, found)),
@@ -50,7 +50,7 @@ fn fewer(history: &History, found: Violation) -> Violation {
     if minimizer.contradict(&[&seen[..], &made[..]].concat()) != Some(true) {
         return found;
     }
-    // Forgetting an operation that made no revision never makes the search harder.
+    // Minimize reads first: dropping them never makes the search harder.
     let mut done = fewest(&mut seen, |few| minimizer.contradict(&[few, &made[..]].concat()));
     let all_writes = made.len() > MOST_WRITES;
     if !all_writes {
@@ -64,11 +64,11 @@ fn fewer(history: &History, found: Violation) -> Violation {
     minimizer.minimized(&Kept { seen, made }, found, done)
 }
 
-/// The answers that are still known, by place.
+/// The operations whose responses are kept, as record indexes.
 struct Kept {
-    /// Operations that made no revision.
+    /// Operations that did not produce a revision.
     seen: Vec<usize>,
-    /// Operations that made a revision.
+    /// Operations that produced a revision.
     made: Vec<usize>,
 }
 
@@ -79,14 +79,14 @@ struct Minimizer<'a> {
     left: u64,
     /// The last contradiction found.
     last: Option<Violation>,
-    /// Whether a search gave up since the last contradiction: the operations that it was asked to
-    /// forget may not be needed.
+    /// Whether a search was inconclusive since the last contradiction. If so, the result may not be
+    /// minimal.
     doubt: bool,
 }
 
 impl Minimizer<'_> {
-    /// Whether the kept answers contradict each other once all others are forgotten; false if the
-    /// search gave up, None if the budget is used up.
+    /// Returns whether the `kept` responses alone are contradictory. Returns `Some(false)` if the
+    /// search is inconclusive, and `None` if the work limit is reached.
     fn contradict(&mut self, kept: &[usize]) -> Option<bool> {
         let few = forgotten(self.history, kept);
         // The search tries every indeterminate write at every possible revision.
@@ -123,9 +123,9 @@ impl Minimizer<'_> {
         }
     }
 
-    /// The violation with its minimized evidence.
+    /// Builds the violation from the minimized evidence.
     fn minimized(mut self, Kept { seen, made }: &Kept, found: Violation, done: bool) -> Violation {
-        // Searches once more for the sentence: the last attempt may have been another one.
+        // Search again to get the right message, since the last attempt may have used a different set.
         self.left = u64::MAX;
         let Some(true) = self.contradict(&[&seen[..], &made[..]].concat()) else { return found };
         let Some(last) = self.last else { return found };
@@ -133,22 +133,23 @@ impl Minimizer<'_> {
             record.outcome == Outcome::Unknown && !matches!(record.request, Request::Range(_))
         };
         let lost = self.history.records.iter().filter(lost).count();
-        // The sentence counts forgotten writes as indeterminate ones, so its end is cut off.
-        let ends = ["; no placement of the ", ", and of the "].map(|tail| last.reason.find(tail));
+        // Cut off the end of the message: its count of indeterminate writes includes the forgotten ones.
+        let ends =
+            ["; no placement of the ", ", and none of the "].map(|tail| last.reason.find(tail));
         let end = ends.into_iter().flatten().min().unwrap_or(last.reason.len());
         let mut reason = last.reason[..end].to_owned();
         let mut evidence = last.evidence.clone();
         let id = |place: &usize| self.history.records[*place].id;
         let mut kept: Vec<u64> = seen.iter().map(id).collect();
         let whatever = if made.len() > MOST_WRITES {
-            "whatever the other reads saw"
+            "regardless of what the other reads returned"
         } else {
             kept.extend(made.iter().map(id));
             evidence.retain(|id| kept.contains(id));
-            "even if every other operation took effect at any time since its call, or never"
+            "even if every other operation may take effect at any time after its call, or never"
         };
         let _ = match lost {
-            0 => write!(reason, "; so it is {whatever}"),
+            0 => write!(reason, "; this holds {whatever}"),
             _ => write!(
                 reason,
                 "; no placement of the {} of unknown outcome explains it, {whatever}",
@@ -156,7 +157,9 @@ impl Minimizer<'_> {
             ),
         };
         if !done {
-            reason.push_str(" (there may be a smaller contradiction: the steps for that ran out)");
+            reason.push_str(
+                " (a smaller counterexample may exist: minimization reached its step limit)",
+            );
         }
         kept.retain(|id| !evidence.contains(id));
         evidence.append(&mut kept);
@@ -164,13 +167,13 @@ impl Minimizer<'_> {
     }
 }
 
-/// The history in which only the kept answers are known, without watches and serializable reads.
+/// Returns `history` with only the `kept` responses, and without watches and serializable reads.
 fn forgotten(history: &History, kept: &[usize]) -> History {
     let mut known = vec![false; history.records.len()];
     for place in kept {
         known[*place] = true;
     }
-    // The initial store is never forgotten.
+    // Always keep the first record, which gives the initial store.
     if history.origin.start_revision.is_some_and(|revision| revision > 1) {
         known[0] = true;
     }

@@ -1,28 +1,27 @@
-//! Verdicts: legal, broken with evidence, or unknown with the limit that was reached.
+//! Check results: legal, broken (with evidence), or unknown (with the reason).
 
 use serde::{Serialize, Serializer};
 
-/// The name of the check that a recording does not contradict itself.
+/// The name of the check that a history is well formed.
 pub(crate) const ASSUMPTIONS: &str = "assumptions";
 
-/// The name of the check that one order explains every answer.
+/// The name of the check that a single order of operations explains every response.
 pub const LINEARIZABILITY: &str = "linearizability";
 
-/// A guarantee that a history must keep. All guarantees are rows of
-/// [`GUARANTEES`](crate::GUARANTEES).
+/// A guarantee that a history must satisfy. [`GUARANTEES`](crate::GUARANTEES) lists them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarantee {
-    /// The name in verdicts.
+    /// The name of the check, as it appears in verdicts.
     pub name: &'static str,
-    /// The question that the check answers.
+    /// A description of the check, phrased as a question.
     pub question: &'static str,
-    /// Whether the check runs along the order of writes and says nothing without one.
+    /// Whether the check can run only after the order of writes has been established.
     pub needs_order: bool,
-    /// Whether a violation holds for every initial store, if the initial store was inferred.
+    /// Whether a violation remains valid when the initial store was inferred and may be wrong.
     pub survives_inferred_start: bool,
 }
 
-/// The answer to "is this history legal?".
+/// Whether a history is legal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", rename_all = "lowercase")]
 pub enum Verdict {
@@ -37,40 +36,40 @@ pub enum Verdict {
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// The check that found it, by its name in [`GUARANTEES`](crate::GUARANTEES).
+    /// The name of the check that found the violation, as in [`GUARANTEES`](crate::GUARANTEES).
     pub checker: &'static str,
-    /// The sentence for users.
+    /// A human-readable description.
     pub reason: String,
-    /// The ids of the records that contradict each other, the culprit first.
+    /// The ids of the records that contradict each other, with the offending record first.
     pub evidence: Vec<u64>,
     /// The revision of the violation, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 }
 
-/// A question that stays open.
+/// The reason why a check was inconclusive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Doubt {
     /// The check that could not decide.
     pub checker: &'static str,
-    /// The sentence for users: how far the check came, and which limit it reached.
+    /// A human-readable description of how far the check got and which limit it reached.
     pub reason: String,
-    /// The ids of the records in question.
+    /// The ids of the records involved.
     pub evidence: Vec<u64>,
 }
 
 impl Verdict {
-    /// A broken verdict with its evidence.
+    /// Creates a `Broken` verdict.
     pub fn broken(checker: &'static str, reason: String, evidence: Vec<u64>) -> Self {
         Verdict::Broken(Violation { checker, reason, evidence, revision: None })
     }
 
-    /// An unknown verdict with its reason.
+    /// Creates an `Unknown` verdict.
     pub fn unknown(checker: &'static str, reason: String, evidence: Vec<u64>) -> Self {
         Verdict::Unknown(Doubt { checker, reason, evidence })
     }
 
-    /// `legal`, `broken` or `unknown`.
+    /// Returns `legal`, `broken` or `unknown`.
     pub fn name(&self) -> &'static str {
         match self {
             Verdict::Legal => "legal",
@@ -80,7 +79,7 @@ impl Verdict {
     }
 }
 
-/// The result of one judgement.
+/// The result of checking one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// Broken if any check is broken, otherwise unknown if any is unknown, otherwise legal.
@@ -88,9 +87,9 @@ pub struct Report {
     pub verdict: Verdict,
     /// The verdict of each check, in the order in which the checks ran.
     pub checks: Vec<Check>,
-    /// The amount of evidence.
+    /// Counts of the operations and events that were checked.
     pub figures: Figures,
-    /// The revisions of the placed indeterminate writes, as (revision, id).
+    /// The indeterminate writes that took effect, as (revision, record id).
     #[serde(skip)]
     pub placed: Vec<(i64, u64)>,
 }
@@ -107,29 +106,29 @@ pub struct Check {
     pub examined: u64,
 }
 
-/// Counts that show whether a verdict rests on any evidence.
+/// Statistics of a check. They show whether a `legal` verdict is vacuous.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Figures {
-    /// Operations answered.
+    /// Operations that succeeded.
     pub ok: u64,
-    /// Operations that certainly did not take effect.
+    /// Operations that definitely did not take effect.
     pub fail: u64,
-    /// Indeterminate operations.
+    /// Operations with an unknown outcome.
     pub unknown: u64,
-    /// Revisions replayed. It is 0 where no order was replayed, and JSON has `null` then.
-    #[serde(serialize_with = "null_for_nought")]
+    /// Revisions replayed. 0 (`null` in JSON) if no order was established.
+    #[serde(serialize_with = "null_if_zero")]
     pub revisions: i64,
-    /// Indeterminate writes that evidence or search assigned to a revision.
+    /// Indeterminate writes that the checker assigned to a revision.
     pub placed: u64,
-    /// Steps of replay and search.
+    /// Replay and search steps taken.
     pub steps: u64,
-    /// Watchers.
+    /// Number of watchers.
     pub watchers: u64,
-    /// Watch events.
+    /// Number of watch events.
     pub events: u64,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn null_for_nought<S: Serializer>(count: &i64, to: S) -> Result<S::Ok, S::Error> {
+fn null_if_zero<S: Serializer>(count: &i64, to: S) -> Result<S::Ok, S::Error> {
     (*count != 0).then_some(*count).serialize(to)
 }

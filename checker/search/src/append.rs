@@ -1,11 +1,10 @@
 //! The model of a string with reads, puts and appends.
 //!
-//! **Lookahead.** As long as a string is only appended to, its present content stays a prefix. So
-//! the value of every remaining read must start with the present content, unless a put comes before
-//! the read; then the value must start with the value of that put. The lookahead asks this of the
-//! remaining read that returns next, and the search almost never appends in a wrong order. Prefixes
-//! are compared by hash. A collision may let a wrong step pass, which the read itself rejects
-//! later; it never forbids a right step.
+//! **Lookahead.** Appends preserve the current contents as a prefix. So every remaining read must
+//! return a value that starts with the current contents, or with the value of a put that can precede
+//! the read. The lookahead checks this for the next read to return, so the search almost never tries
+//! appends in a wrong order. Prefixes are compared by hash. A collision may admit a wrong step, which
+//! the read rejects later, but never rejects a correct one.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -13,31 +12,30 @@ use std::sync::Arc;
 
 use crate::model::{Call, Lookahead, Model};
 
-/// The model; the string starts empty.
+/// The string model. The string starts empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Append;
 
-/// A string as its length and a rolling hash: appending costs the same however long the string is.
+/// A string represented by its length and a rolling hash, so that appending takes constant time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Text {
     length: u64,
     hash: u64,
-    /// The base of the hash to the power of the length.
+    /// `BASE` to the power of `length`, modulo `PRIME`.
     power: u64,
 }
 
-/// The modulus of the hash, a prime, and its base.
+/// The prime modulus and the base of the rolling hash.
 const PRIME: u64 = (1 << 61) - 1;
 const BASE: u64 = 0x1234_5678_9abc_def1 % PRIME;
 
-/// The product modulo the prime, without a division: modulo 2^61 - 1 the bits above bit 61 can be
-/// added to the bits below it.
+/// Multiplies modulo 2^61 - 1 without dividing, by adding the high bits to the low 61 bits.
 fn times(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     below_prime((product as u64 & PRIME) + (product >> 61) as u64)
 }
 
-/// Reduces a number below twice the prime.
+/// Reduces `number`, which must be below `2 * PRIME`, modulo `PRIME`.
 fn below_prime(number: u64) -> u64 {
     if number >= PRIME { number - PRIME } else { number }
 }
@@ -45,7 +43,7 @@ fn below_prime(number: u64) -> u64 {
 impl Text {
     const EMPTY: Text = Text { length: 0, hash: 0, power: 1 };
 
-    /// The hash of a string.
+    /// Hashes `text`.
     pub fn of(text: &str) -> Self {
         text.bytes().fold(Text::EMPTY, Text::and)
     }
@@ -66,7 +64,7 @@ impl Text {
     }
 }
 
-/// The value of a read.
+/// The value returned by a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     whole: Arc<str>,
@@ -74,13 +72,13 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// The value as a string and as its hash.
+    /// Stores `text` together with its hash.
     pub fn of(text: &str) -> Self {
         Seen { whole: Arc::from(text), text: Text::of(text) }
     }
 }
 
-/// An operation with its recorded answer.
+/// A string operation with its recorded response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppendOp {
     /// A read and its value.
@@ -91,7 +89,7 @@ pub enum AppendOp {
     Append(Text),
 }
 
-/// A read whose value is not the string's content.
+/// A mismatch between the value of a read and the contents of the string. Holds both lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Others {
     seen: u64,
@@ -100,7 +98,11 @@ pub struct Others {
 
 impl Display for Others {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "it read {} bytes, while {} others are there", self.seen, self.there)
+        write!(
+            f,
+            "it read {} bytes, but the string held a different value of {} bytes",
+            self.seen, self.there
+        )
     }
 }
 
@@ -156,19 +158,18 @@ impl Model for Append {
     }
 }
 
-/// What each remaining read demands of the string's content.
+/// The constraints that the remaining reads place on the contents of the string.
 struct Ahead {
-    /// The hashes of all prefixes of the longest values: values that are prefixes of another value
-    /// share its chain.
+    /// The hashes of all prefixes of each read value. A value that is a prefix of another shares that
+    /// value's entry.
     chains: Vec<Vec<u64>>,
-    /// The demand of each read; None for operations of other kinds and for reads beyond the limit
-    /// on memory.
+    /// The constraint of each read. `None` for other operations and for reads beyond the memory limit.
     reads: Vec<Option<Demand>>,
-    /// The reads with a demand, ordered by return.
+    /// The reads that have a constraint, sorted by return time.
     sorted: Vec<usize>,
-    /// The place of each operation in `sorted`.
+    /// The index of each operation in `sorted`.
     place: Vec<usize>,
-    /// Every read before this place in `sorted` is linearized.
+    /// Every read before this index in `sorted` is linearized.
     next: usize,
     left: Vec<bool>,
 }
@@ -180,7 +181,7 @@ struct Demand {
     puts: Vec<usize>,
 }
 
-/// The most bytes that chains and demands may take.
+/// Memory limit for the lookahead's prefix hashes and constraints, in bytes.
 const MOST_BYTES: usize = 64 << 20;
 
 impl Ahead {
@@ -239,7 +240,7 @@ fn prefixes(text: &str) -> Vec<u64> {
     all
 }
 
-/// The puts of each value.
+/// An index of the puts by value.
 struct Puts {
     by_value: BTreeMap<(u64, u64), Vec<(u64, usize)>>,
     lengths: Vec<u64>,

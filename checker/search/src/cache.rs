@@ -1,30 +1,30 @@
-//! Remembers which configurations were reached, within a bound on memory.
+//! A size-limited cache of the search states that have already been visited.
 
-/// A set of 128-bit keys: a table that grows up to its bound and then overwrites old keys.
+/// A hash set of 128-bit keys that grows up to its size limit and then evicts old keys.
 pub(crate) struct Cache {
     slots: Vec<u128>,
     used: usize,
     most: usize,
 }
 
-/// The greatest distance between a key and the place that its hash names.
+/// Maximum number of slots probed per key.
 const REACH: usize = 8;
 
 impl Cache {
-    /// An empty cache that takes at most so many bytes, or the smallest table if that is larger.
+    /// Creates an empty cache limited to `bytes`, but with at least 64 slots.
     pub(crate) fn new(bytes: usize) -> Self {
-        // While the table grows, the old one lies beside the new one.
+        // Leave a third of the memory for the old table, which stays allocated during a resize.
         let most = (bytes / size_of::<u128>() * 2 / 3).max(64);
         let most = if most.is_power_of_two() { most } else { most.next_power_of_two() / 2 };
         Cache { slots: vec![0; 1024.min(most)], used: 0, most }
     }
 
-    /// The most bytes that the table may take.
+    /// Returns the peak memory use of the table, in bytes.
     pub(crate) fn most_bytes(&self) -> usize {
         self.most * size_of::<u128>() / 2 * 3
     }
 
-    /// Inserts a key; whether it was new.
+    /// Inserts `key` and returns whether it was new.
     pub(crate) fn insert(&mut self, key: u128) -> bool {
         let key = key.max(1); // 0 marks a free slot
         if self.used * 2 > self.slots.len() && self.slots.len() < self.most {
@@ -47,7 +47,7 @@ impl Cache {
                 return true;
             }
         }
-        // All places within reach are full: one configuration is forgotten, and may be tried again.
+        // All probed slots are full, so evict one. The search may then visit that state again.
         let victim = (own + (key as usize) % REACH) & mask;
         self.slots[victim] = key;
         true
@@ -63,14 +63,14 @@ impl Cache {
     }
 }
 
-/// Spreads a number over 128 bits.
+/// Hashes `number` to 128 bits.
 pub(crate) fn scatter(number: u64, seed: u64) -> u128 {
     let low = mix(number ^ seed);
     let high = mix(low ^ number.rotate_left(32) ^ 0x2545_f491_4f6c_dd1d);
     u128::from(high) << 64 | u128::from(low)
 }
 
-/// Mixes a state's digest into the set's key so that the two do not cancel out.
+/// Combines the hash of a set of operations with a state digest, mixing first so that they cannot cancel out.
 pub(crate) fn combine(set: u128, digest: u128) -> u128 {
     let low = mix(digest as u64 ^ 0x9e37_79b9_7f4a_7c15);
     let high = mix((digest >> 64) as u64 ^ low);

@@ -1,4 +1,4 @@
-//! The search itself: it lifts operations out of the list of calls and returns, and puts them back.
+//! The backtracking search for a linearization.
 
 mod attempts;
 mod classes;
@@ -12,32 +12,32 @@ use super::list::{self, END, List};
 use crate::model::{Call, Limits, Lookahead, Model, Outcome};
 use classes::{Equal, equal};
 
-/// The most bytes per operation that the model may take to decide directly or to look ahead.
+/// Bytes per operation reserved for the model's lookahead or direct decision procedure.
 const OF_MODEL: usize = 320;
-/// Bytes that a search takes for any history.
+/// Fixed overhead of a search, in bytes.
 const FIXED: usize = 64 << 10;
-/// The most bytes of the cache.
+/// Maximum cache size, in bytes.
 const CACHE_MAX: usize = 32 << 20;
 
-/// The bytes without which a search does not begin.
+/// Returns the minimum memory needed to start a search, in bytes.
 fn base_bytes<M: Model>(model: &M, calls: &[Call<M::Op>]) -> usize {
-    // A vector may be half empty.
+    // Doubled, because a vector may be half empty.
     let deepest = 2 * (size_of::<Linearized<M::State>>() + size_of::<usize>());
     let each = list::BYTES + deepest + OF_MODEL;
     calls.len() * each + model.lookahead_bytes(calls) + FIXED
 }
 
-/// The candidate that is tried first: the one that returns first, or the one called first.
+/// Which candidate to try first: the one that returns first, or the one that was called first.
 #[derive(Clone, Copy)]
 enum Prefer {
     Return,
     Call,
 }
 
-/// The variation of one search among several on the same history.
+/// The parameters that vary between searches of the same history.
 struct Attempt {
     prefer: Prefer,
-    /// The seed of the keys of sets of operations.
+    /// The seed for hashing sets of operations.
     seed: u64,
 }
 
@@ -56,11 +56,11 @@ struct Search<'a, M: Model> {
     prefer: Prefer,
     seed: u64,
     list: List,
-    /// Whether each operation is out of the list.
+    /// For each operation: whether it is linearized, and so removed from `list`.
     lifted: Vec<bool>,
     equal: Vec<Equal>,
-    /// For each class of equal operations: the last round of collecting candidates that met one of
-    /// them, and its place among the candidates.
+    /// For each equivalence class: the last `round` in which it supplied a candidate, and that candidate's
+    /// index.
     met: Vec<(u64, u32)>,
     round: u64,
     cache: Cache,
@@ -69,27 +69,25 @@ struct Search<'a, M: Model> {
     path: Vec<Linearized<M::State>>,
     furthest: Furthest<M::State>,
     lookahead: Option<Box<dyn Lookahead<M::State>>>,
-    /// Bytes for any search of these operations, for the cache, and for the states on the present
-    /// path.
+    /// Memory use: the base cost, the cache, and the states on the current path.
     base_bytes: usize,
     cache_bytes: usize,
     path_bytes: usize,
-    /// Whether the search would need more memory than is allowed.
+    /// Whether the search exceeded the memory limit.
     out_of_memory: bool,
 }
 
-/// The longest order that failed. It is put into words only at the end of the search.
+/// The longest valid prefix found so far. It is formatted only when the search ends.
 struct Furthest<S> {
     order: Vec<usize>,
-    /// The length of the prefix that this order shares with the present path.
+    /// The length of the prefix that `order` shares with the current path.
     shared: usize,
     state: Option<S>,
-    /// The candidates at the end of the order; with each, the operation that the lookahead finds
-    /// impossible after it.
+    /// The candidates after the prefix, each with the operation that it would make impossible, if any.
     next: Vec<(usize, Option<usize>)>,
 }
 
-/// Reasons for more candidates than this are not reported.
+/// Maximum number of rejected candidates to report.
 const MOST_REJECTED: usize = 1_000;
 
 impl<'a, M: Model> Search<'a, M> {
@@ -132,7 +130,7 @@ impl<'a, M: Model> Search<'a, M> {
         let mut state = self.model.initial();
         let mut set = 0u128;
         let mut left = self.calls.iter().filter(|call| call.returned.is_some()).count();
-        // The best candidate is the last.
+        // The remaining candidates at this depth, with the best one last.
         let mut candidates: Option<Vec<u32>> = None;
         while left > 0 {
             self.out_of_memory =
@@ -199,12 +197,12 @@ impl<'a, M: Model> Search<'a, M> {
         Some(last)
     }
 
-    /// The heap bytes of an entry of `path`. Candidates already tried count too.
+    /// Returns the heap size of an entry of `path`, including unused vector capacity.
     fn bytes(&self, done: &Linearized<M::State>) -> usize {
         self.model.heap_bytes(&done.state) + done.rest.capacity() * size_of::<u32>()
     }
 
-    /// The state after an operation, if the operation is legal and leads to a new configuration.
+    /// Returns the state after `op`, unless the step is illegal, pruned, or leads to a visited configuration.
     fn new_state(&mut self, state: &M::State, op: usize, set: u128) -> Option<M::State> {
         let next = self.step(state, op)?;
         let lookahead = self.lookahead.as_mut();
@@ -215,7 +213,7 @@ impl<'a, M: Model> Search<'a, M> {
         let digest = self.model.digest(&next);
         let ended = self.calls[op].returned.is_some();
         if !ended && digest == self.model.digest(state) {
-            return None; // an indeterminate operation without effect need not have happened
+            return None; // an indeterminate operation that changes nothing can be omitted
         }
         if !ended && self.model.is_overwritten() && !self.is_needed(state, &next, op) {
             return None;
@@ -225,8 +223,7 @@ impl<'a, M: Model> Search<'a, M> {
         new.then_some(next)
     }
 
-    /// Whether some operation is legal right after an indeterminate operation, and illegal without
-    /// it.
+    /// Returns whether some candidate is legal right after the indeterminate operation `op`, but not without it.
     ///
     /// Suppose the next operation is legal without the indeterminate operation too. Either the next
     /// operation leads to the same state in both cases, so the indeterminate operation may be
@@ -248,15 +245,14 @@ impl<'a, M: Model> Search<'a, M> {
         false
     }
 
-    /// The candidates, the best one last. Among operations with the same effect only b, the one
-    /// that returns first, is a candidate.
+    /// Returns the candidates, with the best one last. Among operations with the same effect, only b, the
+    /// one that returns first, is a candidate.
     ///
-    /// Any valid order that starts with another one (a) stays valid when a and b are swapped; if b
-    /// is indeterminate and missing from the order, b replaces a. The answers stay right, since a
-    /// and b are legal in the same states and lead to the same state. Real time is respected: b may
-    /// come now, and an operation called after a returned was also called after b returned, so a
-    /// may come as late as b did. An operation that needs an indeterminate predecessor is served by
-    /// either.
+    /// A valid order that starts with an equivalent operation a stays valid if a and b are swapped (or, if
+    /// b is indeterminate and not in the order, if b replaces a). The responses stay correct, since a and b
+    /// are legal in the same states and lead to the same state. Real-time order holds: b may come now, and
+    /// any operation called after a returned was also called after b returned, so a may come as late as b
+    /// did. An operation that needs an indeterminate predecessor can use either.
     fn candidates(&mut self) -> Vec<u32> {
         let mut all: Vec<u32> = Vec::new();
         self.round += 1;
@@ -282,7 +278,7 @@ impl<'a, M: Model> Search<'a, M> {
                 *other = entry;
             }
         }
-        // Entries are numbered in the order of time.
+        // Entry indexes are in time order, so they can serve as timestamps.
         let key = |entry: &u32| {
             let hint = self.model.order_hint(&self.calls[self.list.op(*entry)].op);
             let time = match self.prefer {
@@ -300,7 +296,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.model.step(state, &self.calls[op].op).ok()
     }
 
-    /// A completed pure candidate that is legal in this state, and the state after it.
+    /// Returns a completed read-only candidate that is legal in `state`, and the state after it.
     fn legal_pure(&mut self, state: &M::State) -> Option<(u32, M::State)> {
         let mut next = self.list.first();
         while let Some(entry) = next {
@@ -316,7 +312,7 @@ impl<'a, M: Model> Search<'a, M> {
         None
     }
 
-    /// Records the present path if it is the longest that failed.
+    /// Records the current path if it is the longest dead end so far.
     fn record_furthest(&mut self, state: &M::State) {
         let (depth, furthest) = (self.path.len(), &mut self.furthest);
         if depth < furthest.order.len() || depth == furthest.order.len() && depth > 0 {

@@ -1,34 +1,31 @@
 //! Searches for a linearization of concurrent operations under any sequential model: Wing and
 //! Gong's algorithm with Lowe's cache.
 //!
-//! An operation may come next if no other operation left returned before it was called: it is a
-//! **candidate**. The search **linearizes** one candidate: it puts the candidate at the end of the
-//! order and applies it to the state. If the model rejects the recorded answer, the search
-//! backtracks. The set of linearized operations and the state together are a **configuration**.
-//! Four techniques keep the search small:
+//! An operation is a **candidate** if no other remaining operation returned before it was called. The
+//! search **linearizes** one candidate at a time: it appends the candidate to the order and applies it
+//! to the state. If the model rejects the recorded response, the search backtracks. A **configuration**
+//! is the set of linearized operations together with the state. Four techniques prune the search:
 //!
-//! * **Cache.** A configuration reached before is not expanded again. The key of a set of
-//!   operations is the exclusive or of one random 128-bit number per operation, so a step costs the
-//!   same however long the history is. The cache is bounded. When it is full, old configurations
-//!   are forgotten, which costs time and nothing else.
-//! * **Pure operations.** A *pure* operation, with its recorded answer, changes no state in which
-//!   it is legal: a read, or a compare-and-set of a value to itself. A pure candidate that is legal
-//!   is linearized at once, without trying other candidates: moving it to the front keeps a valid
-//!   order valid.
-//! * **Equal operations.** Among operations with the same effect ([`Model::effect`]) the search
-//!   tries only the operation that returns first.
-//! * **Lookahead.** A model may know ([`Lookahead`]) that a step makes some recorded answer
-//!   impossible. The search does not take such a step. For a register this prunes nearly
-//!   everything.
+//! * **Cache.** A configuration is expanded only once. The key of a set of operations is the XOR of one
+//!   random 128-bit number per operation, so the cost of a step does not depend on the length of the
+//!   history. When the cache is full it evicts old configurations, which only costs time.
+//! * **Pure operations.** An operation is *pure* if, given its recorded response, it changes no state
+//!   in which it is legal. Examples are a read and a compare-and-set of a value to itself. A legal pure
+//!   candidate is linearized immediately, without trying alternatives, because moving it to the front
+//!   keeps a valid order valid.
+//! * **Equivalent operations.** Among operations with the same effect ([`Model::effect`]), the search
+//!   tries only the one that returns first.
+//! * **Lookahead.** A model may detect ([`Lookahead`]) that a step makes some recorded response
+//!   impossible. The search skips such steps. For a register this prunes nearly everything.
 //!
-//! A model may also decide some histories without a search. A register does so if no value is
-//! written twice, however many processes there are.
+//! A model may also decide some histories without a search. The register model does so if no value is
+//! written twice, for any number of processes.
 //!
-//! **Memory** is counted, never measured: [`Limits::memory_bytes`] bounds everything that a search
-//! holds. If the bound does not suffice, the outcome is [`Outcome::Unknown`], and
-//! [`SearchResult::memory`] names the bytes needed.
+//! **Memory** use is estimated, not measured. [`Limits::memory_bytes`] limits everything that a search
+//! allocates. If the limit is too low, the outcome is [`Outcome::Unknown`], and
+//! [`SearchResult::memory`] gives the bytes needed.
 //!
-//! An **indeterminate** operation has an unknown outcome and no return: it may take effect at any
+//! An **indeterminate** operation has an unknown outcome and no return time: it may take effect at any
 //! time after its call, or never. If every write overwrites the whole state
 //! ([`Model::is_overwritten`]), the search tries an indeterminate operation only if it makes the
 //! next operation legal.

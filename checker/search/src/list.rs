@@ -1,16 +1,16 @@
-//! Calls and returns in the order of time; the search lifts operations out of this list and puts
-//! them back.
+//! A linked list of call and return events in time order. The search removes operations from it as it
+//! linearizes them, and reinserts them when it backtracks.
 
 use crate::model::Call;
 
-/// The number that stands for no entry.
+/// The null link.
 pub(crate) const END: u32 = u32::MAX;
 
 /// The call or the return of an operation.
 #[derive(Clone, Copy)]
 struct Entry {
     op: u32,
-    /// For a call: the entry of its return, or END. For a return: END.
+    /// For a call: the index of its return, or `END` if it has none. For a return: `END`.
     back: u32,
     before: u32,
     after: u32,
@@ -20,14 +20,14 @@ struct Entry {
 /// A doubly linked list of entries. The first entry is a sentinel.
 pub(crate) struct List(Vec<Entry>);
 
-/// The most bytes that one operation takes while a list is built.
+/// Peak bytes per operation while the list is being built.
 pub(crate) const BYTES: usize = 2 * (size_of::<Entry>() + size_of::<Event>()) + size_of::<u32>();
 
-/// A time, whether it is a return, and the operation.
+/// (time, whether it is a return, operation index).
 type Event = (u64, bool, u32);
 
 impl List {
-    /// The list of all calls. At equal times calls come first, since such operations overlap.
+    /// Builds the list. Calls sort before returns with the same time, so such operations count as concurrent.
     pub(crate) fn new<Op>(calls: &[Call<Op>]) -> Self {
         let mut events: Vec<Event> = Vec::with_capacity(calls.len() * 2);
         for (op, call) in calls.iter().enumerate() {
@@ -52,33 +52,32 @@ impl List {
         List(list)
     }
 
-    /// The entry of the first candidate.
+    /// Returns the entry of the first operation that may be linearized next.
     pub(crate) fn first(&self) -> Option<u32> {
         self.call(self.0[0].after)
     }
 
-    /// The entry of the next candidate.
+    /// Returns the candidate that follows `entry`.
     pub(crate) fn next(&self, entry: u32) -> Option<u32> {
         self.call(self.0[entry as usize].after)
     }
 
-    /// No operation called after the first return is a candidate.
+    /// Returns `entry` if it is a call. Candidates end at the first return: later calls must follow that operation.
     fn call(&self, entry: u32) -> Option<u32> {
         (entry != END && self.0[entry as usize].is_call).then_some(entry)
     }
 
-    /// The operation that an entry belongs to.
+    /// Returns the index of the operation that `entry` belongs to.
     pub(crate) fn op(&self, entry: u32) -> usize {
         self.0[entry as usize].op as usize
     }
 
-    /// The entry of an operation's return. Later returns have greater entries, and END is the
-    /// greatest.
+    /// Returns the return entry of a call, or `END`. Later returns have higher indexes, and `END` is the highest.
     pub(crate) fn back(&self, entry: u32) -> u32 {
         self.0[entry as usize].back
     }
 
-    /// Takes a call and its return out of the list.
+    /// Removes a call and its return from the list.
     pub(crate) fn lift(&mut self, entry: u32) {
         self.unlink(entry);
         if self.back(entry) != END {
@@ -86,7 +85,7 @@ impl List {
         }
     }
 
-    /// Puts a call and its return back; the last operation lifted must be the first put back.
+    /// Reinserts a call and its return. Operations must be reinserted in the reverse order of `lift`.
     pub(crate) fn unlift(&mut self, entry: u32) {
         if self.back(entry) != END {
             self.relink(self.back(entry));

@@ -1,69 +1,66 @@
-//! The vocabulary of a search: a sequential model, the calls on it, the limits and the outcome.
+//! The public types of the search: the sequential model, calls, limits and outcome.
 
 use std::fmt::Display;
 
 /// A sequential object that operations are applied to.
 pub trait Model {
-    /// One operation with its recorded answer.
+    /// An operation together with its recorded response.
     type Op;
     /// The state that operations are applied to.
     type State: Clone;
-    /// Why an answer is not the recorded one. A search meets many mismatches and reports few, so
-    /// making one should be cheap; it is put into words only when it is reported.
+    /// Why the model's response differs from the recorded one. A search creates many mismatches and
+    /// formats only a few, so constructing one should be cheap.
     type Mismatch: Display;
 
-    /// The state before the first operation.
+    /// Returns the state before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// Applies an operation. If the operation completed and the model's answer is not the recorded
-    /// one, the result is the mismatch.
+    /// Applies `op` and returns the new state. Fails if the model's response differs from the recorded one.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Result<Self::State, Self::Mismatch>;
 
-    /// A number for the state: states that answer differently have different numbers.
+    /// Returns a digest of `state`. States that behave differently must have different digests.
     fn digest(&self, state: &Self::State) -> u128;
 
-    /// The heap bytes of a state; the search holds a state for each linearized operation.
+    /// Returns the heap size of `state` in bytes. The search holds one state per linearized operation.
     fn heap_bytes(&self, state: &Self::State) -> usize {
         let _ = state;
         0
     }
 
-    /// Whether the operation is pure: with its recorded answer it changes no state in which it is
-    /// legal.
+    /// Returns whether `op`, given its recorded response, leaves every state in which it is legal unchanged.
     fn is_pure(&self, op: &Self::Op) -> bool {
         let _ = op;
         false
     }
 
-    /// Where the operation probably belongs, if its answer says so: the search tries low hints
-    /// first.
+    /// Returns the likely position of `op` in the order, if its response reveals it. The search tries low
+    /// hints first.
     fn order_hint(&self, op: &Self::Op) -> Option<u64> {
         let _ = op;
         None
     }
 
-    /// A key for what an operation does. Operations with equal keys are legal in the same states
-    /// and change a state in the same way, so one of them stands for all among the candidates.
+    /// Returns a key that identifies the effect of `op`. Operations with equal keys must be legal in the
+    /// same states and lead to the same states, because the search tries only one of them.
     fn effect(&self, op: &Self::Op) -> Option<[u64; 3]> {
         let _ = op;
         None
     }
 
-    /// Whether every operation either overwrites the whole state or leaves it alone: from any two
-    /// states in which it is legal, an operation leads to one and the same state, or it changes
-    /// neither. A register is overwritten, a string with appends is not.
+    /// Returns whether every operation either overwrites the whole state or leaves it unchanged. That is,
+    /// from any two states in which it is legal, it leads to the same state or changes neither. This holds
+    /// for a register, but not for a string with appends.
     fn is_overwritten(&self) -> bool {
         false
     }
 
-    /// Knowledge about all calls that tells from a state whether some operation can never be legal
-    /// again.
+    /// Returns a [`Lookahead`] for `calls`, if the model has one.
     fn lookahead(&self, calls: &[Call<Self::Op>]) -> Option<Box<dyn Lookahead<Self::State>>> {
         let _ = calls;
         None
     }
 
-    /// The most bytes that the lookahead takes, beyond 320 for each operation.
+    /// Returns an upper bound on the bytes that the lookahead needs beyond 320 per operation.
     fn lookahead_bytes(&self, calls: &[Call<Self::Op>]) -> usize {
         let _ = calls;
         0
@@ -76,38 +73,38 @@ pub trait Model {
     }
 }
 
-/// Tells early that a search has gone astray. Operations are named by their places in the list of
-/// calls. At first no operation is linearized.
+/// Detects dead ends early. Operations are identified by their index in the list of calls. Initially
+/// no operation is linearized.
 pub trait Lookahead<State> {
-    /// Notes that an operation was linearized.
+    /// Records that `op` was linearized.
     fn linearize(&mut self, op: usize);
 
-    /// Notes that the search took back the operation linearized last.
+    /// Records that the search undid `op`, the most recently linearized operation.
     fn take_back(&mut self, op: usize);
 
-    /// An operation still to be linearized that can never become legal once `op` has led from
-    /// `before` to `after`. No order of the remaining operations exists then. The answer of the
-    /// returned operation is not the answer that `after` gives.
+    /// Returns a remaining operation that can never become legal once `op` has changed the state from
+    /// `before` to `after`, which makes that step a dead end. The returned operation must be illegal in
+    /// `after`.
     fn impossible_after(&mut self, before: &State, after: &State, op: usize) -> Option<usize>;
 }
 
-/// An operation and its interval.
+/// An operation with its call and return times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<Op> {
     /// The operation.
     pub op: Op,
-    /// The time of its call.
+    /// The call time.
     pub call: u64,
-    /// The time of its return; None if the operation is indeterminate.
+    /// The return time, or `None` if the outcome is unknown.
     pub returned: Option<u64>,
 }
 
-/// What a search may spend.
+/// Resource limits for a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Steps of the model.
+    /// Maximum number of model steps.
     pub steps: u64,
-    /// Bytes for everything that the search builds. The cache takes at most 32 MiB of them.
+    /// Memory limit for all data structures of the search. The cache uses at most 32 MiB of it.
     pub memory_bytes: usize,
 }
 
@@ -122,33 +119,32 @@ impl Default for Limits {
 pub struct SearchResult {
     /// The outcome.
     pub outcome: Outcome,
-    /// Steps of the model that were taken.
+    /// The number of model steps taken.
     pub steps: u64,
-    /// The bytes needed at least, if the outcome is unknown because memory ran out before the steps
-    /// did.
+    /// A lower bound on the bytes needed, if the outcome is unknown because of the memory limit.
     pub memory: Option<usize>,
 }
 
 /// Whether the history is linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is: the places of the operations, in order. An indeterminate operation that is missing
-    /// need not have taken effect.
+    /// The history is linearizable. Holds the operations' indexes in linearization order. Indeterminate
+    /// operations that need not have taken effect may be omitted.
     Linearizable(Vec<usize>),
-    /// It is not.
+    /// The history is not linearizable.
     Illegal(Stuck),
-    /// A limit was reached first.
+    /// The search reached a limit before it could decide.
     Unknown(Stuck),
 }
 
-/// The longest order that a search found before it failed.
+/// The longest valid prefix that a failed search found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stuck {
-    /// The order.
+    /// The indexes of the operations in the prefix, in order.
     pub order: Vec<usize>,
-    /// The candidates at its end, and why the model rejects each.
+    /// The operations that could come next, and why the model rejects each.
     pub rejected: Vec<(usize, String)>,
-    /// The contradicting operations, if the model found them without a search. The order and
-    /// the rejections are then about these operations alone.
+    /// The conflicting operations, if the model found them without a search. `order` and `rejected` then
+    /// cover only these operations.
     pub among: Option<Vec<usize>>,
 }

@@ -9,17 +9,17 @@ use super::sources::Sources;
 use super::zones;
 use crate::model::{Call, Limits, Lookahead, Model, Outcome, Stuck};
 
-/// The model; the register starts empty unless a value is given.
+/// The register model. The register starts empty unless `initial` is set.
 #[derive(Clone, Debug, Default)]
 pub struct Register {
     /// The value before the first write.
     pub initial: Option<u64>,
 }
 
-/// Why an operation's answer does not fit the register's value.
+/// Why an operation's response is inconsistent with the register's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterMismatch {
-    /// A read saw a value that the register does not hold.
+    /// A read returned a value that the register does not hold.
     Read {
         /// The value that was read.
         seen: Option<u64>,
@@ -28,12 +28,12 @@ pub enum RegisterMismatch {
     },
     /// A compare-and-set succeeded against a value that the register does not hold.
     Cas {
-        /// The value compared with.
+        /// The expected value.
         from: u64,
         /// The value in the register.
         there: Option<u64>,
     },
-    /// A compare-and-set failed although the register holds the value compared with.
+    /// A compare-and-set failed although the register holds the expected value.
     FailedCas(u64),
 }
 
@@ -44,13 +44,13 @@ impl Display for RegisterMismatch {
         };
         match *self {
             RegisterMismatch::Read { seen, there } => {
-                write!(f, "it read {}, while {} is there", is(seen), is(there))
+                write!(f, "it read {}, but the register held {}", is(seen), is(there))
             }
             RegisterMismatch::Cas { from, there } => {
-                write!(f, "it compared with {from} and succeeded, while {} is there", is(there))
+                write!(f, "it expected {from} and succeeded, but the register held {}", is(there))
             }
             RegisterMismatch::FailedCas(from) => {
-                write!(f, "it compared with {from} and failed, while {from} is there")
+                write!(f, "it expected {from} and failed, but the register held {from}")
             }
         }
     }
@@ -121,7 +121,7 @@ impl Model for Register {
 }
 
 impl Register {
-    /// The empty register and, if there are few values, one register for each initial value.
+    /// Returns the empty register, followed by one register per possible value if `calls` use at most 16 values.
     pub fn everywhere(calls: &[Call<RegisterOp>]) -> Vec<Register> {
         const FEW: usize = 16;
         let values = calls.iter().flat_map(|call| match call.op {
@@ -136,12 +136,12 @@ impl Register {
                 return vec![Register::default()];
             }
         }
-        // The list is complete: a value that was not there at first was written.
+        // This covers every reachable state, since every value that the register can hold appears in a call.
         let all = few.into_iter().map(|initial| Register { initial });
         [Register::default()].into_iter().chain(all).collect()
     }
 
-    /// How far an order of a few contradicting operations comes.
+    /// Searches the conflicting `ops` alone, to report their longest valid prefix and why it cannot be extended.
     fn explain(&self, calls: &[Call<RegisterOp>], ops: BTreeSet<usize>) -> Stuck {
         let ops: Vec<usize> = ops.into_iter().collect();
         let few: Vec<_> = ops.iter().map(|op| calls[*op].clone()).collect();
@@ -153,7 +153,7 @@ impl Register {
         let mut rejected: Vec<_> =
             stuck.rejected.into_iter().map(|(place, why)| (ops[place], why)).collect();
         if rejected.is_empty() {
-            rejected.extend(ops.last().map(|op| (*op, "no place is left for it".to_owned())));
+            rejected.extend(ops.last().map(|op| (*op, "it fits nowhere in the order".to_owned())));
         }
         let order = stuck.order.into_iter().map(|place| ops[place]).collect();
         Stuck { order, rejected, among: Some(ops) }

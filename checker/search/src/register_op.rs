@@ -1,9 +1,9 @@
-//! What can be done with a register.
+//! The operations on a register.
 
-/// An operation with its answer.
+/// A register operation with its recorded response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterOp {
-    /// A read and what it saw.
+    /// A read and the value that it returned.
     Read(Option<u64>),
     /// A write.
     Write(u64),

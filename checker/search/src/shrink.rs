@@ -1,18 +1,16 @@
-//! Shrinks a history without a linearization to few operations that contradict each other.
+//! Shrinks a non-linearizable history to a few operations that contradict each other.
 //!
-//! Shrinking **forgets** operations: it makes less of each known. A pure operation is left out. A
-//! change loses its answer and becomes indeterminate: it may take effect at any time after its
-//! call, or never. A linearization of a history is also one after an operation is forgotten. So if
-//! what is left has no linearization, the whole history has none, and the operations that are not
-//! forgotten prove it.
+//! Shrinking **forgets** operations, which weakens the history: a read-only operation is dropped, and a
+//! write loses its response and becomes indeterminate, so that it may take effect at any time after its
+//! call, or never. A linearization stays valid when an operation is forgotten. So if the weakened history
+//! is not linearizable, neither is the original, and the remaining operations prove it.
 //!
-//! First the history is cut at both ends. Operations after the contradiction are left out.
-//! Operations before it are left out if the model can start in every state that is possible then:
-//! operations that had returned are part of that state, and operations that were running become
-//! indeterminate. Then as many operations as possible are forgotten: halves, quarters and so on
-//! down to single operations, until forgetting any single operation leaves a linearizable history.
-//! All of this takes a bounded number of steps. If the steps run out, the result may hold more
-//! operations than needed, and [`Core::smallest`] is false.
+//! First the history is trimmed at both ends. Operations after the contradiction are dropped. Operations
+//! before it are dropped if the contradiction holds from every possible state at that time: operations
+//! that had returned are part of that state, and operations in flight become indeterminate. Then, as in
+//! delta debugging, halves, quarters and finally single operations are forgotten, until forgetting any
+//! one more would make the history linearizable. If the step limit is reached first, the result may not
+//! be minimal, and [`Core::smallest`] is false.
 
 use super::search;
 use crate::model::{Call, Limits, Model, Outcome, SearchResult, Stuck};
@@ -20,21 +18,22 @@ use crate::model::{Call, Limits, Model, Outcome, SearchResult, Stuck};
 /// Operations that contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Core {
-    /// The places of the operations, in the order of their calls.
+    /// The indexes of the operations, in call order.
     pub ops: Vec<usize>,
-    /// How far an order of these operations comes, in places of the whole history.
+    /// The longest valid prefix of these operations, as indexes into the whole history.
     pub stuck: Stuck,
-    /// Whether forgetting any further operation leaves a linearizable history.
+    /// Whether the set is minimal: without any one of its operations, it would be linearizable.
     pub smallest: bool,
     /// Whether the operations contradict each other from every initial state.
     pub anywhere: bool,
 }
 
-/// Shrinks `calls`, which have no linearization, as far as the limits allow. The limit on steps is
-/// for all searches together; the limit on memory is for each search and the operations copied for
-/// it. `forget` turns a change into an indeterminate operation; for a model whose operations hold
-/// no answer it returns the operation unchanged. `models` is the model, followed by the model in
-/// each state that it may be in later, if there are few such states.
+/// Shrinks the non-linearizable history `calls` as far as `limits` allow.
+///
+/// The step limit covers all searches together. The memory limit applies to each search, including its
+/// copy of the operations. `forget` strips the response from a write; if operations hold no response, it
+/// returns the operation unchanged. `models` holds the model, optionally followed by one model for each
+/// state that it can reach, which allows trimming the start of the history.
 pub fn shrink<M: Model>(
     models: &[M],
     calls: &[Call<M::Op>],
@@ -83,18 +82,17 @@ struct Shrinking<'a, M: Model, F> {
     models: &'a [M],
     calls: &'a [Call<M::Op>],
     forget: F,
-    /// Steps that may still be taken.
+    /// The remaining step budget.
     left: u64,
-    /// Operations that returned earlier are part of the initial state; operations called earlier
-    /// are indeterminate.
+    /// Start time of the trimmed history. Operations that returned earlier are dropped, and those in flight
+    /// become indeterminate.
     begin: u64,
-    /// Operations called later are left out; operations that returned later are indeterminate.
+    /// End time of the trimmed history. Later calls are dropped, and those in flight become indeterminate.
     end: u64,
     memory_bytes: usize,
-    /// Whether a search ran out since the last contradiction: the operations that it was asked to
-    /// forget may not be needed.
+    /// Whether a search was inconclusive since the last contradiction. If so, the result may not be minimal.
     doubt: bool,
-    /// The failure of the smallest contradiction found.
+    /// The failure report for the smallest contradiction found.
     stuck: Stuck,
 }
 
@@ -102,8 +100,7 @@ impl<M: Model, F: Fn(&M::Op) -> M::Op> Shrinking<'_, M, F>
 where
     M::Op: Clone,
 {
-    /// Whether the kept operations contradict each other once all others are forgotten; false if
-    /// the search ran out.
+    /// Returns whether the `kept` operations alone are contradictory. Returns false if the search is inconclusive.
     fn contradict(&mut self, kept: &[usize]) -> bool {
         let mut places = Vec::new();
         let mut few: Vec<Call<M::Op>> = Vec::new();
@@ -153,8 +150,8 @@ where
         true
     }
 
-    /// The few operations before the search failed, if they contradict each other. In a long
-    /// history the contradiction lies there, and few operations are searched quickly.
+    /// Returns a short run of operations that ends where the search failed, if it is contradictory by
+    /// itself. In a long history the contradiction is usually there, and a short run is quick to search.
     fn near(&mut self, all: &[usize], stuck: &Stuck) -> Option<Vec<usize>> {
         const SIZES: [usize; 4] = [32, 128, 512, 2_048];
         if self.models.len() < 2 {
@@ -174,7 +171,7 @@ where
         None
     }
 
-    /// Leaves out operations after the first moment at which there is a contradiction.
+    /// Trims the end of the history, by binary search for the earliest time with a contradiction.
     fn cut(&mut self, kept: &mut Vec<usize>) {
         let mut ends: Vec<u64> = kept.iter().filter_map(|op| self.calls[*op].returned).collect();
         ends.sort_unstable();
@@ -194,8 +191,8 @@ where
         kept.retain(|op| self.calls[*op].returned.is_some_and(|at| at <= best));
     }
 
-    /// Leaves out operations before the last moment from which every initial state leads to a
-    /// contradiction.
+    /// Trims the start of the history, by binary search for the latest time from which every initial state
+    /// leads to a contradiction.
     fn begin(&mut self, kept: &mut Vec<usize>) {
         let mut begins: Vec<u64> = kept.iter().map(|op| self.calls[*op].call).collect();
         begins.sort_unstable();
@@ -216,10 +213,9 @@ where
     }
 }
 
-/// Leaves out as many elements as possible while the rest still contradicts itself: halves,
-/// quarters, at last single ones. The oldest go first, since a contradiction lies at the end.
-/// `contradict` returns None when it may not be asked again; the result is whether that never
-/// happened.
+/// Minimizes `kept` by removing halves, quarters and finally single elements, as long as `contradict`
+/// holds. The oldest go first, since the contradiction is at the end. `contradict` returns `None` when its
+/// budget is used up. Returns whether minimization completed.
 pub fn fewest(kept: &mut Vec<usize>, mut contradict: impl FnMut(&[usize]) -> Option<bool>) -> bool {
     let mut size = kept.len().div_ceil(2);
     while !kept.is_empty() {

@@ -1,48 +1,47 @@
-//! Lookahead for a register whose values are written more than once: a value that is still to be
-//! read needs a writer that is still to come.
+//! Lookahead for a register whose values may be written more than once. It checks that every value that
+//! a remaining operation reads can still be written.
 //!
-//! A step replaces the register's value. The step leads nowhere if a remaining operation needs the
-//! old value (a read, or a compare-and-set that succeeded) and no remaining write of that value was
-//! called before this operation returned. Among the operations that need a value only the one that
-//! returns first must be checked: a write in time for it is in time for the rest. Other values need
-//! no check: no write of theirs was used since the register last held them. [`Sources::missing`]
-//! checks all values once, before the first step.
+//! A step that overwrites a value is a dead end if a remaining operation (a read or a successful
+//! compare-and-set) needs the old value, and no remaining write of that value was called before that
+//! operation returned. Of the operations that need a value, only the first to return must be checked: a
+//! write that is early enough for it is early enough for the rest. Other values need no check, because
+//! none of their writes was used since the register last held them. [`Sources::missing`] checks all
+//! values once, before the first step.
 //!
-//! If every value is written once, this lookahead alone keeps the search on its way: a write that
-//! comes too early is noticed one step later. The number of compare-and-sets that may take a value
-//! is not counted.
+//! If every value is written once, this lookahead alone detects a premature write within one step. It
+//! does not count how many compare-and-sets consume a value.
 
 use std::collections::BTreeMap;
 
 use super::register_op::RegisterOp;
 use crate::model::{Call, Lookahead};
 
-/// The number that stands for no value or no operation.
+/// Sentinel for no value or no operation.
 const NONE: u32 = u32::MAX;
 
 /// Readers and writers by value.
 pub(crate) struct Sources {
-    /// For each value: the operations that need it, ordered by return, and the operations that
-    /// write it, ordered by call.
+    /// For each value: the operations that need it, sorted by return time (`needs`), and those that write
+    /// it, sorted by call time (`writes`).
     needs: Vec<Queue>,
     writes: Vec<Queue>,
     numbers: BTreeMap<Option<u64>, u32>,
-    /// For each operation: the value it needs and the value it writes, each with the operation's
-    /// place in the queue of that value.
+    /// For each operation: the value that it needs and the value that it writes, each as (value index,
+    /// position in that value's queue).
     of_op: Vec<[(u32, u32); 2]>,
     left: Vec<bool>,
 }
 
-/// Operations ordered by a time.
+/// Operations sorted by call or return time.
 #[derive(Default)]
 struct Queue {
     ops: Vec<(u64, u32)>,
-    /// Every operation before this place is linearized.
+    /// Every operation before this index is linearized.
     next: u32,
 }
 
 impl Queue {
-    /// The first operation still to be linearized, leaving out the operation `but`.
+    /// Returns the first operation other than `but` that is not yet linearized.
     fn first(&mut self, left: &[bool], but: u32) -> Option<(u64, u32)> {
         while self.ops.get(self.next as usize).is_some_and(|(_, op)| !left[*op as usize]) {
             self.next += 1;
@@ -102,8 +101,8 @@ impl Sources {
         number
     }
 
-    /// An operation that needs a value which the register does not start with and which no write
-    /// can have stored in time.
+    /// Returns an operation that needs a value other than `initial` for which no write was called early
+    /// enough.
     pub(crate) fn missing(&mut self, initial: Option<u64>) -> Option<usize> {
         let values: Vec<(Option<u64>, u32)> =
             self.numbers.iter().map(|(value, number)| (*value, *number)).collect();
@@ -111,8 +110,8 @@ impl Sources {
         all.find_map(|(_, number)| self.lacks(number, NONE))
     }
 
-    /// A remaining operation that needs a value without a remaining writer, leaving out the
-    /// operation `but`.
+    /// Returns a remaining operation that needs value `number` if no remaining write can supply it in time.
+    /// Ignores operation `but`.
     fn lacks(&mut self, number: u32, but: u32) -> Option<usize> {
         let (returned, op) = self.needs[number as usize].first(&self.left, but)?;
         let written = self.writes[number as usize].first(&self.left, but);

@@ -1,4 +1,4 @@
-//! The search against brute force and against stateright's tester, on random registers.
+//! Tests the search against brute force and stateright's tester, on random register histories.
 
 use proptest::prelude::*;
 use stateright::semantics::register::{Register as Theirs, RegisterOp as Op, RegisterRet as Ret};
@@ -15,7 +15,7 @@ fn run(calls: &[Call<RegisterOp>]) -> Outcome {
     search(&Register { initial: Some(0) }, calls, &Limits::default()).outcome
 }
 
-/// Every order that real time allows.
+/// Decides linearizability by trying every order that real time allows.
 fn brute(state: Option<u64>, left: &[&Call<RegisterOp>]) -> bool {
     let horizon = left.iter().filter_map(|call| call.returned).min();
     let Some(horizon) = horizon else { return true };
@@ -27,7 +27,7 @@ fn brute(state: Option<u64>, left: &[&Call<RegisterOp>]) -> bool {
     })
 }
 
-/// Three sequential processes; an operation without return ends its process.
+/// Generates a history of three sequential processes. With `unknown`, some operations are indeterminate.
 fn calls(unknown: bool) -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
     let op = prop_oneof![
         (0..3u64).prop_map(|value| RegisterOp::Read(Some(value))),
@@ -51,7 +51,7 @@ fn calls(unknown: bool) -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
     })
 }
 
-/// A register that fails compares, as stateright's does not.
+/// Returns stateright's verdict, or `None` for compare-and-sets and indeterminate operations.
 fn theirs(calls: &[Call<RegisterOp>]) -> Option<bool> {
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
@@ -67,7 +67,7 @@ fn theirs(calls: &[Call<RegisterOp>]) -> Option<bool> {
             RegisterOp::Write(value) => (Op::Write(value), Ret::WriteOk),
             _ => return None,
         };
-        // Each operation is a thread of its own: that leaves exactly the order of real time.
+        // Give each operation its own thread, so that only real time constrains the order.
         if is_return {
             tester.on_return(place, ret).ok()?;
         } else {
@@ -77,8 +77,8 @@ fn theirs(calls: &[Call<RegisterOp>]) -> Option<bool> {
     Some(tester.is_consistent())
 }
 
-/// Values written once: what three processes did on a register (or a compare that failed), with
-/// some outcomes lost and perhaps one operation damaged.
+/// Generates a history of three processes in which each value is written at most once. Some outcomes are
+/// unknown, and one operation may be corrupted.
 fn unique() -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
     let one = (0..5u8, 0..4u64, 0..6u64, 0..6u64, prop::bool::weighted(0.15));
     let process = prop::collection::vec(one, 0..4);
@@ -150,7 +150,7 @@ proptest! {
                 prop_assert!(!expected);
                 prop_assert!(!stuck.rejected.is_empty());
             }
-            Some(Outcome::Unknown(_)) => prop_assert!(false, "it decides, or leaves it"),
+            Some(Outcome::Unknown(_)) => prop_assert!(false, "`directly` must decide or return None"),
         }
     }
 }
@@ -167,7 +167,7 @@ proptest! {
 
     #[test]
     fn a_small_memory_says_the_same(calls in calls(true)) {
-        // So much that the table of what was tried holds 64 things.
+        // Just enough memory for the smallest cache, which has 64 slots.
         let limits = Limits { memory_bytes: (64 << 10) + calls.len() * 600, ..Limits::default() };
         let small = search(&Register { initial: Some(0) }, &calls, &limits).outcome;
         prop_assert_eq!(
@@ -194,14 +194,14 @@ fn a_stale_read_is_named() {
         call(RegisterOp::Write(2), 2, Some(3)),
         call(RegisterOp::Read(Some(1)), 4, Some(5)),
     ];
-    let Outcome::Illegal(stuck) = run(&calls) else { panic!("it is stale") };
+    let Outcome::Illegal(stuck) = run(&calls) else { panic!("the stale read was not detected") };
     assert_eq!(stuck.order, [0, 1]);
-    assert_eq!(stuck.rejected, [(2, "it read 1, while 2 is there".to_owned())]);
+    assert_eq!(stuck.rejected, [(2, "it read 1, but the register held 2".to_owned())]);
 }
 
 #[test]
 fn the_budget_is_kept() {
-    // 0 is written twice and taken three times: what looks ahead does not count that.
+    // 0 is written twice but consumed three times. The lookahead does not count, so it cannot prune this.
     let writes = (0..16).chain([0]).map(RegisterOp::Write);
     let all = writes.chain((0..3).map(|_| RegisterOp::Cas(0, 1)));
     let calls: Vec<_> = all.map(|op| call(op, 0, Some(9))).collect();
@@ -212,7 +212,7 @@ fn the_budget_is_kept() {
 
 #[test]
 fn a_write_of_what_is_there_is_not_pure() {
-    // Done at once where 0 is already there, the write of 0 would be used up too early.
+    // If the write of 0 were linearized at once because the register holds 0, the last read would fail.
     let calls = [
         call(RegisterOp::Write(0), 0, Some(100)),
         call(RegisterOp::Write(1), 0, Some(1)),
@@ -253,6 +253,6 @@ fn thirty_processes_at_once() {
     assert!(matches!(legal.outcome, Outcome::Linearizable(order) if order.len() == 1_000));
     calls.push(call(RegisterOp::Read(Some(0)), 1_000, Some(1_001)));
     let stale = search(&Register::default(), &calls, &Limits::default());
-    let Outcome::Illegal(stuck) = stale.outcome else { panic!("it is stale") };
+    let Outcome::Illegal(stuck) = stale.outcome else { panic!("the stale read was not detected") };
     assert!(stuck.order.len() < 5 && !stuck.rejected.is_empty(), "{stuck:?}");
 }

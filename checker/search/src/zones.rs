@@ -1,18 +1,18 @@
-//! Decides histories of a register without a search if every value is written at most once.
+//! Decides linearizability of a register without a search, if every value is written at most once.
 //!
-//! (After Gibbons and Korach, "Testing shared memories"; here with compare-and-set.)
+//! Based on Gibbons and Korach, "Testing shared memories", and extended with compare-and-set.
 //!
-//! A value that is written once is in the register during one stretch of any order: from its write
-//! to the next one. So an order is a sequence of **blocks**. A block starts with a write and the
-//! reads of its value. If a compare-and-set took that value, the block goes on with this
-//! compare-and-set and the reads of the value it stored, and so on. No other operation fits inside
-//! a block, and inside a block only reads of the same value may change places (sorting them by call
-//! works if any order does). The initial value has a block of its own, which precedes all others.
+//! A value that is written once stays in the register for one contiguous part of any order: from its
+//! write to the next write. So an order is a sequence of **blocks**. A block starts with a write and the
+//! reads of its value. If a compare-and-set replaced that value, the block continues with that
+//! compare-and-set and the reads of the new value, and so on. No other operation fits inside a block,
+//! and within a block only reads of the same value can be reordered (sorting them by call time works if
+//! any order does). The initial value has its own block, which precedes all others.
 //!
 //! Block A must come before block B if an operation of A returned before an operation of B was
-//! called, that is, if `first_end(A) < last_begin(B)`. An order of blocks that respects this rule,
-//! with each block in agreement with real time, is a linearization, and every linearization has
-//! this form: two operations lie in one block or in two, and real time asks nothing else of them.
+//! called, that is, if `first_end(A) < last_begin(B)`. An order of blocks that respects this rule, and
+//! in which each block respects real time internally, is a linearization. Every linearization has this
+//! form: two operations are in the same block or in different ones, and real time adds no other constraint.
 //!
 //! * A block X can come first if `last_begin(X) <= first_end(B)` for every other block B. Let P
 //!   have the least `first_end`, and A the least `last_begin`. If any X other than P can come
@@ -24,29 +24,29 @@
 //!   last_begin(Q)`: if A is not P, `last_begin(Q) >= last_begin(A) > first_end(P)`; if A is P,
 //!   `last_begin(Q) >= last_begin(P) > first_end(P)`.
 //!
-//! **Indeterminate operations.** An indeterminate write or compare-and-set happened if its value
-//! was read, or was taken by a compare-and-set that happened; it has no end then. All other
-//! indeterminate operations are left out. An order that contains them stays valid without them:
-//! between a read and the write of its value there is no other write.
+//! **Indeterminate operations.** An indeterminate write or compare-and-set took effect if its value was
+//! read, or was replaced by a compare-and-set that took effect. Its return time is then infinite. All
+//! other indeterminate operations are dropped. An order that contains them stays valid without them,
+//! since there is no other write between a read and the write of its value.
 //!
-//! **Failed compare-and-sets** do not belong to blocks. They are left out at first: a history that
-//! is illegal without them is illegal with them. Then each is inserted into the order at a place
-//! where the register holds another value. If there is no such place, another order might have one,
-//! and the search decides. The order is checked once more before it is returned.
+//! **Failed compare-and-sets** do not belong to blocks. They are omitted at first: a history that is
+//! illegal without them is illegal with them. Each is then inserted at a position where the register
+//! holds a different value. If there is no such position, another order might have one, so the general
+//! search decides. The final order is checked against real time before it is returned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::register_op::RegisterOp;
 use crate::model::Call;
 
-/// A set of operations that has no order by itself.
+/// A set of operations that is not linearizable by itself.
 pub(crate) struct Conflict(pub(crate) BTreeSet<usize>);
 
 type Calls = [Call<RegisterOp>];
 type Value = Option<u64>;
 
-/// An order or a conflict; None if a value is written twice or a failed compare-and-set finds no
-/// place.
+/// Returns a linearization or a conflict. Returns `None` (undecided) if a value is written twice or a failed
+/// compare-and-set fits nowhere in the order.
 pub(crate) fn order(initial: Value, calls: &Calls) -> Option<Result<Vec<usize>, Conflict>> {
     let mut clusters = clusters(initial, calls)?;
     let blocks = match clusters.observe(calls).and_then(|()| clusters.blocks(calls)) {
@@ -71,10 +71,10 @@ pub(crate) fn order(initial: Value, calls: &Calls) -> Option<Result<Vec<usize>, 
     }
 }
 
-/// A value, its writer and its readers.
+/// The operations that write and read one value.
 #[derive(Default)]
 struct Cluster {
-    /// None for the initial value.
+    /// `None` for the initial value.
     writer: Option<usize>,
     reads: Vec<usize>,
     /// The compare-and-set that replaced the value.
@@ -87,7 +87,7 @@ struct Clusters {
     by_value: BTreeMap<Value, Cluster>,
 }
 
-/// The writer of each value; None if a value is written twice.
+/// Indexes the writes by value. Returns `None` if a value is written twice.
 fn clusters(initial: Value, calls: &Calls) -> Option<Clusters> {
     let first = Cluster { happened: true, ..Cluster::default() };
     let mut by_value = BTreeMap::from([(initial, first)]);
@@ -109,7 +109,7 @@ fn written(op: &RegisterOp) -> Option<u64> {
     }
 }
 
-/// The value that an operation needs in the register.
+/// Returns the value that the register must hold for `op` to be legal.
 fn seen(op: &RegisterOp) -> Option<Value> {
     match op {
         RegisterOp::Read(value) => Some(*value),
@@ -127,7 +127,7 @@ fn end(calls: &Calls, op: usize) -> i128 {
 }
 
 impl Clusters {
-    /// Enters all completed operations: their reads, and the values that they prove.
+    /// Adds the completed reads, and marks every value that a completed operation proves was written.
     fn observe(&mut self, calls: &Calls) -> Result<(), Conflict> {
         for (place, call) in calls.iter().enumerate() {
             if call.returned.is_none() {
@@ -143,7 +143,7 @@ impl Clusters {
         Ok(())
     }
 
-    /// Marks a value that the operation `why` proves, and the values that it was made from.
+    /// Marks `value` as written, as proven by operation `why`, along with the compare-and-set chain before it.
     fn happened(&mut self, calls: &Calls, value: Value, why: usize) -> Result<(), Conflict> {
         let (mut value, mut why) = (value, why);
         loop {
@@ -172,8 +172,8 @@ impl Clusters {
         }
     }
 
-    /// Adds an operation, all operations that its value was made from, and the operations that
-    /// prove that it happened.
+    /// Adds to `ops` the operation `op`, the chain of writes that produced the value it needs, and, if it is
+    /// indeterminate, the operations that prove that it took effect.
     fn with_cause(&self, calls: &Calls, op: usize, ops: &mut BTreeSet<usize>) {
         let mut next = Some(op);
         while let Some(op) = next.filter(|op| ops.insert(*op)) {
@@ -201,7 +201,7 @@ impl Clusters {
             }
         }
         if entered < self.by_value.values().filter(|cluster| cluster.happened).count() {
-            // A ring of compare-and-sets has no beginning: every value comes from the ring.
+            // The values outside all blocks form a cycle of compare-and-sets that no write starts.
             let mut in_block = vec![false; calls.len()];
             for op in blocks.iter().flat_map(|block| &block.ops) {
                 in_block[*op] = true;
@@ -255,16 +255,16 @@ impl Clusters {
     }
 }
 
-/// Operations that must follow each other directly.
+/// Operations that must be contiguous in any linearization.
 struct Block {
     ops: Vec<usize>,
-    /// The first return, and the operation it belongs to.
+    /// The earliest return time in the block, and its operation.
     first_end: (i128, Option<usize>),
-    /// The last call, and the operation it belongs to.
+    /// The latest call time in the block, and its operation.
     last_begin: (i128, Option<usize>),
 }
 
-/// Places of blocks ordered by a key; blocks that are taken are skipped.
+/// Block indexes sorted by a key. Lookups skip the blocks that are already ordered.
 struct Queue {
     sorted: Vec<usize>,
     at: usize,
@@ -284,14 +284,14 @@ impl Queue {
         self.sorted.get(self.at).copied()
     }
 
-    /// The second block not taken. The blocks skipped here are skipped only once more if the first
-    /// block is taken next.
+    /// Returns the second block that is not `taken`. If the first block is taken next, the blocks skipped
+    /// here are scanned only once more.
     fn second(&self, taken: &[bool]) -> Option<usize> {
         self.sorted.iter().skip(self.at + 1).copied().find(|place| !taken[*place])
     }
 }
 
-/// An order of the blocks, or two blocks that must each come before the other.
+/// Returns an order of the blocks, or two blocks that must each come before the other.
 fn sort(blocks: &[Block]) -> Result<Vec<usize>, (usize, usize)> {
     let mut by_end = Queue::new(blocks, |block| block.first_end.0);
     let mut by_begin = Queue::new(blocks, |block| block.last_begin.0);
@@ -316,22 +316,22 @@ fn sort(blocks: &[Block]) -> Result<Vec<usize>, (usize, usize)> {
     Ok(sorted)
 }
 
-/// Inserts failed compare-and-sets into an order, each at the earliest place that real time allows
-/// and where the register does not hold the value compared with; None if one has no such place.
+/// Inserts each failed compare-and-set into `order`, at a position that real time allows and where the
+/// register does not hold the expected value. Returns `None` if one has no such position.
 fn with_failed(initial: Value, calls: &Calls, order: &[usize]) -> Option<Vec<usize>> {
     let mut failed: Vec<usize> = (0..calls.len())
         .filter(|op| matches!(calls[*op].op, RegisterOp::FailedCas(_)))
         .filter(|op| calls[*op].returned.is_some())
         .collect();
     failed.sort_unstable_by_key(|op| std::cmp::Reverse(calls[*op].call));
-    // For each place of the order: the first return among the operations from that place on.
+    // For each position in `order`: the earliest return time from that position on.
     let mut ends = vec![i128::MAX; order.len() + 1];
     for (place, op) in order.iter().enumerate().rev() {
         ends[place] = end(calls, *op).min(ends[place + 1]);
     }
     let mut all = Vec::with_capacity(order.len() + failed.len());
     let mut state = initial;
-    // Failed compare-and-sets with the value that the register holds at this place.
+    // Failed compare-and-sets that expect the current value. They must wait for the next write.
     let mut waiting: Vec<usize> = Vec::new();
     for (place, first_end) in ends.into_iter().enumerate() {
         while let Some(op) = failed.pop_if(|op| begin(calls, *op) <= first_end) {
@@ -350,7 +350,7 @@ fn with_failed(initial: Value, calls: &Calls, order: &[usize]) -> Option<Vec<usi
     waiting.is_empty().then_some(all)
 }
 
-/// Whether an order respects real time.
+/// Returns whether `order` respects real time.
 fn fits(calls: &Calls, order: &[usize]) -> bool {
     let mut latest = -1;
     order.iter().all(|op| {

@@ -1,4 +1,4 @@
-//! The smallest contradiction: what is reported has no order, and forgetting any one of it has.
+//! Tests that a shrunk history is not linearizable, and becomes so if any one operation is forgotten.
 
 use mettle_search::append::{Append, AppendOp, Seen, Text};
 use mettle_search::register::{Register, RegisterOp};
@@ -15,7 +15,7 @@ impl Dice {
     }
 }
 
-/// Calls of three processes, with times that overlap.
+/// Generates overlapping calls from three processes.
 fn calls<Op>(dice: &mut Dice, count: u64, mut op: impl FnMut(&mut Dice) -> Op) -> Vec<Call<Op>> {
     let mut at = [0; 3];
     let mut calls = Vec::new();
@@ -30,7 +30,7 @@ fn calls<Op>(dice: &mut Dice, count: u64, mut op: impl FnMut(&mut Dice) -> Op) -
     calls
 }
 
-/// What is left when only `kept` is known, written down a second time.
+/// Weakens the history so that only the `kept` responses remain. Independent of the code under test.
 fn forgotten<M: Model>(
     model: &M,
     calls: &[Call<M::Op>],
@@ -61,10 +61,11 @@ fn illegal<M: Model>(models: &[M], calls: &[Call<M::Op>]) -> bool {
     })
 }
 
-/// The moments between which the core lies.
+/// Returns the time range that `core` covers.
 fn window<Op>(calls: &[Call<Op>], core: &Core) -> (u64, u64) {
-    let begin = core.ops.iter().map(|op| calls[*op].call).min().expect("not empty");
-    let end = core.ops.iter().filter_map(|op| calls[*op].returned).max().expect("answered");
+    let begin = core.ops.iter().map(|op| calls[*op].call).min().expect("the core is not empty");
+    let end =
+        core.ops.iter().filter_map(|op| calls[*op].returned).max().expect("an operation returned");
     (if core.anywhere { begin } else { 0 }, end)
 }
 
@@ -81,11 +82,15 @@ where
     let window = window(calls, &core);
     let judged = if core.anywhere { &models[1..] } else { &models[..1] };
     let all = forgotten(&models[0], calls, &core.ops, window);
-    assert!(illegal(judged, &all), "{:?} do not contradict each other", core.ops);
+    assert!(illegal(judged, &all), "operations {:?} do not contradict each other", core.ops);
     for one in &core.ops {
         let rest: Vec<usize> = core.ops.iter().copied().filter(|op| op != one).collect();
         let fewer = forgotten(&models[0], calls, &rest, window);
-        assert!(!illegal(judged, &fewer), "{one} of {:?} is not needed", core.ops);
+        assert!(
+            !illegal(judged, &fewer),
+            "the core is not minimal: {one} can be removed from {:?}",
+            core.ops
+        );
     }
     Some(core.ops.len())
 }

@@ -1,4 +1,4 @@
-//! Etcd's key space as a model for the search, for answers without revisions.
+//! A model of etcd's key space for the general search, used when responses carry no revision.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -14,13 +14,13 @@ pub(super) struct KeySpace {
 }
 
 impl KeySpace {
-    /// A model that starts with a given store.
+    /// Creates a model with `start` as its initial state.
     pub(super) fn starting_with(start: Store) -> Self {
         KeySpace { start }
     }
 }
 
-/// The store, and the revision up to which it is compacted.
+/// The store and its compact revision.
 #[derive(Clone, Debug)]
 pub(super) struct KeySpaceState {
     store: Store,
@@ -44,14 +44,14 @@ impl Model for KeySpace {
             let Some(Response::Error(error)) = answer else { return Ok(state.clone()) };
             let reasons = [COMPACTED, Refusal::KeyNotFound.text(), Refusal::FutureRevision.text()];
             let known = reasons.contains(&error.message.as_str());
-            // A refusal with another text has no reason in the model.
+            // Errors with any other message are outside the model and always allowed.
             if known && refusal(state, &record.request) != Some(&error.message) {
-                return Err(format!("it was refused without a reason: {}", error.message));
+                return Err(format!("it was rejected without cause: {}", error.message));
             }
             return Ok(state.clone());
         }
         if let Some(text) = refusal(state, &record.request) {
-            return Err(format!("it had to be refused with \"{text}\""));
+            return Err(format!("it should have been rejected with \"{text}\""));
         }
         let mut next = state.clone();
         if let Request::Compact(compact) = &record.request {
@@ -63,11 +63,11 @@ impl Model for KeySpace {
             next.store.execute(&record.request).map_err(|refusal| refusal.text().to_owned())?;
         if let (Outcome::Ok, Some(got)) = (record.outcome, &record.response) {
             differ(&record.request, &expected, got)
-                .map_err(|mismatch| format!("it was answered {}", words::mismatch(&mismatch)))?;
+                .map_err(|mismatch| format!("it returned {}", words::mismatch(&mismatch)))?;
             let revision = next.store.revision();
             if let Some(header) = header(got).filter(|header| header.revision != revision) {
                 return Err(format!(
-                    "it was answered at revision {}, not {revision}",
+                    "it returned revision {}, expected {revision}",
                     header.revision
                 ));
             }
@@ -109,8 +109,8 @@ fn header(response: &Response) -> Option<Header> {
     }
 }
 
-/// Mixes the last revision's changes into the digest: states with different pasts differ, since the
-/// past can be read.
+/// Mixes the changes of the last revision into the digest. The digest must cover past revisions
+/// too, because clients can read them.
 fn digest(store: &Store, before: u128) -> u128 {
     let mut halves = [0u64; 2];
     for (place, half) in halves.iter_mut().enumerate() {

@@ -1,4 +1,4 @@
-//! Searches for an order if the revisions in answers leave it open.
+//! Runs a general linearizability search when the revisions in the responses do not determine the order.
 
 mod key_space;
 
@@ -16,13 +16,13 @@ use crate::words::row::{Row, of_record};
 use mettle_search::shrink::shrink;
 use mettle_search::{Call, Limits, search};
 
-/// Longer histories are not searched: each state is a store of its own.
+/// Maximum history length to search. Each search state holds a full copy of the store.
 const MOST_OPERATIONS: usize = 2_000;
-/// The most steps for shrinking a contradiction; each step copies a store.
+/// Step limit for shrinking a counterexample. Each step copies a store.
 const SHRINK_STEPS: u64 = 200_000;
 
-/// Searches for an order of the operations; the given doubt stays if the budget does not suffice.
-/// Serializable reads are left out, since they have no place in the order.
+/// Searches for a linearization. Returns `doubt` if the budget runs out. Skips serializable reads,
+/// which need not be linearizable.
 pub(crate) fn fallback_search(
     records: &[Record],
     start: Store,
@@ -64,7 +64,7 @@ pub(crate) fn fallback_search(
                 let record = &calls[*place].op;
                 let _ = write!(
                     reason,
-                    "; in the longest order {} comes next, but {why}",
+                    "; after the longest valid prefix, {} comes next, but {why}",
                     words::describe(record)
                 );
             }
@@ -74,7 +74,7 @@ pub(crate) fn fallback_search(
     }
 }
 
-/// A change without its answer.
+/// Returns a copy of `record` with its response removed and its outcome unknown.
 fn lost(record: &Record) -> Record {
     Record { return_ns: None, outcome: Outcome::Unknown, response: None, ..record.clone() }
 }

@@ -1,4 +1,4 @@
-//! Judges the complete revisions of a recording, and drops the records that are not needed later.
+//! Checks the revisions that are complete, and drops the records that are no longer needed.
 
 use super::window::{Firm, Judged, Window};
 use super::{Follower, Held};
@@ -9,7 +9,7 @@ use crate::model::Store;
 use crate::verdict::Verdict;
 
 impl Follower {
-    /// Judges the complete revisions.
+    /// Checks the revisions for which all records have arrived.
     pub(super) fn judge(&mut self) {
         let Some(latest) = self.clock.before(self.called_before) else { return };
         let silent = !self.cut && self.origin.start_revision.is_none();
@@ -39,7 +39,7 @@ impl Follower {
         let (base, ambiguities) = (self.base(), self.ambiguities.clone());
         let judged =
             JudgedRange { base, until: Some(until), seen_ns, unplaced, quiet, ambiguities };
-        let store = self.store.take().expect("the store of the last judgement");
+        let store = self.store.take().expect("the previous window left a store");
         let floor = store.floor();
         let judged = self.window(&history, &roles, judged, guess, store);
         let held = history.records.into_iter().zip(roles);
@@ -72,7 +72,7 @@ impl Follower {
         self.wait();
     }
 
-    /// Judges a range of revisions, starting from a store.
+    /// Checks a range of revisions, starting from `store`.
     pub(super) fn window(
         &self,
         history: &History,
@@ -90,7 +90,7 @@ impl Follower {
         Window { history, roles, judged, starts: &self.starts, guess, leases, options }.judge(store)
     }
 
-    /// Takes over the result of a judgement.
+    /// Adopts the result of a checked window as the starting state for the next.
     fn forward(&mut self, firm: Firm) {
         self.figures.placed += firm.placed;
         self.figures.steps += firm.steps;
@@ -118,7 +118,7 @@ impl Follower {
     }
 }
 
-/// Whether a record belongs to the range of revisions that ends at `until`.
+/// Returns whether a record with `role` belongs to the window that ends at revision `until`.
 fn is_inside(role: Role, until: i64) -> bool {
     match role {
         Role::Mutator(revision) | Role::Observer(revision) | Role::Local(revision) => {
@@ -128,7 +128,7 @@ fn is_inside(role: Role, until: i64) -> bool {
     }
 }
 
-/// Whether a record reads a revision below the oldest that is kept.
+/// Returns whether a record reads a revision below `floor`, the oldest one retained.
 pub(super) fn is_older(held: &Held, floor: i64) -> bool {
     if let Role::Local(revision) = held.role {
         return revision < floor;

@@ -1,4 +1,4 @@
-//! Ends the judgement with a verdict that cannot change any more, and keeps the records that the verdict names.
+//! Ends follow mode with a final verdict, and keeps the records that the verdict refers to.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::history::Record;
 use crate::verdict::{Doubt, Verdict};
 
 impl Follower {
-    /// Ends the judgement: the verdict cannot change any more.
+    /// Stops checking and makes `verdict` final.
     pub(super) fn end(&mut self, verdict: Option<Verdict>) {
         let held = std::mem::take(&mut self.held);
         let records: Vec<Record> = held.into_iter().map(|held| held.record).collect();
@@ -18,7 +18,7 @@ impl Follower {
         self.fresh.clear();
     }
 
-    /// Keeps the records that a verdict names.
+    /// Saves the records that `verdict` refers to as evidence.
     pub(super) fn show(&mut self, verdict: &Verdict, records: &[Record]) {
         let named = match verdict {
             Verdict::Broken(violation) => &violation.evidence,
@@ -32,17 +32,19 @@ impl Follower {
         self.evidence = all.into_values().cloned().collect();
     }
 
-    /// Downgrades a violation to unknown if it follows a guess or rests on an incomplete recording.
+    /// Downgrades a violation to `unknown` if it follows a guessed write or the history was cut short.
     pub(super) fn weigh(&self, verdict: Verdict) -> Verdict {
         let Verdict::Broken(violation) = verdict else { return verdict };
         let why = match self.guessed {
-            Some(revision) => format!("which unknown write made revision {revision} was guessed"),
+            Some(revision) => format!(
+                "the checker guessed which write of unknown outcome produced revision {revision}"
+            ),
             None if self.interrupted => {
-                "the recording was interrupted, and what was in flight is not in it".to_owned()
+                "the recording was interrupted and omits the requests in flight".to_owned()
             }
             None => return Verdict::Broken(violation),
         };
-        let reason = format!("{why}, so this proves nothing: {}", violation.reason);
+        let reason = format!("{why}, so this violation is not proven: {}", violation.reason);
         Verdict::Unknown(Doubt { checker: violation.checker, reason, evidence: violation.evidence })
     }
 }

@@ -1,4 +1,4 @@
-//! Ends a followed recording: judges the rest, and assembles the report.
+//! Finishes follow mode: checks the remaining records and assembles the report.
 
 use super::advance::is_older;
 use super::window::Judged;
@@ -17,9 +17,9 @@ use crate::streams::streams_of;
 use crate::verdict::{ASSUMPTIONS, Check, Guarantee, LINEARIZABILITY, Report, Verdict};
 
 impl Follower {
-    /// Ends an incomplete recording: the last calls may not be written yet. Settled records are
-    /// judged for good. A violation that depends on later records is reported as unknown, since
-    /// missing records may explain it.
+    /// Finishes a history that was cut short and may lack its last calls. Violations before the watermark
+    /// are final. A violation that depends on later records is reported as `unknown`, since the missing
+    /// records might explain it.
     pub fn interrupt(&mut self) -> Result<Report, Contradiction> {
         self.settle()?;
         self.interrupted = self.broken.is_none();
@@ -31,7 +31,7 @@ impl Follower {
         Ok(report)
     }
 
-    /// Ends a complete recording, and judges the rest.
+    /// Finishes a complete history by checking the remaining records.
     pub fn finish(&mut self) -> Result<Report, Contradiction> {
         if self.broken.is_none() {
             self.enter(None)?;
@@ -41,10 +41,10 @@ impl Follower {
         }
         let Some(store) = self.store.take() else {
             let cause = format!(
-                "start_revision is {}, but nothing was recorded",
+                "start_revision is {}, but the history has no records",
                 self.origin.start_revision.unwrap_or_default()
             );
-            let what = "nothing was recorded".to_owned();
+            let what = "empty history".to_owned();
             return Err(Contradiction { place: 0, id: 0, what, cause, remedy: START });
         };
         let held = std::mem::take(&mut self.held);
@@ -70,8 +70,8 @@ impl Follower {
         let checks = match self.window(&history, &roles, judged, false, store) {
             Judged::Broken(verdict) => vec![verdict_check(verdict)],
             Judged::Stuck(store, verdict) => {
-                // The fallback search does not help: an unplaced operation that began before the
-                // store's revision has no place after it.
+                // The fallback search cannot be used here: a compaction or error that was called in an earlier
+                // window may not fit anywhere after the store's current revision.
                 drop(store);
                 let mut checks = vec![verdict_check(verdict)];
                 checks.extend(unplaced(&streams_of(history.records.iter(), &self.starts)));
@@ -89,7 +89,7 @@ impl Follower {
         Ok(report)
     }
 
-    /// Judges a recording of which every record was kept, like any other recording.
+    /// Runs the regular checker. Used if no record has been dropped.
     fn whole(&mut self, held: Vec<Held>) -> Report {
         let records = held.into_iter().map(|held| held.record).collect();
         let history = History { origin: self.origin.clone(), records };
@@ -98,7 +98,7 @@ impl Follower {
         report
     }
 
-    /// Assembles the report; a check that found nothing is legal.
+    /// Assembles the report. Checks that are not in `checks` are reported as legal.
     fn report(&mut self, checks: Vec<Check>) -> Report {
         self.figures.revisions = self.figures.revisions.max(self.base());
         let operations = self.figures.ok + self.figures.fail + self.figures.unknown;

@@ -1,4 +1,4 @@
-//! Enters records in the order of their calls, and compares each with the records before it.
+//! Admits records in call order, and checks each against the records before it.
 
 use super::entry::{HeaderConflict, Said};
 use super::{Follower, Held};
@@ -11,13 +11,13 @@ use crate::verdict::Verdict;
 use crate::{Contradiction, header, watch, words};
 
 impl Follower {
-    /// Enters the records that were called before a time, in the order of their calls.
+    /// Admits the records that were called before time `before` (all if `None`), in call order.
     pub(super) fn enter(&mut self, before: Option<u64>) -> Result<(), Contradiction> {
         let all = std::mem::take(&mut self.fresh);
         let (mut entering, later): (Vec<Record>, Vec<Record>) =
             all.into_iter().partition(|record| before.is_none_or(|at| record.call_ns < at));
         self.fresh = later;
-        // The records of one stream keep their recorded order.
+        // The sort is stable, so the records of a watch stream keep their recorded order.
         entering.sort_by_key(|record| {
             let end = record.return_ns.unwrap_or(u64::MAX);
             (record.call_ns, if record.request.op().is_operation() { end } else { 0 })
@@ -71,7 +71,7 @@ impl Follower {
         }
     }
 
-    /// Compares a record with every record that returned before its call.
+    /// Checks the revision of `record` against all records that returned before it was called.
     fn place(&mut self, record: &Record, role: Role) -> Option<Verdict> {
         let slot = match role {
             Role::Mutator(revision) => revision.saturating_mul(2),
@@ -110,8 +110,7 @@ impl Follower {
             self.clock.returns(return_ns, slot, record.id);
         }
         let Said { value: highest, id, .. } = latest.filter(|latest| latest.value > slot)?;
-        // The record with this answer is not judged yet, since its slot is above every judged
-        // revision.
+        // The earlier record is still held, because its revision is above every checked revision.
         let earlier = self.held.iter().find(|held| held.record.id == id)?;
         Some(real_time::violation(
             Slotted { record: &earlier.record, slot: highest },
@@ -122,8 +121,8 @@ impl Follower {
 
 fn named_verdict(record: &Record, made: i64, named: Said) -> Verdict {
     let reason = format!(
-        "the watch response of record {} named revision {}, {} before {} was called, which made \
-         revision {made} and had to be done first",
+        "the watch response in record {} reported revision {}, {} before {} was called, but that write \
+         produced revision {made}, so it must have come first",
         named.id,
         named.value,
         words::duration(record.call_ns - named.at),
@@ -135,8 +134,8 @@ fn named_verdict(record: &Record, made: i64, named: Said) -> Verdict {
 fn session_verdict(record: &Record, earlier: Said) -> Verdict {
     let own = record.response.as_ref().and_then(Response::header);
     let reason = format!(
-        "{} began {} after record {} had been answered on the same connection, number {}, from \
-         revision {}, and was answered from revision {}: a read of a member's own store went back",
+        "{} began {} after record {} on the same connection ({}) had returned revision {}, but \
+         returned revision {}: a serializable read went back in time",
         words::describe(record),
         words::duration(record.call_ns - earlier.at),
         earlier.id,
@@ -150,7 +149,7 @@ fn session_verdict(record: &Record, earlier: Said) -> Verdict {
 fn header_verdict(record: &Record, conflict: HeaderConflict) -> Verdict {
     let HeaderConflict { field, first, values } = conflict;
     let reason = format!(
-        "{} was answered by member {} with {field} {:x}, but record {}, answered at {}, with {:x}",
+        "{} returned from member {} with {field} {:x}, but record {}, which returned at {}, had {:x}",
         words::describe(record),
         record.member,
         values[1],

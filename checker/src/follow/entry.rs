@@ -1,4 +1,4 @@
-//! Checks that need records in the order of their calls: assumptions, real time, and headers.
+//! Incremental checks on records in call order: well-formedness, real-time order, and response headers.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -8,30 +8,31 @@ use crate::assumptions::{SEQUENTIAL, UNASKED};
 use crate::history::{Outcome, Record, Request, Response, is_local};
 use crate::identities::Identities;
 
-/// A contradiction in the recording: cause and remedy.
+/// The cause of a malformed history, and the remedy.
 pub(super) type Flaw = (String, &'static str);
 
-/// The sequential clients.
+/// Checks that each client process runs one operation at a time.
 #[derive(Debug, Default)]
 pub(super) struct Processes {
-    /// The return of each process's last operation, and its id.
+    /// For each process: the return time and record id of its last operation.
     last: BTreeMap<u64, (u64, u64)>,
     /// Processes that ended with an unknown outcome.
     over: Runs,
 }
 
 impl Processes {
-    /// Checks the call of an operation. Calls must come in order.
+    /// Checks that the record's process was free to call it. Records must be passed in call order.
     pub(super) fn called(&mut self, record: &Record) -> Result<(), Flaw> {
         let process = record.process;
         if self.over.contains(process) {
-            let cause =
-                format!("process {process} called it after an unknown outcome had ended it");
+            let cause = format!(
+                "process {process} called it after an earlier operation ended with an unknown outcome"
+            );
             return Err((cause, SEQUENTIAL));
         }
         if let Some((_, id)) = self.last.get(&process).filter(|last| last.0 > record.call_ns) {
             let cause =
-                format!("process {process} called it while its record {id} had not returned");
+                format!("process {process} called it while its record {id} was still in flight");
             return Err((cause, SEQUENTIAL));
         }
         if let Some(return_ns) = record.return_ns {
@@ -44,16 +45,16 @@ impl Processes {
     }
 }
 
-/// The streams that requests were sent on.
+/// The watch streams on which a create request has been sent.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     before: Runs,
-    /// Streams with a first request among the records that enter now, and its time.
+    /// For each stream: the time of its first create request in the current batch.
     now: BTreeMap<u64, u64>,
 }
 
 impl Asked {
-    /// Notes the requests among the records that enter.
+    /// Starts a new batch and records its watch create requests.
     pub(super) fn learn<'a>(&mut self, records: impl Iterator<Item = &'a Record>) {
         for stream in std::mem::take(&mut self.now).into_keys() {
             self.before.insert(stream);
@@ -66,7 +67,7 @@ impl Asked {
         }
     }
 
-    /// Checks that a response arrived on a stream in use.
+    /// Checks that a watch response did not arrive before the first create request on its stream.
     pub(super) fn arrived(&self, record: &Record) -> Result<(), Flaw> {
         let Request::WatchResponse(at) = &record.request else { return Ok(()) };
         let arrived = record.return_ns.unwrap_or(record.call_ns);
@@ -78,18 +79,18 @@ impl Asked {
     }
 }
 
-/// A value from an answer.
+/// A value reported in a response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Said {
-    /// A slot, a revision or a term.
+    /// A revision, a Raft term, or a slot (position in revision order).
     pub(super) value: i64,
     /// The id of the record.
     pub(super) id: u64,
-    /// The time of the return.
+    /// The return time, in nanoseconds.
     pub(super) at: u64,
 }
 
-/// The highest slot among returned operations.
+/// Tracks the highest value reported by the operations that have returned, as time advances.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
     pending: BinaryHeap<Reverse<(u64, i64, u64)>>,
@@ -97,8 +98,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// The highest slot, with its record, among operations that returned before a time. Times must
-    /// come in order.
+    /// Returns the highest value reported before time `ns`. Successive calls must not decrease `ns`.
     pub(super) fn before(&mut self, ns: u64) -> Option<Said> {
         while let Some(Reverse((at, value, id))) =
             self.pending.peek().filter(|next| next.0.0 < ns).copied()
@@ -116,18 +116,18 @@ impl Clock {
     }
 }
 
-/// The revisions that members answered on each connection.
+/// Checks that serializable reads on a connection never go back in revision.
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
-    /// For each connection and member.
+    /// Keyed by (connection, member).
     clocks: BTreeMap<(u64, u64), Clock>,
-    /// The number of serializable answers that were checked.
+    /// The number of serializable reads checked.
     pub(super) examined: u64,
 }
 
 impl Sessions {
-    /// The earlier answer with a higher revision than this record, if there is one. Records must
-    /// come in the order of their calls.
+    /// If `record` is a serializable read, returns an earlier response on its connection that had a higher
+    /// revision. Records must be passed in call order.
     pub(super) fn seen(&mut self, record: &Record) -> Option<Said> {
         let operation = record.request.op().is_operation() && record.outcome == Outcome::Ok;
         if record.connection == 0 || !operation {
@@ -138,7 +138,7 @@ impl Sessions {
         let before = clock.before(record.call_ns);
         clock.returns(record.return_ns?, revision, record.id);
         if !is_local(&record.request) {
-            return None; // the order of all operations is another checker's
+            return None; // the linearizability check covers all other operations
         }
         self.examined += 1;
         before.filter(|before| before.value > revision)
@@ -151,23 +151,23 @@ pub(super) struct HeaderConflict {
     pub(super) field: &'static str,
     /// The earlier header.
     pub(super) first: Said,
-    /// The earlier value and this one.
+    /// The earlier value and the conflicting one.
     pub(super) values: [u64; 2],
 }
 
-/// The headers so far.
+/// Checks that cluster ids, member ids and terms in response headers are consistent.
 #[derive(Debug, Default)]
 pub(super) struct Headers {
-    /// The cluster's id, and the record that named it first.
+    /// The cluster id, and the first response that reported it.
     cluster: Option<(u64, Said)>,
     members: BTreeMap<u64, Identities<Said>>,
-    /// By the id of whoever answered.
+    /// The highest Raft term reported, by member id.
     terms: BTreeMap<u64, Clock>,
 }
 
 impl Headers {
-    /// The contradiction in a header, if any; members may be `replaced`. Records must come in the order of their
-    /// calls.
+    /// Returns the conflict between the record's header and an earlier one, if any. `replaced` allows
+    /// members to be replaced. Records must be passed in call order.
     pub(super) fn seen(&mut self, record: &Record, replaced: bool) -> Option<HeaderConflict> {
         let header = record.response.as_ref().and_then(Response::header)?;
         let at = record.return_ns.unwrap_or(record.call_ns);

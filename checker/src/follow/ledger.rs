@@ -1,10 +1,10 @@
-//! The ledger of leases in a followed recording: the records that later records may contradict.
+//! Lease state for follow mode: keeps only the lease records that a later record could contradict.
 //!
-//! Every record called before a time T is present, so every answer that returned before T has
-//! settled: no later grant, renewal or end can affect it. The ledger checks settled records once.
-//! Of each lease it keeps only the records that a later record may contradict: the grant, the first
-//! and the last use, the renewals with the latest end and the highest revision, and the first answer
-//! that did not find the lease. Of a lease that is certainly over it keeps the number and the end.
+//! Every record called before the watermark T is present, so every response that returned before T has
+//! *settled*: no later grant, renewal or revocation can affect it. The ledger checks each settled record
+//! once. For each lease it keeps the grant, the first and last use, the renewals with the latest expiry
+//! and the highest revision, and the first "lease not found" response. For a lease that has definitely
+//! ended, it keeps only the id and how the lease ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,52 +14,52 @@ use crate::lease::{Before, Lease, Leases, NOT_FOUND, Over, granted, leases, name
 use crate::model::Store;
 use crate::verdict::Verdict;
 
-/// The records kept about leases.
+/// The lease records that follow mode still needs.
 ///
-/// Invariants: a record is kept under its own id, and of a lease that is over no key is noted.
+/// Invariants: each record is stored under its own id, and an ended lease has no attached keys.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     before: Before,
     /// The records, by id.
     kept: BTreeMap<u64, Record>,
-    /// Whether the recording contains a quiet period.
+    /// Whether the history has had a fault-free (quiet) period so far.
     quiet: bool,
     tolerance_ns: u64,
     settings: ClusterSettings,
-    /// The number of records about leases.
+    /// The number of lease records seen.
     pub(crate) examined: u64,
-    /// The number of answers that show keys of a lease which was over long before: the ledger no
-    /// longer knows its keys.
+    /// The number of time-to-live responses whose keys could not be checked, because the lease had ended
+    /// and its keys were already dropped.
     pub(crate) unjudged: u64,
 }
 
-/// A certain expiry.
+/// A lease expiry that definitely happened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ended {
     pub(crate) lease: i64,
     pub(crate) revision: i64,
-    /// A time at which the expiry had happened.
+    /// A time by which the lease had expired.
     pub(crate) by: u64,
 }
 
 impl Ledger {
-    /// A ledger in which a lease may end by so much too soon, of a cluster with these settings.
+    /// Creates an empty ledger. A lease may expire up to `tolerance_ns` early.
     pub(crate) fn new(tolerance_ns: u64, settings: ClusterSettings) -> Self {
         let before = Before::of(&Store::default(), &settings);
         Ledger { before, tolerance_ns, settings, ..Ledger::default() }
     }
 
-    /// Starts with the initial store.
+    /// Loads the leases of the initial store.
     pub(crate) fn begin(&mut self, store: &Store) {
         self.before = Before::of(store, &self.settings);
     }
 
-    /// Whether the recording has no leases.
+    /// Returns whether the history has used no leases so far.
     pub(crate) fn is_idle(&self) -> bool {
         self.examined == 0 && self.before.attached.is_empty() && self.before.old.is_empty()
     }
 
-    /// Notes a record. Records must come in the order of their calls.
+    /// Adds `record` if it is relevant to leases. Records must be passed in call order.
     pub(crate) fn enter(&mut self, record: &Record) {
         match &record.request {
             Request::Quiesced(_) => self.quiet = true,
@@ -83,12 +83,12 @@ impl Ledger {
         self.kept.insert(record.id, record.clone());
     }
 
-    /// The leases, with every record called before `by` present.
+    /// Returns the state of all leases, assuming that every record called before `by` is present.
     pub(crate) fn leases(&self, by: u64) -> Leases<'_> {
         Leases::new(self.kept.values(), &self.before, by)
     }
 
-    /// Checks every record that settled before `by`.
+    /// Checks every record that returned before time `by`, and drops those no longer needed.
     pub(crate) fn check(&mut self, by: u64) -> Verdict {
         if self.kept.is_empty() {
             self.before.looked = by;
@@ -114,7 +114,7 @@ impl Ledger {
         forgotten.count() as u64
     }
 
-    /// The ids of the records that a later record may contradict.
+    /// Returns the ids of the records that a later record could contradict.
     fn needed(&self, known: &Leases<'_>) -> BTreeSet<u64> {
         let mut keep = BTreeSet::new();
         for lease in known.all.values() {
@@ -136,7 +136,7 @@ impl Ledger {
                 (Request::Put(_) | Request::Txn(_) | Request::LeaseRevoke(_), _)
                     if record.outcome == Outcome::Unknown =>
                 {
-                    // Its keys are noted, and of ends the first one is kept.
+                    // Not needed: `enter` stored the keys of puts, and `witnesses` keeps the first revocation.
                 }
                 _ if !known.has_settled(record) => drop(keep.insert(record.id)),
                 (Request::LeaseLeases(_), Some(Response::LeaseLeases(answer))) => {
@@ -165,8 +165,8 @@ impl Ledger {
         keep
     }
 
-    /// Advances to a store: every revision up to the store's is judged, and the given expiries are
-    /// certain.
+    /// Drops the state of leases that have ended. All revisions of `store` must have been checked, and
+    /// `ended` lists the expiries that definitely happened.
     pub(crate) fn forward(&mut self, store: &mut Store, ended: &[Ended]) {
         let looked = self.before.looked;
         for end in ended {
@@ -227,24 +227,24 @@ impl Ledger {
         }
     }
 
-    /// Asserts the invariants, record by record and lease by lease.
+    /// Asserts the invariants.
     fn check_invariants(&self) {
         for (id, record) in &self.kept {
-            assert_eq!(*id, record.id, "the id that a record is kept under and its own");
+            assert_eq!(*id, record.id, "a record is stored under a different id");
         }
         for (lease, keys) in &self.before.attached {
             let over = self.before.over.contains_key(lease);
-            assert!(!over, "lease {lease} is over, but {} keys are noted of it", keys.len());
+            assert!(!over, "lease {lease} has ended but still has {} attached keys", keys.len());
         }
     }
 
-    /// The records kept.
+    /// Returns the retained records.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
         self.kept.values()
     }
 }
 
-/// Collects the records of a lease that a later record may contradict.
+/// Adds to `keep` the ids of the records of `lease` that a later record could contradict.
 fn witnesses(lease: &Lease<'_>, keep: &mut BTreeSet<u64>) {
     keep.extend(lease.grants.iter().map(|grant| grant.id));
     keep.extend(lease.revoked().map(|end| end.id));
@@ -273,7 +273,7 @@ fn witnesses(lease: &Lease<'_>, keep: &mut BTreeSet<u64>) {
     keep.extend(chosen.into_iter().flatten().map(|(_, put)| put.id));
 }
 
-/// The leases that an answer did not find.
+/// Returns the leases that the record's response reports as not found.
 fn misses(record: &Record) -> Vec<i64> {
     match (&record.request, &record.response) {
         (Request::LeaseKeepAlive(lease), Some(Response::LeaseKeepAlive(answer)))
@@ -295,14 +295,14 @@ fn misses(record: &Record) -> Vec<i64> {
     }
 }
 
-/// Whether a lease was certainly granted before a record was called.
+/// Returns whether the grant of lease `id` was acknowledged before `record` was called.
 fn was_granted(known: &Leases<'_>, id: i64, record: &Record) -> bool {
     let grant = known.all.get(&id).and_then(Lease::grant);
     grant
         .is_some_and(|grant| grant.outcome == Outcome::Ok && grant.return_ns < Some(record.call_ns))
 }
 
-/// The leases that a record names.
+/// Returns the ids of the leases that `record` refers to.
 fn leases_of(record: &Record) -> Vec<i64> {
     match (&record.request, &record.response) {
         (Request::LeaseGrant(_), Some(Response::LeaseGrant(answer))) => vec![answer.id],
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
     use crate::history::{LeaseRequest, PutRequest};
 
-    /// A put with lease 1 and a renewal of lease 2, both without an answer.
+    /// Returns a ledger with an indeterminate put on lease 1 and an indeterminate renewal of lease 2.
     fn ledger() -> Ledger {
         let mut ledger = Ledger::new(0, ClusterSettings::default());
         let put = PutRequest { key: "a".into(), lease: 1, ..PutRequest::default() };
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "the id that a record is kept under and its own")]
+    #[should_panic(expected = "a record is stored under a different id")]
     fn a_record_under_another_id_is_noticed() {
         let mut ledger = ledger();
         let record = ledger.kept[&1].clone();
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "lease 1 is over, but 1 keys are noted of it")]
+    #[should_panic(expected = "lease 1 has ended but still has 1 attached keys")]
     fn a_key_of_a_lease_that_is_over_is_noticed() {
         let mut ledger = ledger();
         let over = Over { revision: 3, by: None, granted: 0, looked: 9 };

@@ -1,27 +1,26 @@
-//! Judges a recording while it is written, and keeps only the records that later ones may affect.
+//! Follow mode: checks a history while it is being written, keeping only the records that are still needed.
 //!
-//! The recording promises from time to time that every record called before a moment T is written
-//! ([`Follower::called_before`]). Let M be the highest slot (see
-//! [`linearizability`](crate::linearizability)) among operations that returned before T. A later
-//! record was called after that return, so its slot is not lower, or real time is broken, which is
-//! noticed when the record enters. So every slot up to 2r+1 is complete for a revision r with 2r+1
-//! < M. The judge of whole recordings judges these revisions for good, starting from the store that
-//! the previous judgement left.
+//! The recorder periodically emits a *watermark* T, which promises that every record called before T has
+//! been written ([`Follower::called_before`]). Let M be the highest slot (see
+//! [`linearizability`](crate::linearizability)) among operations that returned before T. Any later
+//! record was called after that return, so its slot is at least M; otherwise it violates real-time
+//! order, which is detected when the record is admitted. So for every revision r with 2r+1 < M, all
+//! slots up to 2r+1 are complete. These revisions form a *window*. The regular checker checks the
+//! window once, starting from the store that the previous window left.
 //!
-//! The follower keeps that store with its last revisions, records without a judgement, unplaced
-//! indeterminate writes, compactions, and for each watcher its request and its last event. If
-//! another indeterminate write has the same effect as the placed one, the store is certain all the
-//! same, and both writes are kept: one of them took effect
-//! ([`ambiguity`](crate::linearizability::followed::ambiguity)). If another write has a different
-//! effect, no later revision is certain, and every record is kept until an answer decides. If that
-//! exceeds [`FollowOptions::most`], the guess stands; a later contradiction of the guess is
-//! reported as unknown.
+//! The follower keeps that store with its recent revisions, the unchecked records, the indeterminate
+//! writes that have no revision yet, the compactions, and each watcher's request and last event. If
+//! another indeterminate write has the same effect as the chosen one, the store is still known, and both
+//! writes are kept as possible writers ([`ambiguity`](crate::linearizability::followed::ambiguity)). If
+//! another write has a different effect, all later revisions are uncertain, and every record is kept
+//! until a response resolves the choice. If that exceeds [`FollowOptions::most`] records, the guess is
+//! accepted, and later violations are reported as unknown.
 //!
-//! Of each lease a few records are kept that decide what later records may do with the lease
+//! For each lease, the follower keeps the few records that constrain its later use
 //! ([`lease`](crate::lease)).
 //!
-//! Without such promises every record is kept until the end. The same holds if the recording does
-//! not name the initial store, since all answers together infer it.
+//! Without watermarks, every record is kept until the end. The same applies if the history does not
+//! specify the initial store, because inferring it requires all responses.
 
 mod advance;
 mod decided;
@@ -49,39 +48,39 @@ use crate::model::Store;
 use crate::verdict::{Figures, LINEARIZABILITY, Verdict};
 use crate::{Contradiction, refusal, words};
 
-/// The progress of the judgement.
+/// The progress of a [`Follower`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Every revision up to this one is judged for good.
+    /// The highest revision whose check is final.
     pub revision: i64,
-    /// Every record called before this time is written.
+    /// The watermark: every record called before this time has been received.
     pub called_before_ns: u64,
     /// The number of records read.
     pub records: u64,
-    /// The number of records kept.
+    /// The number of records held in memory.
     pub kept: usize,
-    /// Whether the verdict cannot change any more.
+    /// Whether the verdict is final.
     pub decided: bool,
 }
 
-/// A record without a final judgement, and its role.
+/// A record that is still needed, and its role.
 #[derive(Debug)]
 struct Held {
     record: Record,
     role: Role,
 }
 
-/// Judges records one by one.
+/// Checks a history incrementally, one record at a time.
 ///
-/// Invariant, after a judgement that let something go: what is held speaks of revisions above that
-/// of the store, or of none, and has an id that was read.
+/// Invariant, after each checked window: every held record was read earlier, and its revision, if it
+/// has one, is above the store's.
 #[derive(Debug)]
 pub struct Follower {
     origin: Origin,
     options: FollowOptions,
-    /// The store at the last judged revision; None before a record shows the initial store.
+    /// The store at the last checked revision, or `None` until a record gives the initial store.
     store: Option<Store>,
-    /// The return of the first record, if this record shows the initial store.
+    /// The return time of the first record, if that record gives the initial store.
     begun: u64,
     ids: Runs,
     processes: Processes,
@@ -90,31 +89,31 @@ pub struct Follower {
     sessions: Sessions,
     refusals: refusal::Found,
     clock: Clock,
-    /// The revisions named by watch responses.
+    /// Tracks the highest header revision in watch responses.
     named: Clock,
     /// The highest revision of a watch event.
     told: i64,
     called_before: u64,
-    /// Records that have not entered yet.
+    /// Records that were received but not yet admitted in call order.
     fresh: Vec<Record>,
     held: Vec<Held>,
-    /// The bytes of the kept records at the last judgement.
+    /// Estimated memory use after the last check, in bytes.
     kept_bytes: u64,
-    /// The bytes of the records since then.
+    /// Estimated bytes of the records received since the last check.
     gathered_bytes: u64,
-    /// The number of records from which the next judgement is worthwhile.
+    /// The number of buffered records that triggers the next check.
     enough: usize,
     unplaced: BTreeMap<u64, Bounds>,
     starts: BTreeMap<u64, i64>,
     quiet: BTreeMap<u64, i64>,
     ledger: Ledger,
     ambiguities: Vec<AmbiguousRevision>,
-    /// Whether an answer without a place forces every record to be kept.
+    /// Whether every record must be kept to the end: a response has no revision, or the initial store is unknown.
     whole: bool,
-    /// Whether some records were judged and dropped.
+    /// Whether some records have been checked and dropped.
     cut: bool,
     guessed: Option<i64>,
-    /// Whether the last calls may be missing.
+    /// Whether the history was cut short, so that its last calls may be missing.
     interrupted: bool,
     broken: Option<Verdict>,
     evidence: Vec<Record>,
@@ -126,7 +125,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Starts a recording with its first line.
+    /// Creates a follower for a history whose header line is `origin`.
     pub fn new(origin: Origin, options: FollowOptions) -> Self {
         let known = origin.start_revision.is_none_or(|revision| revision == 1);
         Follower {
@@ -168,8 +167,8 @@ impl Follower {
         }
     }
 
-    /// Promises that every record called before a moment was pushed. A call in flight holds the
-    /// promise back until it returns or is given up as unknown.
+    /// Advances the watermark: promises that every record called before `ns` has been pushed. The
+    /// watermark must not pass a call in flight until it returns or is recorded as unknown.
     pub fn called_before(&mut self, ns: u64) -> Result<Progress, Contradiction> {
         self.called_before = self.called_before.max(ns);
         if self.held.len() + self.fresh.len() >= self.enough {
@@ -179,7 +178,7 @@ impl Follower {
         }
     }
 
-    /// Judges every complete revision now.
+    /// Checks all complete revisions now, without waiting for a full window.
     pub fn settle(&mut self) -> Result<Progress, Contradiction> {
         if self.broken.is_none() && self.called_before > 0 {
             self.enter(Some(self.called_before))?;
@@ -194,7 +193,7 @@ impl Follower {
         Ok(self.progress())
     }
 
-    /// The progress so far.
+    /// Returns the progress so far.
     pub fn progress(&self) -> Progress {
         Progress {
             revision: self.base().max(self.figures.revisions),
@@ -205,17 +204,17 @@ impl Follower {
         }
     }
 
-    /// The violation, if one was found.
+    /// Returns the final verdict, if the check ended early.
     pub fn broken(&self) -> Option<&Verdict> {
         self.broken.as_ref()
     }
 
-    /// The records that the verdict names, as far as they were kept.
+    /// Returns the records that the verdict refers to, if they are still in memory.
     pub fn evidence(&self) -> &[Record] {
         &self.evidence
     }
 
-    /// The number of answers about dropped revisions, which were not judged.
+    /// Returns the number of responses that were not checked because their revisions were already dropped.
     pub fn unjudged(&self) -> u64 {
         self.unjudged + self.ledger.unjudged
     }
@@ -229,24 +228,27 @@ impl Follower {
         Contradiction { place: self.records as usize, id: record.id, what, cause, remedy }
     }
 
-    /// Asserts the invariant, record by record.
+    /// Asserts the invariant.
     fn check_invariants(&self) {
         let base = self.base();
         for Held { record, role } in &self.held {
             let id = record.id;
-            assert!(self.ids.contains(id), "record {id} is held, but was not read");
+            assert!(self.ids.contains(id), "record {id} is held but was never read");
             if let Role::Mutator(at) | Role::Observer(at) | Role::Local(at) = role {
-                assert!(*at > base, "record {id} of revision {at} is held, {base} is certain");
+                assert!(
+                    *at > base,
+                    "record {id} at revision {at} is still held after checking up to {base}"
+                );
             }
         }
     }
 
-    /// Defers the judgement to the end of the recording, unless that takes too much memory.
+    /// Defers the check to the end of the history, or gives up if too many records are held.
     fn wait_for_all(&mut self) {
         if self.held.len() > self.options.whole {
             let reason = format!(
-                "more than {} records would have to be kept to the end: the recording does not say \
-                 what the store held before it, or an answer has no header; judge the whole of it without following it",
+                "follow mode would have to keep more than {} records, because the history does not give the \
+                 initial store or a response has no header; check the complete history instead",
                 self.options.whole
             );
             self.end(Some(Verdict::unknown(LINEARIZABILITY, reason, Vec::new())));
@@ -260,8 +262,8 @@ impl Follower {
     }
 }
 
-const START: &str = "begin with a range over all keys before anything else is called, or leave \
-                     start_revision out";
+const START: &str = "begin the history with a range over all keys before any other call, or omit \
+                     start_revision";
 
 #[cfg(test)]
 mod tests;

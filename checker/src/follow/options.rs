@@ -1,23 +1,23 @@
-//! The bounds on a judgement that follows a recording.
+//! Options for follow mode, which checks a history while it is being written.
 
 use crate::cluster_settings::ClusterSettings;
 
-/// The bounds on memory and work.
+/// Memory and work limits for follow mode.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowOptions {
-    /// Steps of replay and search for each attempt to order the kept records.
+    /// Maximum number of replay and search steps per attempt to order a window.
     pub steps: u64,
-    /// The number of records collected before a judgement.
+    /// The number of records to collect before checking a window.
     pub window: usize,
-    /// The number of past revisions that stay readable. Reads of older ones are not judged.
+    /// The number of past revisions to retain. Reads of older revisions are not checked.
     pub past: i64,
-    /// The most records kept because of a guessed placement.
+    /// Maximum number of records to hold while it is unknown which write produced a revision.
     pub most: usize,
-    /// The most records kept if all are judged together at the end.
+    /// Maximum number of records to hold if the history can only be checked as a whole.
     pub whole: usize,
-    /// By how much a lease may end too soon.
+    /// How early a lease may expire, in nanoseconds.
     pub lease_tolerance_ns: u64,
-    /// The memory allowed, counted as [`needed_bytes`](crate::needed_bytes) counts it.
+    /// Memory limit, as estimated by [`needed_bytes`](crate::needed_bytes).
     pub memory_bytes: u64,
     /// The settings of the recorded cluster.
     pub cluster: ClusterSettings,
@@ -41,7 +41,7 @@ impl Default for FollowOptions {
 }
 
 impl FollowOptions {
-    /// The options that a judgement of a whole recording has too.
+    /// Returns the options shared with the regular checker.
     pub(super) fn of_the_whole(&self) -> crate::Options {
         let Self { steps, lease_tolerance_ns, memory_bytes, cluster, .. } = *self;
         crate::Options { steps, lease_tolerance_ns, memory_bytes, cluster }

@@ -1,4 +1,4 @@
-//! Takes records one by one, refuses a record that cannot be right, and keeps within the memory allowed.
+//! Receives records one at a time, rejects malformed ones, and enforces the memory limit.
 
 use super::{Follower, Held, Progress, START};
 use crate::assumptions::by_itself;
@@ -7,11 +7,11 @@ use crate::history::{History, Record};
 use crate::model::Store;
 use crate::{Contradiction, initial_store};
 
-/// A judgement moves a record between lists, and a list may be half empty.
+/// List overhead per record, in bytes. A check moves records between vectors, which may be half empty.
 const LISTS: u64 = 2 * size_of::<Held>() as u64;
 
 impl Follower {
-    /// Takes the next record.
+    /// Adds the next record.
     pub fn push(&mut self, record: Record) -> Result<Progress, Contradiction> {
         if self.broken.is_some() {
             self.records += 1;
@@ -21,14 +21,16 @@ impl Follower {
             .map_err(|(cause, remedy)| self.flaw(&record, (cause.to_owned(), remedy)))?;
         if !self.ids.insert(record.id) {
             let cause = format!("the id {} is used twice", record.id);
-            return Err(self.flaw(&record, (cause, "give each record an id of its own")));
+            return Err(self.flaw(&record, (cause, "give each record a unique id")));
         }
         if record.call_ns < self.called_before {
             let cause = format!(
-                "it was called before {}, and everything called before that is said to stand above",
+                "it was called before {}, but an earlier called_before_ns line promised no more such records",
                 self.called_before
             );
-            return Err(self.flaw(&record, (cause, "say so only when every call is written")));
+            return Err(
+                self.flaw(&record, (cause, "write called_before_ns only after all earlier calls"))
+            );
         }
         if self.store.is_none() {
             let origin = self.origin.clone();
@@ -51,8 +53,7 @@ impl Follower {
         Ok(self.progress())
     }
 
-    /// Keeps within the memory allowed: judges early if memory runs short, and gives up if that
-    /// does not help.
+    /// Enforces the memory limit: checks a window early to free memory, and gives up if that is not enough.
     fn keep_within_memory(&mut self) -> Result<(), Contradiction> {
         let most = self.options.memory_bytes;
         let needed = |follower: &Self| follower.kept_bytes + follower.gathered_bytes;
@@ -65,7 +66,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Counts the bytes of the kept records.
+    /// Recomputes the estimated memory use.
     pub(super) fn count_kept(&mut self) {
         let held = self.held.iter().map(|held| &held.record).chain(&self.fresh);
         let lists = (self.held.len() + self.fresh.len()) as u64 * LISTS;

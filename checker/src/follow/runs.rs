@@ -1,10 +1,10 @@
-//! A set of numbers that are mostly consecutive: it takes memory for its gaps only.
+//! An interval set for mostly consecutive integers. Memory use grows only with the number of gaps.
 
 use std::collections::BTreeMap;
 
-/// The first and the last number of each run.
+/// Maps the first number of each run of consecutive numbers to the last.
 ///
-/// Invariants: a run does not end before it begins, and between two runs a number is missing.
+/// Invariants: `first <= last` for every run, and runs neither overlap nor touch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Runs(BTreeMap<u64, u64>);
 
@@ -13,7 +13,7 @@ impl Runs {
         self.0.range(..=number).next_back().is_some_and(|(_, last)| *last >= number)
     }
 
-    /// Adds a number; false if the set had it.
+    /// Inserts `number`. Returns false if it was already present.
     pub(super) fn insert(&mut self, number: u64) -> bool {
         let before = self.0.range(..=number).next_back().map(|(first, last)| (*first, *last));
         if before.is_some_and(|(_, last)| last >= number) {
@@ -31,16 +31,16 @@ impl Runs {
         true
     }
 
-    /// Asserts the invariants of the run that begins with a number.
+    /// Asserts the invariants of the run that starts at `first`.
     fn check_run(&self, first: u64) {
         let last = self.0[&first];
         assert!(first <= last, "the run {first}..={last} ends before it begins");
         let before = self.0.range(..first).next_back().map(|(_, last)| *last);
         let gap = before.is_none_or(|before| before < first.saturating_sub(1));
-        assert!(gap, "no number is missing between {before:?} and {first}");
+        assert!(gap, "no gap between the run ending at {before:?} and the run starting at {first}");
         let after = self.0.range(first..).nth(1).map(|(first, _)| *first);
         let gap = after.is_none_or(|after| last < after.saturating_sub(1));
-        assert!(gap, "no number is missing between {last} and {after:?}");
+        assert!(gap, "no gap between the run ending at {last} and the run starting at {after:?}");
     }
 
     #[cfg(test)]
@@ -79,13 +79,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "no number is missing between Some(4) and 5")]
+    #[should_panic(expected = "ending at Some(4) and the run starting at 5")]
     fn a_run_that_goes_on_is_noticed() {
         broken([(1, 4), (5, 6)], 5);
     }
 
     #[test]
-    #[should_panic(expected = "no number is missing between 6 and Some(6)")]
+    #[should_panic(expected = "ending at 6 and the run starting at Some(6)")]
     fn a_run_that_overlaps_the_next_is_noticed() {
         broken([(1, 6), (6, 9)], 1);
     }

@@ -1,9 +1,9 @@
-//! A record that breaks the invariant of a follower is noticed.
+//! Tests that the follower's invariant check detects corrupted state.
 
 use super::*;
 use crate::history::{Header, PutRequest, PutResponse, Request, Response};
 
-/// Four puts were read, one after another, and all but the last are judged.
+/// Returns a follower that has read four sequential puts and still holds the most recent.
 fn follower() -> Follower {
     let mut follower = Follower::new(Origin::default(), FollowOptions::default());
     for id in 1..=4 {
@@ -11,17 +11,17 @@ fn follower() -> Follower {
         let header = Some(Header { revision: id as i64 + 1, ..Header::default() });
         let answer = Response::Put(PutResponse { header, prev_kv: None });
         let record = Record::called(id, 1, 1, 10 * id, request).ok(10 * id + 5, answer);
-        follower.push(record).expect("a right record");
+        follower.push(record).expect("the record is valid");
     }
-    follower.called_before(100).expect("a right moment");
-    follower.settle().expect("a right recording");
+    follower.called_before(100).expect("the watermark is valid");
+    follower.settle().expect("the history is valid");
     assert!(follower.broken().is_none() && follower.progress().kept < 4);
     follower.check_invariants();
     follower
 }
 
 #[test]
-#[should_panic(expected = "record 9 is held, but was not read")]
+#[should_panic(expected = "record 9 is held but was never read")]
 fn a_record_from_nowhere_is_noticed() {
     let mut follower = follower();
     follower.held[0].record.id = 9;
@@ -29,7 +29,7 @@ fn a_record_from_nowhere_is_noticed() {
 }
 
 #[test]
-#[should_panic(expected = "of revision 2 is held")]
+#[should_panic(expected = "at revision 2 is still held")]
 fn a_record_of_a_revision_that_is_certain_is_noticed() {
     let mut follower = follower();
     follower.held[0].role = Role::Mutator(2);

@@ -1,4 +1,4 @@
-//! Judges a complete range of revisions, and selects the records that are needed later.
+//! Checks one window (a complete range of revisions) and selects the records that later windows need.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,69 +15,69 @@ use crate::model::Store;
 use crate::streams::{Streams, Watcher, is_progress, moment, streams_of};
 use crate::verdict::{Check, LINEARIZABILITY, Verdict};
 
-/// The records that are judged together.
+/// The records that are checked together.
 pub(super) struct Window<'a> {
     pub(super) history: &'a History,
     /// The role of each record.
     pub(super) roles: &'a [Role],
     pub(super) judged: JudgedRange,
-    /// The first revision to check for some watchers, by the id of the create request.
+    /// The revision at which to resume checking each watcher, by the id of its create request.
     pub(super) starts: &'a BTreeMap<u64, i64>,
-    /// Whether a guess between indeterminate writes is accepted.
+    /// Whether to accept a guess when several indeterminate writes could explain a revision.
     pub(super) guess: bool,
-    /// The leases, if the recording has any.
+    /// The leases, if the history has any.
     pub(super) leases: Option<Leases<'a>>,
     pub(super) options: Options,
 }
 
-/// The result of a judgement.
+/// The result of checking a window.
 pub(super) enum Judged {
     /// A guarantee is broken.
     Broken(Verdict),
-    /// The range cannot be judged yet; the store before it.
+    /// The window cannot be decided yet. Holds the store as it was before the window.
     Stuck(Box<Store>, Verdict),
-    /// Every revision of the range is right.
+    /// The window was checked.
     Firm(Box<Firm>),
 }
 
-/// What a judgement made certain.
+/// The part of a window whose result is final.
 struct Certain<'a> {
-    /// The last certain revision.
+    /// The last revision whose state is known.
     firm: i64,
-    /// Whether each watch record is about revisions up to `firm` alone.
+    /// For each record: whether it is a watch record that concerns only revisions up to `firm`.
     heard: &'a [bool],
-    /// The streams of these watch records.
+    /// The watch streams built from the records selected by `heard`.
     streams: &'a Streams<'a>,
-    /// The end of each live watcher, by the id of its create request.
+    /// The last responses of each active watcher, by the id of its create request.
     tails: &'a BTreeMap<u64, Tail>,
     settled: &'a Settled,
 }
 
-/// The state after a judged range.
+/// The state after a checked window.
 pub(super) struct Firm {
-    /// The store at the last judged revision.
+    /// The store at the last checked revision.
     pub(super) store: Store,
     pub(super) checks: Vec<Check>,
-    /// Whether each record is needed later.
+    /// For each record: whether a later window needs it.
     pub(super) keep: Vec<bool>,
-    /// The bounds of each unplaced compaction.
+    /// The slot bounds of the compactions and errors that fall within the window, by record id.
     pub(super) unplaced: BTreeMap<u64, Bounds>,
     pub(super) starts: BTreeMap<u64, i64>,
-    /// The number of indeterminate writes that were placed.
+    /// The number of indeterminate writes that were assigned a revision.
     pub(super) placed: u64,
-    /// The first guessed revision, if a guess was accepted.
+    /// The first revision whose write was guessed, if a guess was accepted.
     pub(super) guessed: Option<i64>,
     pub(super) steps: u64,
     /// The leases that expired.
     pub(super) ended: Vec<Ended>,
-    /// Ambiguous revisions, made by one of several writes.
+    /// Revisions that more than one write could have produced.
     pub(super) ambiguities: Vec<AmbiguousRevision>,
-    /// The number of ambiguous revisions that no later record can decide.
+    /// The number of ambiguous revisions that were dropped because no later record can resolve them.
     pub(super) dropped: u64,
 }
 
 impl Window<'_> {
-    /// Judges the range, starting from a store.
+    /// Checks the window, starting from `store`.
     pub(super) fn judge(&self, store: Store) -> Judged {
         let (history, judged) = (self.history, &self.judged);
         let until = judged.until.unwrap_or(i64::MAX);
@@ -99,12 +99,13 @@ impl Window<'_> {
             if let Verdict::Unknown(_) = ordered.verdict {
                 return Judged::Stuck(Box::new(store), ordered.verdict);
             }
-            // An early expiry may explain the violation.
+            // An early lease expiry may explain the violation.
             let budget = Budget::left(&self.options, needed);
             let early = expired_early(&Case { budget, ..case }, store, tolerance_ns);
             return Judged::Broken(early.map_or(ordered.verdict, |early| early.verdict));
         }
-        let placement = ordered.placement.as_ref().expect("an order without a store back");
+        let placement =
+            ordered.placement.as_ref().expect("ordering returns a store or a placement");
         if let (Some((reason, evidence)), Some(_)) = (&ordered.inconclusive, judged.until) {
             let verdict = Verdict::unknown(LINEARIZABILITY, reason.clone(), evidence.clone());
             return Judged::Stuck(Box::new(base_of(ordered, judged.base)), verdict);
@@ -128,7 +129,7 @@ impl Window<'_> {
             &ordered,
             &Certain { heard: own, streams, tails: &starts, firm, settled: &settled },
         );
-        let placement = ordered.placement.take().expect("it was there");
+        let placement = ordered.placement.take().expect("the placement was checked above");
         let unplaced =
             ordered.unplaced.iter().map(|(place, bounds)| (ops.record(*place).id, *bounds));
         let unplaced = unplaced.filter(|(_, bounds)| ends_by(*bounds, firm)).collect();
@@ -152,15 +153,15 @@ impl Window<'_> {
         }))
     }
 
-    /// The violation of a renewal at the revision of its revocation, up to the revision `firm`.
+    /// Checks that no lease renewal succeeded at the revision that revoked the lease, up to revision `firm`.
     fn renewals(&self, store: &Store, firm: i64) -> Option<Check> {
         let records = &self.history.records;
         let verdict = renewed_at_revocation(self.leases.as_ref()?, records, store, firm)?;
         Some(Check { name: LEASE, verdict, examined: 0 })
     }
 
-    /// Whether each watch record is about revisions up to `until` alone, and follows no record
-    /// about a later one.
+    /// Returns, for each record, whether it is a watch record and neither it nor an earlier record on its
+    /// stream has a revision above `until`.
     fn heard(&self, until: i64) -> Vec<bool> {
         let records = &self.history.records;
         let mut places: Vec<usize> =
@@ -183,7 +184,7 @@ impl Window<'_> {
         streams_of(records.filter(|(_, heard)| **heard).map(|(record, _)| record), self.starts)
     }
 
-    /// Whether each record is needed later.
+    /// Returns, for each record, whether a later window needs it.
     fn keep(&self, ordered: &Ordered, certain: &Certain<'_>) -> Vec<bool> {
         let Certain { heard, streams, tails, firm, settled } = *certain;
         let mut kept: BTreeSet<u64> = streams.asked.iter().map(|record| record.id).collect();
@@ -210,8 +211,8 @@ impl Window<'_> {
     }
 }
 
-/// The leases that certainly expired. If the order filled the revision of an expiry with another
-/// write, the store learns of the expiry.
+/// Returns the leases that definitely expired. Also marks them as ended in `store`, since the replay
+/// may have used a different write with the same effect.
 fn ended(settled: &Settled, store: &mut Store) -> Vec<Ended> {
     let mut ended = Vec::new();
     for (doubt, writer) in &settled.made {
@@ -226,9 +227,9 @@ fn ended(settled: &Settled, store: &mut Store) -> Vec<Ended> {
     ended
 }
 
-/// Undoes an order, and returns the store before it.
+/// Undoes the replay and returns the store at revision `base`.
 fn base_of(ordered: Ordered, base: i64) -> Store {
-    let mut store = ordered.placement.expect("an order").store;
+    let mut store = ordered.placement.expect("an order was found").store;
     store.undo_to(base);
     store
 }
@@ -248,20 +249,20 @@ fn stream(record: &Record) -> Option<u64> {
     }
 }
 
-/// The highest revision that a watch record names.
+/// Returns the highest revision in a watch response, or 0 for other records.
 fn shows(record: &Record) -> i64 {
     let Some(Response::Watch(response)) = &record.response else { return 0 };
     let events = response.events.iter().map(|event| event.kv.mod_revision);
     events.max().unwrap_or(0).max(response.header.revision)
 }
 
-/// The records from which each live watcher is checked again.
+/// Returns the resume point of each active watcher, by the id of its create request.
 fn tails(streams: &Streams<'_>) -> BTreeMap<u64, Tail> {
     let live = streams.live.iter().map(|watcher| &streams.watchers[*watcher]);
     live.map(|watcher| (watcher.create.id, tail(watcher))).collect()
 }
 
-/// The end of what a watcher has received, and the revision from which to continue.
+/// The ids of a watcher's last responses, and the revision at which to resume checking it.
 struct Tail {
     start: i64,
     records: Vec<u64>,
@@ -280,7 +281,7 @@ fn tail(watcher: &Watcher<'_>) -> Tail {
         return Tail { start: watcher.start.max(next), records: vec![notice.record.id] };
     }
     let Some(last) = last else { return Tail { start: watcher.start, records: Vec::new() } };
-    // A response in parts is kept with all its parts.
+    // Keep all fragments of a fragmented response.
     let parts = arrivals[..last].iter().rev().take_while(|arrival| arrival.response.fragment);
     let from = last - parts.count();
     let records = arrivals[from..].iter().filter(|arrival| !is_progress(arrival.response));

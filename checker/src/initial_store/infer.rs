@@ -1,21 +1,20 @@
-//! Infers the initial store of a recording that does not name it, as far as answers show it.
+//! Infers the initial store from the responses, for a history that does not specify it.
 //!
-//! The first answer alone proves that the store was not fresh. It names a revision that the writes
-//! called until then cannot have made, and that lies more than [`FEW`] above them. A smaller gap
-//! rather means that a fresh store broke a guarantee, or that the recording lost records; a
-//! recorder that knows the initial revision can name it. The recording then starts at the **base**,
-//! the lowest revision that its answers leave room for. Any other start that fits has an order
-//! through the store at the base, so nothing is lost.
+//! The store counts as initially non-empty if the revision in the first response exceeds, by more than
+//! [`FEW`], what the writes called until then could have produced. A smaller excess more likely means a
+//! violation on an empty store, or lost records; a recorder that knows the initial revision can specify
+//! it. The history is then taken to start at the **base**, the lowest revision that the responses
+//! imply. Every other valid start leads through the store at the base, so no generality is lost.
 //!
-//! The first observation of each key counts. If an answer shows the key with a `mod_revision` up to
-//! the base, the key existed with exactly this version. If a later answer shows it with a
-//! `create_revision` up to the base, or a deletion or a condition found it before any put, the key
-//! existed, and its other fields are made up to fit: no answer showed them before they were
-//! overwritten. Every other key did not exist.
+//! The first observation of each key decides. If a response shows the key with a `mod_revision` up to
+//! the base, the key existed with exactly that version. If a later response shows it with a
+//! `create_revision` up to the base, or a delete or comparison found it before any put, the key existed,
+//! and its other fields are synthesized, since they were overwritten before any response showed them.
+//! All other keys did not exist.
 //!
-//! An order from such a store proves the recording right, since the store may have held just that.
-//! A contradiction proves it wrong only if it cannot lie in made-up fields: see
-//! [`InferredStore::proves`]. Otherwise the verdict is unknown.
+//! A linearization from such a store shows that the history is legal, since the store may have held
+//! exactly that. A contradiction is a violation only if synthesized fields cannot have caused it (see
+//! [`InferredStore::proves`]). Otherwise the verdict is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,22 +28,22 @@ use crate::linearizability::{About, JudgedRange};
 use crate::model::Store;
 use crate::streams::{Streams, Watcher, streams};
 
-/// A gap of at most so many revisions does not prove a past.
+/// Maximum number of unexplained revisions at the start for which the store is still assumed empty.
 const FEW: i64 = 8;
 
-/// The basis of the inference.
+/// Records which keys of an inferred initial store are reliable.
 #[derive(Debug, Default)]
 pub(crate) struct InferredStore {
-    /// Keys that an answer showed in their initial version.
+    /// Keys whose initial version appeared in a response.
     shown: BTreeSet<Blob>,
-    /// The revision of the first answered put of each key.
+    /// The revision of the first acknowledged put of each key.
     put: BTreeMap<Blob, i64>,
 }
 
 impl InferredStore {
-    /// Whether a contradiction holds for every initial store. It does for a key whose initial
-    /// version an answer showed. It does for a key put since the start, except in fields counted
-    /// from the key's creation.
+    /// Returns whether a mismatch is a violation for any initial store. That is so if a response showed
+    /// the key's initial version, or if the key has been put since and the wrong field is not `version` or
+    /// `create_revision`.
     pub(crate) fn proves(&self, about: Option<&About>) -> bool {
         let Some(About { key, field, revision }) = about else { return false };
         let counts = field.ends_with("version") || field.ends_with("create_revision");
@@ -53,7 +52,7 @@ impl InferredStore {
     }
 }
 
-/// The base, if the first answer proves that the store was not fresh.
+/// Returns the initial revision, if the first response shows that the store had earlier writes.
 pub(crate) fn past<'a>(records: impl Iterator<Item = &'a Record> + Clone) -> Option<i64> {
     let slots = records.clone().filter_map(|record| match role(record) {
         Role::Mutator(revision) => Some((record, revision, revision.saturating_sub(1))),
@@ -70,14 +69,14 @@ pub(crate) fn past<'a>(records: impl Iterator<Item = &'a Record> + Clone) -> Opt
     (revision.saturating_sub(most) > FEW && lowest > 1).then_some(lowest)
 }
 
-/// The initial store, if the recording proves that it was not fresh.
+/// Infers the initial store. Returns `None` if nothing indicates writes before the history began.
 pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
     let base = past(history.records.iter())?;
     let Ok(ops) = Ops::new(history, &[], &JudgedRange::whole(base)) else {
         return Some((Store::starting_at(base, &[]), InferredStore::default()));
     };
     let mut keys: BTreeMap<&Blob, Known<'_>> = BTreeMap::new();
-    // Reads of revisions before the base say nothing about the store at the base.
+    // Reads of revisions before `base` say nothing about the store at `base`.
     observations::each(&ops, |source, sight| match sight {
         Observation::There { kv, keys_only, at } if at >= base => {
             keys.entry(&kv.key).or_default().there(kv, keys_only, base);
@@ -126,21 +125,21 @@ pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
 /// The evidence about one key.
 #[derive(Debug, Default)]
 struct Known<'a> {
-    /// The initial version, and whether it lacks the value.
+    /// The initial version, and whether it came from a keys-only response.
     shown: Option<(&'a KeyValue, bool)>,
-    /// The initial version as a watcher or a member's own store showed it.
+    /// The initial version according to a watch event or a serializable read.
     told: Option<&'a KeyValue>,
-    /// The first later version of a key that was created before the base.
+    /// The earliest observed update of a key that was created before the history began.
     grown: Option<&'a KeyValue>,
-    /// The revision of the first evidence that the key existed.
+    /// The earliest revision at which the key is known to have existed.
     there: Option<i64>,
-    /// The `mod_revision` at that point, if a condition names it.
+    /// The key's `mod_revision` at revision `there`, if a transaction comparison reveals it.
     written: Option<i64>,
     absent: Option<i64>,
     puts: Vec<i64>,
-    /// Revisions that did not write or create the key.
+    /// Revisions that failed comparisons rule out as the key's `mod_revision` or `create_revision`.
     denied: BTreeSet<i64>,
-    /// Whether a put kept the initial value or lease.
+    /// Whether a put used `ignore_value` or `ignore_lease` on the key.
     kept: bool,
 }
 
@@ -184,7 +183,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// The key's initial version, if the key existed.
+    /// Returns the key's initial version, or `None` if it did not exist.
     fn before(&self, key: &Blob, base: i64) -> Option<KeyValue> {
         if let Some((kv, lacks)) = self.shown {
             let same = self.told.filter(|told| lacks && told.mod_revision == kv.mod_revision);
@@ -207,7 +206,7 @@ impl<'a> Known<'a> {
             let create_revision = kv.create_revision;
             let mod_revision = made_up.max(create_revision);
             let version = kv.version.saturating_sub(since).max(1);
-            // A put may have kept value and lease.
+            // Use the later value and lease, since a put may have preserved them.
             let (value, lease) = (kv.value.clone(), kv.lease);
             let grown = KeyValue { value, version, lease, ..blank };
             return Some(KeyValue { create_revision, mod_revision, ..grown });
@@ -219,7 +218,7 @@ impl<'a> Known<'a> {
     }
 }
 
-/// Collects what deletions found, and what conditions show of single keys.
+/// Collects what the deletes, puts and comparisons in `record` imply about the existence of single keys.
 fn conditions<'a>(
     record: &'a Record,
     at: i64,
@@ -256,8 +255,8 @@ fn conditions<'a>(
     }
 }
 
-/// Collects what the operations of a transaction find, without keys that the transaction itself
-/// wrote before.
+/// Collects the keys that a transaction's operations prove to exist, except those that it wrote
+/// earlier itself.
 fn finds<'a>(
     txn: &'a TxnRequest,
     answer: &TxnResponse,
@@ -278,7 +277,7 @@ fn finds<'a>(
     }
 }
 
-/// A put that keeps value or lease proves that the key exists.
+/// Records that the key exists if the put succeeded with `ignore_value` or `ignore_lease`.
 fn keeps<'a>(put: &'a PutRequest, at: i64, keys: &mut BTreeMap<&'a Blob, Known<'a>>) {
     if put.ignore_value || put.ignore_lease {
         let known = keys.entry(&put.key).or_default();
@@ -287,14 +286,14 @@ fn keeps<'a>(put: &'a PutRequest, at: i64, keys: &mut BTreeMap<&'a Blob, Known<'
     }
 }
 
-/// What a condition proves about its key.
+/// What a transaction comparison proves about its key.
 enum Shows {
     There,
     WrittenBy(i64),
     Nothing,
 }
 
-/// What a condition proves about its key; `refused` says that the condition itself did not hold.
+/// Returns what `compare` proves about its key. `refused` means that this very comparison was false.
 fn shows(compare: &Compare, succeeded: bool, refused: bool) -> Shows {
     let equal = compare.result == CompareResult::Equal;
     let number = match compare.operand {

@@ -1,4 +1,4 @@
-//! The store's content when the recording began.
+//! Determines the contents of the store at the start of a history.
 
 use crate::history::{History, Outcome, RangeRequest, Record, Request, Response};
 use crate::model::{Span, Store};
@@ -7,8 +7,8 @@ mod infer;
 
 pub(crate) use infer::{InferredStore, past};
 
-/// The initial store of a history, and what was inferred if the history does not name it. Call this
-/// function only after [`given`] succeeded.
+/// Returns the initial store, with details of the inference if it had to be inferred. Call this only
+/// after [`given`] has succeeded.
 pub(crate) fn initial_store(history: &History) -> (Store, Option<InferredStore>) {
     match given(history) {
         Ok(Some(store)) => (store, None),
@@ -19,32 +19,34 @@ pub(crate) fn initial_store(history: &History) -> (Store, Option<InferredStore>)
     }
 }
 
-/// The initial store that the recording names, if any: the answer to a range over all keys before
-/// any other call.
+/// Returns the initial store if the history specifies it: through `start_revision` and, if that is
+/// above 1, a range over all keys that precedes every other call.
 pub(crate) fn given(history: &History) -> Result<Option<Store>, String> {
     let Some(revision) = history.origin.start_revision else { return Ok(None) };
     if revision == 1 {
         return Ok(Some(Store::default()));
     }
     if revision < 1 {
-        return Err(format!("start_revision is {revision}, but a fresh store is at revision 1"));
+        return Err(format!(
+            "start_revision is {revision}, but an empty store starts at revision 1"
+        ));
     }
     let wanted = format!("start_revision is {revision}");
     let begins = |record: &&Record| (record.call_ns, record.return_ns.unwrap_or(u64::MAX));
     let Some(first) = history.records.iter().min_by_key(begins) else {
-        return Err(format!("{wanted}, but there is no record of what the store held then"));
+        return Err(format!("{wanted}, but no record gives the initial contents of the store"));
     };
     let (Request::Range(request), Some(Response::Range(answer)), Outcome::Ok) =
         (&first.request, &first.response, first.outcome)
     else {
-        return Err(format!("{wanted}, but the first record is not an answered range"));
+        return Err(format!("{wanted}, but the first record is not a successful range request"));
     };
     if !is_everything(request) || answer.more {
         return Err(format!("{wanted}, but the first record is not a range over all keys"));
     }
     let seen = answer.header.map_or(0, |header| header.revision);
     if seen != revision {
-        return Err(format!("{wanted}, but the first record was answered at revision {seen}"));
+        return Err(format!("{wanted}, but the first record returned revision {seen}"));
     }
     let returned = first.return_ns;
     let others = history.records.iter().filter(|record| record.id != first.id);
@@ -56,7 +58,7 @@ pub(crate) fn given(history: &History) -> Result<Option<Store>, String> {
     Ok(Some(Store::starting_at(revision, &answer.kvs)))
 }
 
-/// Whether a range reads all keys with all fields.
+/// Returns whether `request` reads all keys with all fields.
 fn is_everything(request: &RangeRequest) -> bool {
     let all = Span::everything();
     let plain = RangeRequest {
@@ -74,7 +76,7 @@ mod tests {
     use super::*;
     use crate::history::{Header, KeyValue, Origin, RangeResponse};
 
-    /// A recording that says that it starts at revision 5, and begins with a range over all keys.
+    /// Returns a history with `start_revision` 5 that begins with a range over all keys.
     fn started() -> History {
         let all = Span::everything();
         let request = RangeRequest {
@@ -98,7 +100,7 @@ mod tests {
 
     #[test]
     fn the_first_answer_gives_the_store() {
-        let store = given(&started()).expect("a start").expect("a store");
+        let store = given(&started()).expect("the start is valid").expect("the store is given");
         assert_eq!((store.revision(), store.floor()), (5, 5));
         assert_eq!(store.now().get(b"a").map(|version| version.version), Some(2));
     }
@@ -106,25 +108,25 @@ mod tests {
     #[test]
     fn a_fresh_store_needs_no_answer() {
         let origin = Origin { start_revision: Some(1), ..Origin::default() };
-        let fresh = given(&History { origin, records: Vec::new() }).expect("a start");
+        let fresh = given(&History { origin, records: Vec::new() }).expect("the start is valid");
         assert_eq!(fresh.map(|store| store.revision()), Some(1));
-        assert!(given(&History::default()).expect("nothing said").is_none());
+        assert!(given(&History::default()).expect("start_revision is optional").is_none());
     }
 
     fn refused(change: impl FnOnce(&mut History)) -> String {
         let mut history = started();
         change(&mut history);
-        given(&history).expect_err("it must be refused")
+        given(&history).expect_err("the history must be rejected")
     }
 
     #[test]
     fn a_start_that_its_first_answer_does_not_show_is_refused() {
         let other = refused(|history| history.origin.start_revision = Some(6));
-        assert!(other.contains("answered at revision 5"), "{other}");
+        assert!(other.contains("returned revision 5"), "{other}");
         let none = refused(|history| history.records.clear());
-        assert!(none.contains("no record of what the store held"), "{none}");
+        assert!(none.contains("no record gives the initial contents"), "{none}");
         let unknown = refused(|history| history.records[0].outcome = Outcome::Unknown);
-        assert!(unknown.contains("not an answered range"), "{unknown}");
+        assert!(unknown.contains("not a successful range request"), "{unknown}");
         let part = refused(|history| {
             let Request::Range(range) = &mut history.records[0].request else { return };
             range.limit = 1;

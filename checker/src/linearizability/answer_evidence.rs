@@ -1,8 +1,8 @@
-//! What the answers of the quorum show of keys that indeterminate writes could have changed. An
-//! order that contradicts an answer is no order, so this evidence binds.
+//! Collects what linearizable responses reveal about the keys that indeterminate writes could have
+//! changed. Every valid order must agree with this evidence.
 //!
-//! Answers from one member's own store may be wrong. They can be added all the same: they then lead the
-//! search to an order, but a search that finds none with them proves nothing.
+//! Serializable reads can be included too. They may be wrong, so they only guide the search: a search
+//! that fails with them proves nothing.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -17,30 +17,30 @@ use crate::history::{
 };
 use crate::model::{KeyIndex, Span};
 
-/// The evidence of the answers, by hole and by key.
+/// Evidence from responses, indexed by unclaimed revision and by key.
 #[derive(Debug)]
 pub(crate) struct AnswerEvidence<'a, 'b> {
     ops: &'b Ops<'a>,
     indeterminate: &'b IndeterminateWrites<'a>,
     answers: Answers,
-    /// Whether the recording has versions and creation revisions. Only then can puts be counted.
+    /// Whether the history records `version` and `create_revision`, which are needed to count puts.
     pub(super) counted: bool,
-    /// For each hole: the keys that an answer shows with that `mod_revision`.
+    /// For each unclaimed revision: the keys returned with it as their `mod_revision`.
     holes: BTreeMap<i64, Vec<Seen<'a>>>,
-    /// For each hole: a key that an answer shows with that `create_revision`.
+    /// For each unclaimed revision: a key returned with it as its `create_revision`.
     births: BTreeMap<i64, &'a Blob>,
-    /// For each key and value: the holes at which an answer shows it.
+    /// For each key and value: the unclaimed revisions returned as its `mod_revision`.
     values: BTreeMap<(&'a Blob, &'a Blob), Vec<i64>>,
     compared: OnceCell<bool>,
-    /// Gathered on first use. If watchers saw everything, nothing uses it.
+    /// Built on first use. Not needed if watch events cover every change.
     keys: OnceCell<Keys<'a>>,
 }
 
-/// The answers that are taken as evidence.
+/// Which responses are used as evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answers {
     OfQuorum,
-    /// Those from one member's own store too.
+    /// Serializable reads as well as linearizable responses.
     All,
 }
 
@@ -60,18 +60,18 @@ struct Keys<'a> {
     known: Vec<KeyTimeline<'a>>,
 }
 
-/// A key that an answer shows with the revision of a hole.
+/// A returned key whose `mod_revision` no acknowledged write produced.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen<'a> {
     pub(crate) kv: &'a KeyValue,
-    /// Whether the answer leaves out values.
+    /// Whether the response omits values.
     pub(crate) keys_only: bool,
-    /// Index of the answer in `records`.
+    /// Index of the response's record in `records`.
     pub(crate) place: u32,
 }
 
 impl<'a> Keys<'a> {
-    /// Gathers the timelines from the answers.
+    /// Builds the timeline of each key from the responses.
     fn gather(evidence: &AnswerEvidence<'a, '_>) -> Self {
         let AnswerEvidence { ops, indeterminate, answers, counted, .. } = *evidence;
         let mut keys = Keys::default();
@@ -152,12 +152,11 @@ impl<'a> Keys<'a> {
         }
     }
 
-    /// Notes the keys that a request could have deleted at a revision.
+    /// Records `revision` as a possible deletion of every key that `request` could delete.
     fn deletions(&mut self, request: &Request, revision: i64) {
         let known = [Op::Range, Op::Put, Op::DeleteRange, Op::Txn];
         if !known.contains(&request.op()) {
-            // Further requests that make a revision, such as the end of a lease, may delete all
-            // keys.
+            // Other requests that produce a revision, such as a lease revocation, may delete any key.
             self.known.iter_mut().for_each(|known| known.deletes.push(revision));
         }
         for op in request.ops() {
@@ -233,13 +232,13 @@ impl<'a, 'b> AnswerEvidence<'a, 'b> {
         self.keys.get_or_init(|| Keys::gather(self)).get(key)
     }
 
-    /// Whether an answer shows that a key did not change at a hole.
+    /// Returns whether a response proves that `key` did not change at revision `hole`.
     pub(crate) fn unchanged_at(&self, key: &[u8], hole: i64) -> bool {
         self.known(key).is_some_and(|known| known.unchanged_at(hole))
     }
 
-    /// The revisions up to `at`, the latest first, at which an answer shows a key completely. The
-    /// key is None where the answer shows that it did not exist.
+    /// Returns the revisions up to `at`, newest first, at which a response gives the full state of
+    /// `key`. The state is `None` if the key did not exist.
     pub(crate) fn shown(
         &self,
         key: &[u8],
@@ -264,29 +263,29 @@ impl<'a, 'b> AnswerEvidence<'a, 'b> {
         })
     }
 
-    /// A key that answers show to have been created at a hole.
+    /// Returns a key that, according to the responses, was created at revision `hole`.
     pub(crate) fn born_at(&self, hole: i64) -> Option<&'a Blob> {
         self.births.get(&hole).copied()
     }
 
-    /// The holes at which an answer shows this value of a key, in order.
+    /// Returns the unclaimed revisions at which responses show that `key` was set to `value`, in order.
     pub(crate) fn holes_with(&self, key: &'a Blob, value: &'a Blob) -> &[i64] {
         self.values.get(&(key, value)).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether an answer depends on a value or a lease other than by showing it.
+    /// Returns whether any request compares, sorts by or preserves a value or a lease.
     pub(crate) fn values_matter(&self) -> bool {
         *self.compared.get_or_init(|| {
             self.ops.records.iter().any(|record| depends_on_values(&record.request))
         })
     }
 
-    /// The timeline of a key that indeterminate writes could change.
+    /// Returns the timeline of `key`, if an indeterminate write could change the key.
     pub(crate) fn of(&self, key: &[u8]) -> Option<&KeyTimeline<'a>> {
         self.known(key)
     }
 
-    /// The keys that answers show with the revision of a hole.
+    /// Returns the keys that responses show with `hole` as their `mod_revision`.
     pub(crate) fn at_hole(&self, hole: i64) -> &[Seen<'a>] {
         self.holes.get(&hole).map_or(&[], Vec::as_slice)
     }

@@ -1,13 +1,12 @@
-//! A list sorted by revision, with fast lookups for a caller that asks for one revision after the
-//! other.
+//! A list sorted by revision, optimized for lookups of consecutive revisions.
 
 use std::cell::Cell;
 
-/// Items, each with its revision.
+/// A list of (revision, item) pairs, sorted by revision.
 #[derive(Debug)]
 pub(crate) struct ByRevision<T> {
     all: Vec<(i64, T)>,
-    /// Where the last lookup ended. The next lookup mostly starts there.
+    /// The index where the last lookup ended. The next lookup usually starts there.
     last: Cell<usize>,
 }
 
@@ -18,17 +17,17 @@ impl<T> Default for ByRevision<T> {
 }
 
 impl<T> ByRevision<T> {
-    /// Takes items that are sorted by revision.
+    /// Wraps `all`, which must be sorted by revision.
     pub(crate) fn new(all: Vec<(i64, T)>) -> Self {
         ByRevision { all, last: Cell::new(0) }
     }
 
-    /// All items.
+    /// Returns all items.
     pub(crate) fn all(&self) -> &[(i64, T)] {
         &self.all
     }
 
-    /// The items of one revision.
+    /// Returns the items at `revision`.
     pub(crate) fn at(&self, revision: i64) -> &[(i64, T)] {
         let from = self.first(revision);
         let rest = &self.all[from..];
@@ -37,7 +36,7 @@ impl<T> ByRevision<T> {
         &rest[..length]
     }
 
-    /// The index of the first item at or above a revision.
+    /// Returns the index of the first item at or above `revision`.
     pub(crate) fn first(&self, revision: i64) -> usize {
         let guess = self.last.get();
         let before = guess.checked_sub(1).is_none_or(|place| self.all[place].0 < revision);

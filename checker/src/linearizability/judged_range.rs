@@ -1,36 +1,35 @@
-//! The revisions of a recording that are judged together, and what earlier parts know of them.
+//! The range of revisions to check, plus the state that follow mode carries over from earlier windows.
 
 use std::collections::BTreeMap;
 
 use super::followed::ambiguity::AmbiguousRevision;
 
-/// The slots that an unplaced operation may have: gaps, both ends included.
+/// The inclusive range of slots (positions in the order) in which a compaction or an error may fall. Both are odd.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     pub(crate) low: i64,
     pub(crate) high: i64,
 }
 
-/// The judged range of a recording.
+/// The revisions that are checked together: a whole history, or one window in follow mode.
 #[derive(Clone, Debug)]
 pub(crate) struct JudgedRange {
     /// The revision of the store before the first operation.
     pub(crate) base: i64,
-    /// The last revision of the range, if the recording goes on after it.
+    /// The last revision of the range, if the history continues after it.
     pub(crate) until: Option<i64>,
-    /// A time by which the last revision had certainly been made.
+    /// A time by which the store had definitely reached the last revision.
     pub(crate) seen_ns: u64,
-    /// Slots that earlier parts found for unplaced operations, by record id.
+    /// Slot bounds that earlier windows computed for compactions and errors, by record id.
     pub(crate) unplaced: BTreeMap<u64, Bounds>,
-    /// For each quiet period, by record id: the revision that earlier parts had shown when it
-    /// began.
+    /// For each fault-free period, by record id: the highest revision observed before it began.
     pub(crate) quiet: BTreeMap<u64, i64>,
-    /// Earlier revisions with several possible writers.
+    /// Revisions of earlier windows that more than one write could have produced.
     pub(crate) ambiguities: Vec<AmbiguousRevision>,
 }
 
 impl JudgedRange {
-    /// The range of a whole recording whose store starts at revision `base`.
+    /// Returns the range for a whole history whose store starts at revision `base`.
     pub(crate) fn whole(base: i64) -> Self {
         let (unplaced, quiet) = (BTreeMap::new(), BTreeMap::new());
         JudgedRange {

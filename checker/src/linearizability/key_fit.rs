@@ -1,49 +1,49 @@
-//! How well a put or a deletion at a hole fits the timeline of its key.
+//! Rates whether a put or delete at an unclaimed revision is consistent with what responses show of its key.
 
 use std::cmp::Ordering;
 
 use super::key_timeline::{KeyTimeline, ObservedVersion};
 use crate::model::Version;
 
-/// A hole at which a change is tried.
+/// An unclaimed revision at which a change is being tried.
 pub(super) struct Hole<'a> {
     pub(super) revision: i64,
-    /// Whether the recording has versions and creation revisions.
+    /// Whether the history records `version` and `create_revision`.
     pub(super) counted: bool,
-    /// How many indeterminate writes were called in time to make a revision.
+    /// Returns how many indeterminate writes were called early enough to produce a given revision.
     pub(super) in_time: &'a dyn Fn(i64) -> u32,
 }
 
-/// How well a change of a key at a hole fits its timeline.
+/// How well a candidate change agrees with the observed timeline of its key, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
-    /// The timeline needs such a change no later than this revision.
+    /// Responses prove that such a change happened no later than this revision.
     Needed(i64),
-    /// The timeline says nothing about such a change.
+    /// Responses neither require nor rule out the change.
     Free,
-    /// Fits only if an indeterminate write reverses the change no later than this revision.
+    /// Possible only if an indeterminate write reverts the change no later than this revision.
     Conditional(i64),
-    /// Contradicts the timeline, given the state before the hole.
+    /// Contradicts a response, given the current state of the store.
     Wrong,
-    /// Contradicts the timeline in any state.
+    /// Contradicts a response, whatever the state of the store.
     Never,
 }
 
 impl KeyTimeline<'_> {
-    /// The first observed version that was written at the hole or later.
+    /// Returns the first observed version that was written at or after revision `hole`.
     fn next(&self, hole: i64) -> Option<ObservedVersion<'_>> {
         let at = self.seen.partition_point(|observed| observed.written < hole);
         self.seen.get(at).copied()
     }
 
-    /// The first revision from the hole on at which the key did not exist.
+    /// Returns the first revision at or after `hole` at which the key is known to be absent.
     fn absent_after(&self, hole: i64) -> Option<i64> {
         let at = self.absent.partition_point(|gone| *gone < hole);
         self.absent.get(at).copied()
     }
 
-    /// How a put fits if the key must be gone again by `by`: whether a write may delete the key in
-    /// between.
+    /// Rates a put at revision `after` for a key that is absent at revision `by`. Some write must be
+    /// able to delete the key in between.
     fn deleted_within(&self, after: i64, by: i64, in_time: &dyn Fn(i64) -> u32) -> Fit {
         let from = self.deletes.partition_point(|delete| *delete <= after);
         if self.deletes.get(from).is_some_and(|delete| *delete <= by) {
@@ -55,7 +55,7 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// How a put at a hole fits. `now` is the key before it.
+    /// Rates a put at revision `at`. `now` is the key's version before the put.
     pub(super) fn fit_put(&self, at: &Hole<'_>, now: Option<&Version>) -> Fit {
         let Hole { revision: hole, counted, in_time } = *at;
         if self.unchanged_at(hole) {
@@ -87,8 +87,8 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// How a deletion at a hole fits. `now` is the key before it. `putters` are the indeterminate
-    /// writes that could put the key.
+    /// Rates a delete at revision `at`. `now` is the key's version before the delete, and `putters` are
+    /// the indeterminate writes that could put the key.
     pub(super) fn fit_delete(&self, at: &Hole<'_>, now: &Version, putters: &[u32]) -> Fit {
         let Hole { revision: hole, counted, in_time } = *at;
         if self.unchanged_at(hole) {
@@ -110,8 +110,8 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// How a deletion fits if the key is known to exist later: whether a write may put the key in
-    /// between.
+    /// Rates a delete at revision `hole`. If the key is known to exist later, some write must be able
+    /// to put it in between.
     fn put_within(&self, hole: i64, in_time: &dyn Fn(i64) -> u32, putters: &[u32]) -> Fit {
         let at = self.there.partition_point(|there| *there < hole);
         let Some(by) = self.there.get(at).copied() else { return Fit::Free };

@@ -1,8 +1,8 @@
-//! What the answers show of one key over time.
+//! A key's timeline: everything that responses reveal about the key across revisions.
 
 use crate::history::KeyValue;
 
-/// The version of a key that was written at `written` and that an answer still shows at `until`.
+/// A version of a key that was written at revision `written` and was still current at revision `until`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObservedVersion<'a> {
     pub(super) written: i64,
@@ -10,35 +10,35 @@ pub(super) struct ObservedVersion<'a> {
     pub(super) version: i64,
     pub(super) create: i64,
     pub(super) kv: &'a KeyValue,
-    /// Whether the answer shows the value too.
+    /// Whether the response includes the value.
     pub(super) full: bool,
 }
 
-/// Everything that the answers show of one key.
+/// Everything that responses reveal about one key.
 #[derive(Debug, Default)]
 pub(crate) struct KeyTimeline<'a> {
-    /// By `written`, then by `until`.
+    /// Observed versions, sorted by `written`, then by `until`.
     pub(super) seen: Vec<ObservedVersion<'a>>,
     /// Revisions at which the key did not exist.
     pub(super) absent: Vec<i64>,
-    /// Revisions at which the key existed, in an unknown version.
+    /// Revisions at which the key existed but its version is unknown.
     pub(super) there: Vec<i64>,
-    /// Revisions of answered puts.
+    /// Revisions of acknowledged puts.
     pub(super) puts: Vec<i64>,
-    /// Revisions of answered requests that could have deleted the key.
+    /// Revisions of acknowledged requests that could have deleted the key.
     pub(super) deletes: Vec<i64>,
-    /// Indeterminate writes that could delete the key, by call.
+    /// Indeterminate writes that could delete the key, in call order.
     pub(super) deleters: Vec<u32>,
-    /// Whether a single one of these writes could both delete and put the key.
+    /// Whether a single indeterminate write could both delete and put the key.
     pub(super) replaceable: bool,
-    /// Puts that indeterminate writes must have made. The ranges of revisions do not overlap.
+    /// Puts that indeterminate writes must have made. Their revision ranges do not overlap.
     put_needs: Vec<Need>,
-    /// Deletions that indeterminate writes must have made.
+    /// Deletes that indeterminate writes must have made.
     deletion_needs: Vec<Need>,
 }
 
-/// `count` indeterminate writes put (or deleted) the key after one revision and no later than
-/// another.
+/// A constraint derived from responses: `count` indeterminate writes put (or deleted) the key in the
+/// revision range `(after, by]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Need {
     pub(crate) after: i64,
@@ -50,15 +50,14 @@ pub(crate) struct Need {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Mark {
     Absent,
-    /// Existed, since its creation at this very revision. `count` has already counted the put that
-    /// created it.
+    /// The key was created at this revision. `count` has already counted the put that created it.
     Born,
     There,
 }
 
 impl KeyTimeline<'_> {
-    /// Derives the needs after everything was gathered. The recording says nothing about changes up
-    /// to `base`.
+    /// Derives the puts and deletes that indeterminate writes must have made. Call this once all
+    /// observations are added. Changes up to revision `base` predate the history and are ignored.
     pub(super) fn finish(&mut self, base: i64, counted: bool) {
         self.seen.sort_by_key(|observed| (observed.written, observed.until));
         for list in [&mut self.absent, &mut self.there, &mut self.puts, &mut self.deletes] {
@@ -71,8 +70,8 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// Counts the puts between two observed versions with one creation: the difference of the
-    /// versions, less the answered puts.
+    /// Counts the unacknowledged puts between two observed versions with the same `create_revision`:
+    /// the difference in `version` minus the acknowledged puts.
     fn count(&mut self, base: i64) {
         let mut last: Option<ObservedVersion<'_>> = None;
         for observed in &self.seen {
@@ -84,7 +83,7 @@ impl KeyTimeline<'_> {
             };
             let before = match last {
                 Some(last) if last.create == observed.create => last,
-                // The creation takes one put.
+                // Creating the key accounts for one put.
                 _ => {
                     if observed.create > base && self.puts.binary_search(&observed.create).is_err()
                     {
@@ -107,8 +106,8 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// A key that existed at one revision and not at a later one was deleted in between. A key that
-    /// exists again was put in between.
+    /// Derives the writes implied by changes in existence: a key that disappears was deleted, and a key
+    /// that reappears was put.
     fn count_lives(&mut self, base: i64) {
         let mut marks: Vec<(i64, Mark)> = Vec::new();
         for observed in &self.seen {
@@ -121,7 +120,7 @@ impl KeyTimeline<'_> {
         marks.extend(self.absent.iter().map(|at| (*at, Mark::Absent)));
         marks.extend(self.there.iter().map(|at| (*at, Mark::There)));
         marks.extend(self.puts.iter().map(|at| (*at, Mark::There)));
-        // A transaction may have deleted a key after its answer showed the key.
+        // A transaction may return a key and then delete it in the same revision.
         let lasts =
             |at: i64, mark| mark == Mark::Absent || self.deletes.binary_search(&at).is_err();
         marks.retain(|(at, mark)| *at >= base && lasts(*at, *mark));
@@ -146,33 +145,32 @@ impl KeyTimeline<'_> {
         }
     }
 
-    /// Whether the write that created the key may be a transaction that first deleted it.
+    /// Returns whether revision `create` may be a transaction that deleted the key and then recreated it.
     fn replaced_at(&self, create: i64) -> bool {
         self.deletes.binary_search(&create).is_ok()
             || self.replaceable && self.puts.binary_search(&create).is_err()
     }
 
-    /// The last revision at which the previous life of a key can have ended, if the key was created
-    /// at `create`.
+    /// Returns the last revision at which the key can have been deleted before its creation at `create`.
     pub(super) fn gone_before(&self, create: i64) -> i64 {
         if self.replaced_at(create) { create } else { create.saturating_sub(1) }
     }
 
-    /// The needed puts whose range starts at a hole or later.
+    /// Returns the required puts whose revision range starts at or after `hole`.
     pub(super) fn put_needs(&self, hole: i64) -> &[Need] {
         &self.put_needs[self.put_needs.partition_point(|need| need.after < hole)..]
     }
 
-    /// The needed deletions whose range starts at a hole or later.
+    /// Returns the required deletes whose revision range starts at or after `hole`.
     pub(super) fn deletion_needs(&self, hole: i64) -> &[Need] {
         &self.deletion_needs[self.deletion_needs.partition_point(|need| need.after < hole)..]
     }
 
-    /// Whether an answer shows that the key did not change at a hole.
+    /// Returns whether a response proves that the key did not change at revision `hole`.
     pub(super) fn unchanged_at(&self, hole: i64) -> bool {
         let before = self.seen.partition_point(|observed| observed.written < hole);
-        // Observations of one version are adjacent, the longest last. If an older version outlived
-        // a newer one, no order would fit at all.
+        // Observations of the same version are adjacent, with the highest `until` last. Older versions
+        // need no check: if one outlived a newer version, no valid order would exist.
         before > 0 && self.seen[before - 1].until >= hole
     }
 }

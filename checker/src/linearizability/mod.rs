@@ -1,59 +1,60 @@
-//! Linearizability of the whole key space, decided by sorting instead of searching.
+//! Checks linearizability of the whole key space by sorting instead of searching.
 //!
-//! Each answer of etcd names a revision. So the question "is there an order?" becomes "is this the
-//! order?".
+//! Every etcd response carries a revision. The revisions determine the order of the operations, so
+//! the checker only has to verify that one order.
 //!
 //! # The theorem
 //!
-//! * A write that changed something made a revision r, and no other write made r. Its **slot** is
-//!   2r. An answer that changed nothing saw the store at a revision r. Its slot is 2r+1, the
-//!   **gap** after r. Two writes in one slot are a violation.
-//! * **Theorem.** If every operation has such a slot, the history is linearizable exactly if
-//!   1. a replay of the writes in slot order gives each recorded answer, where an operation at 2r+1
-//!      is answered from the state after r, and
-//!   2. no operation was called after an operation of a higher slot had returned.
+//! * An operation's **slot** is its position in the order. The write that produced revision r has
+//!   slot 2r; two writes in one slot are a violation. An **observer** is a linearizable operation that
+//!   changed nothing. If it saw revision r, it has slot 2r+1, the **gap** after r.
+//! * **Theorem.** If every operation has a slot, the history is linearizable if and only if
+//!   1. replaying the writes in slot order reproduces every recorded response, where an operation at
+//!      2r+1 reads the state after r, and
+//!   2. no operation was called after an operation with a higher slot had returned.
 //!
-//!   *Enough*: order the operations by (slot, call time). Only answers that changed nothing share a
-//!   slot, and they commute. If a returned before b was called then slot(a) <= slot(b) by 2, and
-//!   with equal slots the order of calls puts a first. The answers are right by 1. *Necessary*: in
-//!   any valid order the sequential store is at revision r exactly between the writes of r and r+1,
-//!   and every answer names its revision. So the writes stand in the order of revisions, and every
-//!   other answer stands in its gap.
+//!   *Sufficient*: order the operations by (slot, call time). Only observers share a slot, and they
+//!   commute. If a returned before b was called, then slot(a) <= slot(b) by 2, and if the slots are
+//!   equal, call order puts a first. The responses are correct by 1. *Necessary*: in any valid order
+//!   the sequential store is at revision r exactly between the writes of r and r+1, and every
+//!   response carries its revision. So the writes are in revision order, and every observer is in
+//!   its gap.
 //!
-//! etcd promises that the header's revision is the revision at which the request was applied. The
-//! replay checks that promise and does not trust it.
+//! etcd promises that the header carries the revision at which the request was applied. The replay
+//! verifies this promise.
 //!
-//! # Writes of unknown outcome
+//! # Writes with an unknown outcome
 //!
-//! An **indeterminate write** has a call and no return. It made a revision, or changed nothing, or
-//! never happened. Only in the first case does it need a slot. A **hole** is a revision that no
-//! answer claims: an indeterminate write must have made it.
+//! An **indeterminate write** was called but got no definite response. It produced a revision,
+//! changed nothing, or was never applied. Only in the first case does it need a slot. An **unclaimed
+//! revision**, or **hole**, is a revision that no acknowledged write produced. An indeterminate write
+//! must have produced it; the search **fills** the hole by choosing one.
 //!
-//! An indeterminate write can fill hole r only if it was called **in time**: before any operation
-//! with a slot above 2r returned. A write that was called in time for one hole was called in time
-//! for every later hole.
+//! An indeterminate write can fill hole r only if it was called **in time**, that is, before any
+//! operation with a slot above 2r returned. A write that is in time for one hole is in time for every
+//! later hole.
 //!
-//! `replay` searches over the holes alone. At each hole it opens a `choice_point` with the
-//! candidates that `answer_evidence` and `watch_evidence` leave. Without evidence `candidates`
-//! ranks all writes that were called in time. `feasibility` tells whether the remaining holes
-//! suffice for the writes that must still fill one. After a contradiction `conflict_set` names the
-//! choice points that the contradiction depends on, and the search jumps back to the latest of
-//! them. If the search jumps back often although watchers tell what the holes changed, `matching`
-//! shares the writes out among the holes, or proves that there are too few.
+//! `replay` runs a backtracking search over the holes only. At each hole it opens a `choice_point`
+//! with the candidates that `answer_evidence` and `watch_evidence` allow. If there is no evidence,
+//! `candidates` ranks all writes that were called in time. `feasibility` checks that enough holes
+//! remain for the writes that are known to have taken effect. After a contradiction, `conflict_set`
+//! finds the choice points that caused it, and the search backjumps to the latest of them. If it
+//! backjumps often even though watch events show what each hole changed, `matching` assigns writes to
+//! holes by bipartite matching, or proves that there are too few writes.
 //!
-//! Answers bind. Watch events and answers from one member's own store may be wrong: if no order
-//! fits them, `order` tries again without them.
+//! Linearizable responses are hard constraints. Watch events and serializable reads may be wrong: if
+//! no order fits them, `order` retries without them.
 //!
-//! # What has no slot
+//! # Operations without a slot
 //!
-//! A compaction or a definite error names no revision: it is **unplaced**. `unplaced` asks whether
-//! some slot fits it.
+//! The response to a compaction, or a definite error, does not determine a slot. Such an operation is
+//! **unplaced**. `unplaced` checks that it is valid in at least one slot.
 //!
-//! # A recording that goes on
+//! # Follow mode
 //!
-//! `follow` judges a recording part by part while it is written. It must know which other writes
-//! could have made a hole, and which writes remain for later parts. Everything that only `follow`
-//! needs is in `followed`.
+//! `follow` checks a history one window of revisions at a time, while the history is being written. It
+//! needs to know which other writes could have filled each hole, and which writes remain available for
+//! later windows. The code that only `follow` needs is in `followed`.
 
 mod answer_evidence;
 mod by_revision;

@@ -1,5 +1,5 @@
-//! Finds the answers that bound the slot of an unplaced operation. A reason names them, so they are
-//! looked up only after a violation.
+//! Finds the operations that precede and follow a compaction or an error in real time. They are only
+//! needed for violation messages, so they are looked up on demand.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use super::ops::Ops;
 use crate::history::Record;
 use crate::words;
 
-/// The operation of the highest slot among all that returned before `record` was called.
+/// Returns the operation that is last in revision order among those that returned before `record` was called.
 pub(crate) fn before<'a>(ops: &Ops<'a>, record: &Record) -> Option<(i64, &'a Record)> {
     let mut best: Option<(i64, &Record)> = None;
     ops.each_slot(|slot, place| {
@@ -20,7 +20,7 @@ pub(crate) fn before<'a>(ops: &Ops<'a>, record: &Record) -> Option<(i64, &'a Rec
     best
 }
 
-/// The operation of the lowest slot among all that were called after `record` had returned.
+/// Returns the operation that is first in revision order among those called after `record` returned.
 pub(crate) fn after<'a>(ops: &Ops<'a>, record: &Record) -> Option<(i64, &'a Record)> {
     let mut best: Option<(i64, &Record)> = None;
     ops.each_slot(|slot, place| {
@@ -33,15 +33,15 @@ pub(crate) fn after<'a>(ops: &Ops<'a>, record: &Record) -> Option<(i64, &'a Reco
     best
 }
 
-/// Which neighbours of an operation a reason names.
+/// Whether a message mentions the preceding operation, the following one, or both.
 #[derive(Clone, Copy)]
 pub(crate) struct Sides {
     pub(crate) before: bool,
     pub(crate) after: bool,
 }
 
-/// Adds the chosen neighbours of an operation to a reason. Returns the reason and the ids of all
-/// records that it names.
+/// Appends the operations that precede or follow `record` to `reason`. Returns the message and the
+/// ids of all records that it mentions.
 pub(crate) fn with_neighbours(
     ops: &Ops<'_>,
     record: &Record,
@@ -53,7 +53,7 @@ pub(crate) fn with_neighbours(
         let gap = words::duration(record.call_ns - other.return_ns.unwrap_or(record.call_ns));
         let _ = write!(
             reason,
-            "; {} had been answered at revision {}, {gap} before it was called",
+            "; {} had returned revision {}, {gap} before it was called",
             words::describe(other),
             slot / 2
         );
@@ -63,7 +63,7 @@ pub(crate) fn with_neighbours(
         let gap = words::duration(other.call_ns - record.return_ns.unwrap_or(other.call_ns));
         let _ = write!(
             reason,
-            "; {} was called {gap} after it had been answered, and was answered at revision {}",
+            "; {} was called {gap} after it returned, and returned revision {}",
             words::describe(other),
             slot / 2
         );

@@ -1,4 +1,4 @@
-//! Walks over everything that the answers of the quorum show of single keys.
+//! Extracts observations from responses. An observation is a fact about a single key at one revision.
 
 use super::ops::Ops;
 use crate::history::{
@@ -6,52 +6,52 @@ use crate::history::{
     RangeRequest, RangeResponse, Record, Request, Response, ResponseOp, TxnRequest, TxnResponse,
 };
 
-/// A fact about a single key in an answer.
+/// A fact about a single key, taken from a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Observation<'a> {
-    /// A key existed at a revision. The revision is that of the answer, or a past one that the
-    /// request names. `keys_only`: the answer leaves out values.
+    /// The key existed at revision `at`: the header revision, or the past revision that the request
+    /// read. `keys_only` is set if the response omits values.
     There { kv: &'a KeyValue, keys_only: bool, at: i64 },
-    /// A key did not exist at a revision.
+    /// The key did not exist at revision `at`.
     Absent { key: &'a Blob, at: i64 },
-    /// The answered request itself put the key.
+    /// The request put the key.
     Put { key: &'a Blob },
-    /// The answered request itself deleted the key, which it names alone, and did nothing else.
+    /// The request was a single-key delete, and it deleted the key.
     Deleted { key: &'a Blob },
 }
 
-/// The answer that shows an observation.
+/// The response that an observation comes from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source {
     /// Index in `records`.
     pub(crate) place: u32,
     pub(crate) revision: i64,
-    /// Whether the request made the revision. Then the answer shows the state before it, except for
-    /// its own puts.
+    /// Whether the request produced the revision. If so, the response reflects the previous revision,
+    /// except for the request's own puts.
     pub(crate) mutator: bool,
 }
 
-/// The answers of writes that made a revision.
+/// Returns the acknowledged writes that produced a revision.
 pub(crate) fn made<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'b> {
     ops.made().map(|(revision, place)| Source { place, revision, mutator: true })
 }
 
-/// Calls `with` for every observation in the answers of the quorum.
+/// Calls `with` for every observation in a linearizable response.
 pub(crate) fn each<'a>(ops: &Ops<'a>, with: impl FnMut(Source, Observation<'a>)) {
     each_of(ops, made(ops).chain(observers(ops)), with);
 }
 
-/// The answers of the quorum that changed nothing.
+/// Returns the linearizable operations that changed nothing.
 pub(super) fn observers<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'b> {
     ops.observers.all().iter().map(|&(revision, place)| Source { place, revision, mutator: false })
 }
 
-/// The answers from one member's own store.
+/// Returns the serializable reads.
 pub(super) fn locals<'b>(ops: &'b Ops<'_>) -> impl Iterator<Item = Source> + use<'b> {
     ops.locals.all().iter().map(|&(revision, place)| Source { place, revision, mutator: false })
 }
 
-/// Calls `with` for every observation in these answers.
+/// Calls `with` for every observation in `sources`.
 pub(super) fn each_of<'a>(
     ops: &Ops<'a>,
     sources: impl Iterator<Item = Source>,
@@ -103,8 +103,8 @@ impl<'a, With: FnMut(Source, Observation<'a>)> Walk<With> {
         }
     }
 
-    /// An absent `before` proves nothing in a transaction: an earlier operation may have deleted
-    /// the key.
+    /// Reports a put. A missing `before` is not reported as an absent key, because an earlier operation
+    /// in the same transaction may have deleted the key.
     fn put(&mut self, key: &'a Blob, before: Option<&'a KeyValue>) {
         let at = self.source.revision;
         self.tell(Observation::Put { key });
@@ -139,7 +139,7 @@ impl<'a, With: FnMut(Source, Observation<'a>)> Walk<With> {
     }
 }
 
-/// The first key in an answer or a watch response whose `mod_revision` is `revision`.
+/// Returns the first key in the record's response whose `mod_revision` is `revision`.
 pub(crate) fn shown_at(record: &Record, revision: i64) -> Option<&KeyValue> {
     match record.response.as_ref()? {
         Response::Range(range) => range.kvs.iter().find(|kv| kv.mod_revision == revision),

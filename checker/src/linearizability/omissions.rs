@@ -1,9 +1,9 @@
-//! Finds the keys that an answer to a range leaves out, and thereby shows to be absent.
+//! Infers that keys were absent because a range response omits them.
 //!
-//! An answer shows every key of its range, unless the request filters by revision or asks for the
-//! count alone. If the limit cuts the answer short, an answer in ascending order of keys still shows
-//! every key up to its last. The replay compares the keys with the model's answer. So
-//! in every order that it accepts, a key that is left out did not exist at the revision read.
+//! A response lists every key in its range, unless the request filters by revision or is count-only.
+//! If the limit truncates a response sorted by ascending key, it still lists every key up to its last
+//! one. The replay compares the keys with the model's response, so in every order that it accepts, an
+//! omitted key did not exist at the revision that was read.
 
 use super::key_timeline::KeyTimeline;
 use super::observations::Source;
@@ -14,7 +14,7 @@ use crate::history::{
 };
 use crate::model::{KeyIndex, Span};
 
-/// An answer that shows all keys of a span.
+/// A range response that lists all keys in `span`.
 pub(super) struct Listing<'a> {
     /// The revision that was read.
     pub(super) at: i64,
@@ -23,7 +23,7 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// None if the answer may leave out any key. A read of one key is an observation already.
+    /// Returns `None` if the response may omit existing keys. Single-key reads are left to `observations`.
     fn of(request: &RangeRequest, answer: &'a RangeResponse, revision: i64) -> Option<Self> {
         let filters = [
             request.min_mod_revision,
@@ -36,10 +36,10 @@ impl<'a> Listing<'a> {
         }
         let ascends =
             request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
-        // Some recordings lack `more`. An answer that fills its limit may be cut short.
+        // Some histories do not record `more`, so a response that reaches its limit may be truncated.
         let is_full = request.limit > 0 && answer.kvs.len() as i64 >= request.limit;
         let end = if answer.more || is_full {
-            // As the end of a span, the least key would mean all keys.
+            // The last key must be above the first: as a range end, `\0` would mean all keys.
             let last = answer.kvs.last().filter(|last| ascends && last.key > request.key)?;
             &last.key
         } else {
@@ -49,7 +49,7 @@ impl<'a> Listing<'a> {
         Some(Listing { at, span: Span::new(&request.key, end), answer })
     }
 
-    /// The numbers of the keys that the answer leaves out. `keys` are sorted, each with its number.
+    /// Returns the indexes of the keys that the response omits. `keys` holds sorted (key, index) pairs.
     fn omitted(&self, keys: &[(&Blob, u32)]) -> impl Iterator<Item = u32> {
         let mut shown: Vec<&Blob> = self.answer.kvs.iter().map(|kv| &kv.key).collect();
         shown.sort_unstable();
@@ -59,8 +59,8 @@ impl<'a> Listing<'a> {
     }
 }
 
-/// The listings in answers that changed nothing, by the revision read. The replay may not know the
-/// store before its first revision, so reads of that past are left out.
+/// Returns the complete range responses of read-only operations, sorted by the revision read. Skips
+/// reads at or before the initial revision, whose state the replay may not know.
 pub(super) fn listings<'a>(
     ops: &Ops<'a>,
     sources: impl Iterator<Item = Source>,
@@ -87,10 +87,11 @@ pub(super) fn listings<'a>(
     all
 }
 
-/// Enters into the timelines when their keys were absent. The timelines have their answered puts.
+/// Adds the revisions at which keys were absent to `timelines`, which must already contain the
+/// acknowledged puts.
 ///
-/// A key stays absent until a hole or a put of it. Only the first absence of such a stretch is
-/// entered, so many reads of one range take no more memory than one.
+/// A key stays absent until the next put of it or the next unclaimed revision. Only the first absence
+/// in such an interval is stored, so repeated reads of a range take no extra memory.
 pub(super) fn enter(
     ops: &Ops<'_>,
     listings: &[Listing<'_>],

@@ -1,4 +1,4 @@
-//! Sorts the operations of a history by their part in the order, and gives each answer its slot.
+//! Classifies the operations of a history and indexes them by revision.
 
 use std::collections::BTreeMap;
 
@@ -14,47 +14,45 @@ use super::by_revision::ByRevision;
 use super::followed::ambiguity::AmbiguousRevision;
 use super::judged_range::JudgedRange;
 
-/// The operations of a history by their part in the order. A *place* is an index in `records`.
+/// The operations of a history, grouped by role. Each is identified by its *place*, its index in `records`.
 #[derive(Debug)]
 pub(crate) struct Ops<'a> {
     pub(crate) records: &'a [Record],
-    /// Lease ends without a request: expiries. Their places follow those of `records`.
+    /// Synthetic records for lease expiries. Their indexes continue after those of `records`.
     ends: &'a [Record],
-    /// For each lease, where known: the first and the last revision that a put with the lease can
-    /// have made.
+    /// For each lease, if known: the first and last revision that a put with this lease can have produced.
     pub(crate) lives: BTreeMap<i64, (i64, i64)>,
-    /// The keys that were attached at the start to each lease that may end.
+    /// For each lease that may be revoked or expire: the keys attached to it in the initial store.
     pub(crate) attached: Option<&'a BTreeMap<i64, Vec<Blob>>>,
-    /// The fields that the recording has of each answer.
+    /// Which response fields the history records.
     pub(crate) recorded: Recorded,
     /// The revision of the store before the first operation.
     pub(crate) base: i64,
-    /// At index i: the write that made revision `base + 1 + i`, if an answer names one.
+    /// At index i: the acknowledged write that produced revision `base + 1 + i`, if any.
     pub(crate) mutators: Vec<Option<u32>>,
-    /// Answers that changed nothing, by the revision that each saw, then by call.
+    /// Linearizable operations that changed nothing, sorted by revision, then by call time.
     pub(crate) observers: ByRevision<u32>,
-    /// Answers from one member's own store, by revision, then by call.
+    /// Serializable reads, sorted by revision, then by call time.
     pub(crate) locals: ByRevision<u32>,
-    /// Indeterminate writes, by call.
+    /// Indeterminate writes, in call order.
     pub(crate) unknown: Vec<u32>,
     /// Compactions that succeeded or may have succeeded.
     pub(crate) compactions: Vec<u32>,
-    /// Definite errors.
+    /// Operations that definitely failed.
     pub(crate) errors: Vec<u32>,
-    /// The highest revision that an answer of the quorum shows.
+    /// The highest revision in any linearizable response.
     pub(crate) top: i64,
-    /// Whether the recording goes on after these operations.
+    /// Whether the history continues after these operations (follow mode).
     pub(crate) goes_on: bool,
-    /// Earlier revisions with several possible writers.
+    /// Revisions of earlier windows that more than one write could have produced.
     pub(crate) ambiguities: Vec<AmbiguousRevision>,
-    /// For each quiet period, by record id: the revision that earlier parts had shown when it
-    /// began.
+    /// For each fault-free period, by record id: the highest revision observed before it began.
     pub(crate) quiet: BTreeMap<u64, i64>,
-    /// A time by which the store had certainly reached `top`.
+    /// A time by which the store had definitely reached revision `top`.
     pub(crate) seen_ns: u64,
 }
 
-/// The keys that are attached in a store to each lease which a record or an expiry may end.
+/// Returns the keys attached in `store` to each lease that `records` or `ends` may revoke.
 pub(crate) fn attached(
     store: &Store,
     records: &[Record],
@@ -70,8 +68,7 @@ pub(crate) fn attached(
 }
 
 impl<'a> Ops<'a> {
-    /// Sorts the operations. Fails when an answer names no revision, or when two writes claim one
-    /// slot.
+    /// Classifies the operations. Fails if a response has no revision or two writes claim the same revision.
     pub(crate) fn new(
         history: &'a History,
         ends: &'a [Record],
@@ -106,7 +103,7 @@ impl<'a> Ops<'a> {
                 Role::Mutator(revision) => made.push((revision, place)),
                 Role::Observer(revision) => {
                     observers.push((revision, place));
-                    // A revocation saw its revision, and may have made that revision.
+                    // A revocation produces its header revision only if the lease had keys, so it may also be a write.
                     if is_revocation(record) {
                         ops.unknown.push(place);
                     }
@@ -140,7 +137,7 @@ impl<'a> Ops<'a> {
         self.records.get(place).unwrap_or_else(|| &self.ends[place - self.records.len()])
     }
 
-    /// Calls `with` for each operation that has a slot, with slot and place.
+    /// Calls `with(slot, index)` for each acknowledged write (slot 2r) and linearizable read (slot 2r+1).
     pub(crate) fn each_slot(&self, mut with: impl FnMut(i64, u32)) {
         for (revision, place) in self.made() {
             with(2 * revision, place);
@@ -150,19 +147,19 @@ impl<'a> Ops<'a> {
         }
     }
 
-    /// The revisions that an answer claims as a change, each with the place of that write.
+    /// Returns the acknowledged writes, as (revision, record index).
     pub(crate) fn made(&self) -> impl Iterator<Item = (i64, u32)> + Clone {
         let made = self.mutators.iter().enumerate();
         made.filter_map(|(number, place)| Some((self.base + 1 + number as i64, (*place)?)))
     }
 
-    /// The revisions that no answer claims.
+    /// Returns the revisions that no acknowledged write produced.
     pub(crate) fn holes(&self) -> impl Iterator<Item = i64> {
         let holes = self.mutators.iter().enumerate().filter(|(_, place)| place.is_none());
         holes.map(|(number, _)| self.base + 1 + number as i64)
     }
 
-    /// The write that claims a revision.
+    /// Returns the index of the acknowledged write that produced `revision`.
     pub(crate) fn mutator(&self, revision: i64) -> Option<u32> {
         let place = usize::try_from(revision.checked_sub(self.base + 1)?).ok()?;
         self.mutators.get(place).copied().flatten()
@@ -177,11 +174,11 @@ impl<'a> Ops<'a> {
         let below = self.observers.all().first().filter(|(revision, _)| *revision < base);
         if let Some(&(revision, place)) = lowest.or(below) {
             let record = self.record(place);
-            let store = if base == 1 { "a fresh store is" } else { "the recording starts" };
-            let as_what = if lowest.is_some() { "as a change" } else { "from the store" };
+            let store = if base == 1 { "an empty store starts" } else { "the history starts" };
+            let as_what = if lowest.is_some() { "wrote" } else { "read" };
             let reason = format!(
-                "{} was answered {as_what} at revision {revision}, but {store} at revision {base} \
-                 and its first write makes revision {}",
+                "{} {as_what} revision {revision}, but {store} at revision {base} and the first \
+                 write produces revision {}",
                 words::describe(record),
                 base + 1
             );
@@ -190,8 +187,8 @@ impl<'a> Ops<'a> {
         let last = |list: &[(i64, u32)]| list.last().map_or(base, |(revision, _)| *revision);
         let shown = last(made).max(last(self.observers.all())).max(self.compacted_top());
         self.top = until.unwrap_or(shown);
-        // A revision far above the others has too few writers below it. Find that before `mutators`
-        // takes memory for it.
+        // Reject a revision that is higher than the number of writes can explain, before allocating
+        // `mutators` for it.
         let most = made.len() as i64 + self.unknown.len() as i64;
         if self.top.saturating_sub(base) > most {
             return Err(self.too_high(made));
@@ -203,8 +200,8 @@ impl<'a> Ops<'a> {
         Ok(())
     }
 
-    /// The revision that an answered compaction shows as reached: its own, or the header's if that
-    /// is higher.
+    /// Returns the revision that a successful compaction proves the store had reached: the higher of
+    /// the compact revision and the header revision.
     pub(crate) fn shown_by_compaction(&self, place: u32) -> Option<i64> {
         match (&self.record(place).request, &self.record(place).response) {
             (Request::Compact(request), Some(Response::Compact(answer))) => {
@@ -231,7 +228,7 @@ impl<'a> Ops<'a> {
         broken(LOST_WRITE, reason, vec![a.id, b.id], revision)
     }
 
-    /// The violation at the first revision for which all indeterminate writes together are too few.
+    /// Returns a phantom write violation at the first revision that exceeds what all writes could have produced.
     fn too_high(&self, made: &[(i64, u32)]) -> Verdict {
         let mut spare = self.unknown.len() as i64;
         let mut next = self.base + 1;
@@ -256,13 +253,13 @@ impl<'a> Ops<'a> {
         };
         if let Some((revision, place)) = witness.copied().or_else(compacted) {
             let record = self.record(place);
-            let shows = if self.compactions.contains(&place) { "shows" } else { "was answered at" };
+            let shows = if self.compactions.contains(&place) { "shows" } else { "returned" };
             by = format!(" ({} {shows} revision {revision})", words::describe(record));
             evidence.push(record.id);
         }
         let reason = format!(
-            "revision {hole} was reached{by}, but no write can have made it: all writes called by \
-             then, those of unknown outcome included, make no more than {}",
+            "the store reached revision {hole}{by}, but no write can have produced it: the writes called \
+             by then, including those of unknown outcome, produce at most {} revisions",
             hole - self.base - 1
         );
         broken(PHANTOM_WRITE, reason, evidence, hole)
@@ -271,7 +268,7 @@ impl<'a> Ops<'a> {
 
 fn no_revision(record: &Record) -> Verdict {
     let reason = format!(
-        "{} was answered without a header, so its place in the order of writes is not known",
+        "{} returned no header, so its position in the order of writes is unknown",
         words::describe(record)
     );
     Verdict::unknown(LINEARIZABILITY, reason, vec![record.id])

@@ -1,5 +1,5 @@
-//! Decides whether the operations have an order, first with the evidence of watchers, then without
-//! it.
+//! Searches for a linearization: first one that also fits the watch events and serializable reads,
+//! then, if that fails, one that fits the linearizable responses alone.
 
 use super::answer_evidence::{AnswerEvidence, Answers};
 use super::indeterminate::IndeterminateWrites;
@@ -16,7 +16,7 @@ use crate::model::{Scope, Store};
 use crate::streams::Streams;
 use crate::verdict::Verdict;
 
-/// The result of the check, and what later checks need of it.
+/// The result of the linearizability check, including the data that later checks need.
 #[derive(Debug)]
 pub(crate) struct Ordered {
     pub(crate) verdict: Verdict,
@@ -24,26 +24,26 @@ pub(crate) struct Ordered {
     pub(crate) placement: Option<Placement>,
     /// If no order was found: the store before the first operation.
     pub(crate) store: Option<Store>,
-    /// The evidence of a watcher or of a member's own store that contradicts the order.
+    /// Set if a watch event or a serializable read contradicts the order.
     pub(crate) contradicted: Option<Sentence>,
-    /// Set if the search with all evidence ran out of its budget.
+    /// Set if the search that included watch events and serializable reads ran out of budget.
     pub(crate) inconclusive: Option<Sentence>,
-    /// For each unplaced operation, by place: the slots that it may have.
+    /// For each compaction and error, by record index: the range of positions it may have in the order.
     pub(crate) unplaced: Vec<(u32, Bounds)>,
     pub(crate) steps: u64,
-    /// Whether two slots alone contradict real time.
+    /// Whether the revisions of two operations contradict their real-time order.
     pub(crate) stale: bool,
-    /// The answer that contradicts the order, if no indeterminate write was placed before it.
+    /// The mismatch that caused the violation, if it does not depend on any indeterminate write.
     pub(crate) about: Option<About>,
-    /// Whether the contradiction came after indeterminate writes had been placed.
+    /// Whether the search had assigned revisions to indeterminate writes before the contradiction.
     pub(crate) guessed: bool,
 }
 
-/// A key for which an answer contradicts the order.
+/// The key and field for which a response differs from the model.
 #[derive(Clone, Debug)]
 pub(crate) struct About {
     pub(crate) key: Blob,
-    /// The answer's field that is wrong.
+    /// The path of the wrong field in the response.
     pub(crate) field: String,
     pub(crate) revision: i64,
 }
@@ -85,8 +85,7 @@ impl Ordered {
     }
 }
 
-/// Decides whether the operations have an order that starts from `store`. Each try gets the whole
-/// budget.
+/// Searches for a linearization that starts from `store`. Each attempt gets the whole budget.
 pub(crate) fn order(
     ops: &Ops<'_>,
     streams: &Streams<'_>,
@@ -122,7 +121,7 @@ fn replayed(
     let answers =
         Input { ops, indeterminate, answer_evidence: &answer_evidence, watch_evidence: None };
     let holes = ops.holes().next().is_some();
-    // No watcher and no member said anything that could be wrong.
+    // Without watchers and serializable reads there is no unreliable evidence, so one replay is enough.
     let silent = streams.watchers.is_empty() && ops.locals.all().is_empty();
     if silent || !holes && watch_evidence.top <= ops.top {
         let unbounded = Budget { steps: u64::MAX, memory_bytes: u64::MAX };
@@ -160,10 +159,11 @@ fn replayed(
     weigh(ops, indeterminate, with, without)
 }
 
-/// Whether an answer from a member's own store shows what a hole wrote, and nothing else does. The search
-/// would meet that answer only at its revision, perhaps hundreds of choices after the hole.
+/// Returns whether serializable reads should guide the search, because one of them is the only evidence
+/// for an unclaimed revision. Otherwise the search would notice a wrong choice only on reaching that
+/// read, possibly hundreds of choices later.
 ///
-/// A recording that goes on needs every possible writer of a hole, so no such answer may narrow its search.
+/// Always false in follow mode, which must find every write that could have produced a revision.
 fn locals_lead(input: Input<'_, '_>) -> bool {
     let Input { ops, answer_evidence, watch_evidence, .. } = input;
     let is_unseen = |hole: i64| {
@@ -174,7 +174,7 @@ fn locals_lead(input: Input<'_, '_>) -> bool {
     if ops.goes_on || unseen.is_empty() {
         return false;
     }
-    // A listing shows which keys a hole has deleted, and so which lease has expired.
+    // A complete range response reveals which keys were deleted, and thus which lease expired.
     let listings = omissions::listings(ops, observations::locals(ops));
     if listings.last().is_some_and(|listing| listing.at >= unseen[0]) {
         return true;
@@ -188,15 +188,15 @@ fn locals_lead(input: Input<'_, '_>) -> bool {
     leads
 }
 
-/// How the replay with all evidence ended, if not with an order.
+/// How the replay that included watch events and serializable reads failed.
 enum With {
-    /// The evidence names a revision that even all indeterminate writes cannot reach.
+    /// They refer to a revision that the store cannot reach even if all indeterminate writes took effect.
     OutOfReach,
     Refuted(Failure, u64),
     Exhausted(Failure, u64),
 }
 
-/// Concludes from the replay with all evidence and from the replay with answers alone.
+/// Combines the results of the replays with and without watch events and serializable reads.
 fn weigh(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
@@ -217,8 +217,8 @@ fn weigh(
             let (reason, spent) = if let With::Refuted(failure, spent) = with {
                 (reasons::contradicted_evidence(ops, &failure), spent)
             } else {
-                let reason = "a watch event or a member's own answer names a revision that \
-                              cannot have been reached";
+                let reason = "a watch event or a serializable read reports a revision that the store \
+                              cannot have reached";
                 ((reason.to_owned(), Vec::new()), 0)
             };
             let mut ordered = Ordered::placed(placement, spent);
@@ -226,8 +226,8 @@ fn weigh(
             ordered
         }
         (With::Refuted(failure, spent), Ending::Exhausted(_, steps, store)) => {
-            // No order fits all evidence, and no order was found for the answers alone. Either the
-            // answers contradict each other, or the watchers contradict the answers.
+            // No order fits all evidence, and the search over the responses alone gave up. It is a violation
+            // either way: the responses contradict each other, or the watch events contradict them.
             Ordered::end(reasons::refuted(ops, indeterminate, &failure), spent + steps, store)
         }
         (_, Ending::Exhausted(failure, steps, store)) => {

@@ -1,4 +1,4 @@
-//! Checks that the order of slots agrees with real time.
+//! Checks that revision order agrees with real-time order.
 
 use super::ops::{Ops, broken};
 use crate::anomaly::{REORDERED_WRITES, STALE_READ};
@@ -6,14 +6,14 @@ use crate::history::Record;
 use crate::verdict::Verdict;
 use crate::words;
 
-/// An operation by its place, with its slot.
+/// A record index and the operation's slot (its position in revision order).
 #[derive(Clone, Copy)]
 struct Placed {
     slot: i64,
     place: u32,
 }
 
-/// Finds an operation that was called after an operation of a higher slot had returned. The two
+/// Fails if an operation was called after one that is later in revision order had returned. These two
 /// records alone prove the violation.
 pub(crate) fn check(ops: &Ops<'_>) -> Result<(), Verdict> {
     let mut calls: Vec<(u64, Placed)> = Vec::with_capacity(ops.records.len());
@@ -44,14 +44,14 @@ pub(crate) fn check(ops: &Ops<'_>) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// An operation with its slot.
+/// An operation and its slot: 2r for the write of revision r, 2r+1 for a read of revision r.
 #[derive(Clone, Copy)]
 pub(crate) struct Slotted<'a> {
     pub(crate) record: &'a Record,
     pub(crate) slot: i64,
 }
 
-/// The verdict that `later` was called after `earlier` had returned, and has the lower slot.
+/// Builds the violation for `later`, which was called after `earlier` returned but precedes it in revision order.
 pub(crate) fn violation(earlier: Slotted<'_>, later: Slotted<'_>) -> Verdict {
     let (a, b) = (earlier.record, later.record);
     let (earlier, later) = (earlier.slot, later.slot);
@@ -59,18 +59,18 @@ pub(crate) fn violation(earlier: Slotted<'_>, later: Slotted<'_>) -> Verdict {
     let (was, is) = (earlier / 2, later / 2);
     let reason = if later % 2 == 1 {
         format!(
-            "{} began {gap} after {} {}, and was answered from revision {is}",
+            "{} began {gap} after {} {}, but returned revision {is}",
             words::describe(b),
             words::describe(a),
             answered(earlier, was),
         )
     } else {
         format!(
-            "{} began {gap} after {} {}, and yet made {} revision {is}",
+            "{} began {gap} after {} {}, but produced {} revision {is}",
             words::describe(b),
             words::describe(a),
             answered(earlier, was),
-            if was == is { "that same" } else { "the earlier" },
+            if was == is { "the same" } else { "the earlier" },
         )
     };
     let anomaly = if later % 2 == 1 { STALE_READ } else { REORDERED_WRITES };
@@ -81,6 +81,6 @@ fn answered(slot: i64, revision: i64) -> String {
     if slot % 2 == 0 {
         format!("was acknowledged at revision {revision}")
     } else {
-        format!("had been answered from revision {revision}")
+        format!("had returned revision {revision}")
     }
 }

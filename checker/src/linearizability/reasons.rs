@@ -1,4 +1,4 @@
-//! Writes the sentences that say why the operations have no order.
+//! Builds the messages that explain why a history is not linearizable.
 
 use std::fmt::Write as _;
 
@@ -13,13 +13,13 @@ use crate::model::{Mismatch, Scope};
 use crate::verdict::{LINEARIZABILITY, Verdict};
 use crate::words;
 
-/// How many candidates a sentence names.
+/// Maximum number of candidate writes listed in a message.
 const CANDIDATES: usize = 5;
 
-/// A sentence, and the ids of the records that it names.
+/// A message and the ids of the records that it mentions.
 pub(crate) type Sentence = (String, Vec<u64>);
 
-/// The verdict on operations that have no order.
+/// Builds the verdict for a history that is not linearizable.
 pub(crate) fn refuted(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
@@ -48,25 +48,25 @@ fn anomaly(failure: &Failure) -> &'static str {
     }
 }
 
-/// The sentence on evidence that contradicts an order of all answers.
+/// Describes a watch event or serializable read that contradicts an otherwise linearizable history.
 pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
     let (reason, evidence) = sentence(ops, failure);
     let reason = format!(
-        "the answers of the store have an order, but not with what was seen besides: {reason}"
+        "the responses are linearizable, but watch events or serializable reads contradict them: {reason}"
     );
     (reason, evidence)
 }
 
-/// The sentence on a search that ran out of its budget: the holes, the candidates, the option that
-/// gives more.
+/// Describes a search that ran out of budget: the unclaimed revisions, the candidate writes, and the
+/// flag that raises the limit.
 pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sentence {
     let (furthest, mut evidence) = sentence(ops, failure);
     let holes = region(ops, failure.revision);
     let region = match holes[..] {
-        [] => "what lies beyond the last revision answered".to_owned(),
-        [one] => format!("revision {one}, which no acknowledged write made"),
+        [] => "the revisions after the last one in a response".to_owned(),
+        [one] => format!("revision {one}, which no acknowledged write produced"),
         [first, .., last] => format!(
-            "{} that no acknowledged write made (from {first} to {last})",
+            "{} that no acknowledged write produced (from {first} to {last})",
             words::count(holes.len(), "revision")
         ),
     };
@@ -82,16 +82,13 @@ pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sent
     let (short, option) = match failure.held {
         Some(held) => {
             let megabytes = megabytes(held);
-            (
-                format!("a search ran out of memory ({megabytes} MB were taken for its choices)"),
-                "--memory",
-            )
+            (format!("the search ran out of memory (it used {megabytes} MB)"), "--memory")
         }
-        None => (format!("a search ran out of steps ({steps} were spent)"), "--steps"),
+        None => (format!("the search ran out of steps (it used {steps})"), "--steps"),
     };
     let reason = format!(
-        "{short} over {region}; {option} gives more. Candidates: {} of unknown outcome ({}{more}); a \
-         watcher over all keys in the recording makes the search unnecessary. It came as far as \
+        "{short} while trying to explain {region}; raise the limit with {option}. Candidates: {} of \
+         unknown outcome ({}{more}). Recording a watch on all keys avoids this search. It reached \
          revision {} of {}, where {furthest}",
         words::count(ops.unknown.len(), "write"),
         names.join(", "),
@@ -102,13 +99,13 @@ pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sent
     (reason, evidence)
 }
 
-/// The verdict `unknown` after a search that ran out of its budget.
+/// Builds the `unknown` verdict for a search that ran out of budget.
 pub(crate) fn open(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Verdict {
     let (reason, evidence) = inconclusive(ops, failure, steps);
     Verdict::unknown(LINEARIZABILITY, reason, evidence)
 }
 
-/// The holes up to a revision. All holes if no hole is that low.
+/// Returns the unclaimed revisions up to `revision`, or all of them if there are none in that range.
 fn region(ops: &Ops<'_>, revision: i64) -> Vec<i64> {
     let holes: Vec<i64> = ops.holes().take_while(|hole| *hole <= revision).collect();
     if holes.is_empty() { ops.holes().collect() } else { holes }
@@ -124,14 +121,14 @@ fn sentence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
             if let Some((written, writer)) = failure.writer {
                 let writer = ops.record(writer);
                 if writes_itself(&record.request, mismatch) {
-                    ": the transaction itself had written it".clone_into(&mut because);
+                    ": the transaction itself wrote it".clone_into(&mut because);
                 } else {
                     because = format!(": {}", words::last_written(written, writer, record));
                     evidence.push(writer.id);
                 }
             }
             let reason = format!(
-                "{} was answered at revision {revision} {}{because}",
+                "{} returned at revision {revision} {}{because}",
                 words::describe(record),
                 words::mismatch(mismatch),
             );
@@ -140,8 +137,8 @@ fn sentence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
         Cause::Nothing(place) => {
             let record = ops.record(*place);
             let reason = format!(
-                "{} was acknowledged at revision {revision} as a change, but there was nothing \
-                 there that it could change",
+                "{} was acknowledged as a write at revision {revision}, but it would have changed \
+                 nothing at that revision",
                 words::describe(record)
             );
             (reason, vec![record.id])
@@ -151,18 +148,17 @@ fn sentence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
             let mut reason = describe_event(ops, *received, mismatch, revision);
             if let Some(writer) = ops.mutator(revision) {
                 let writer = ops.record(writer);
-                let _ = write!(reason, "; {} made that revision", words::describe(writer));
+                let _ = write!(reason, "; {} produced that revision", words::describe(writer));
                 evidence.push(writer.id);
             }
             (reason, evidence)
         }
         Cause::NoWriter => no_writer(ops, revision),
-        Cause::Open => ("nothing contradicts so far".to_owned(), Vec::new()),
+        Cause::Open => ("no contradiction had been found yet".to_owned(), Vec::new()),
     }
 }
 
-/// Whether the mismatch compares one operation of a transaction with the effect of another on the
-/// same key.
+/// Returns whether the mismatch is in a transaction's read of a key that the same transaction puts.
 fn writes_itself(request: &Request, mismatch: &Mismatch) -> bool {
     let (Request::Txn(txn), Scope::Key(key)) = (request, &mismatch.scope) else { return false };
     let operations = txn.success.iter().chain(&txn.failure);
@@ -174,25 +170,23 @@ fn writes_itself(request: &Request, mismatch: &Mismatch) -> bool {
     reads && puts.any(|put| put == key)
 }
 
-/// The sentence on a watch event that contradicts the store, or that is missing.
+/// Describes a watch event that is missing or contradicts the store.
 fn describe_event(ops: &Ops<'_>, received: u64, mismatch: &Mismatch, revision: i64) -> String {
     let record = ops.records.iter().find(|record| record.id == received);
     let by = record.map(words::describe).unwrap_or_default();
     let (expected, got) = (&mismatch.expected, mismatch.got.to_string());
     if got.is_empty() {
-        return format!(
-            "{by} was told of later changes, but not of {expected} in revision {revision}"
-        );
+        return format!("{by} received later events, but not {expected} at revision {revision}");
     }
     let at = record.map_or(0, |record| record.call_ns);
-    format!("the event {got} in {by} at {} does not fit: {expected}", words::time(at))
+    format!("the event {got} in {by} at {} is wrong: {expected}", words::time(at))
 }
 
-/// The sentence on a revision without a possible writer: who saw the revision, and where its value
-/// comes from.
+/// Describes a revision that no write can have produced: which operation saw it, and which request
+/// carried its value.
 fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
     let mut evidence = Vec::new();
-    let mut reason = format!("no write can have made revision {revision}");
+    let mut reason = format!("no write can have produced revision {revision}");
     let observation = ops.observers.all().iter().map(|(_, place)| *place);
     let observation = observation.chain(ops.mutators.iter().flatten().copied());
     let received = ops.records.iter().filter(|record| record.request.op() == Op::WatchResponse);
@@ -204,7 +198,7 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
         evidence.push(record.id);
         let _ = write!(
             reason,
-            ", but {} shows {}={} of that revision",
+            ", but {} returned {}={} with that mod_revision",
             words::describe(record),
             words::short(&kv.key),
             words::short(&kv.value)
@@ -216,7 +210,7 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
             let _ = write!(reason, "; {} {}", words::describe(twin), fate(twin, record));
             evidence.push(twin.id);
         } else if !kv.value.is_empty() && !is_put(ops, kv) {
-            reason.push_str(", which nobody ever asked to write");
+            reason.push_str(", a value that no client wrote");
         }
         return (reason, evidence);
     }
@@ -228,14 +222,14 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
         evidence.push(record.id);
         let _ = write!(
             reason,
-            ", but {} was answered at revision {seen}: every acknowledged write made another one",
+            ", but {} returned revision {seen}: every acknowledged write produced a different revision",
             words::describe(record)
         );
         if let Some((candidate, read, seen, written)) = unchanged(ops, revision) {
             let _ = write!(
                 reason,
-                "; {} would have changed the key, which {} shows at revision {seen} as it was \
-                 written at {written}",
+                "; {} would have changed its key, but {} shows that key at revision {seen} with \
+                 mod_revision {written}",
                 words::describe(candidate),
                 words::describe(read)
             );
@@ -245,7 +239,7 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
         if candidates > 0 {
             let _ = write!(
                 reason,
-                ", and of the {} of unknown outcome none fits there",
+                ", and none of the {} of unknown outcome fits there",
                 words::count(candidates, "write")
             );
         }
@@ -253,9 +247,9 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
     (reason, evidence)
 }
 
-/// Finds an indeterminate put that cannot have made a revision, because a later read shows an older
-/// version of its key. Returns the put, the read, the revision of the read and the `mod_revision`
-/// that the read shows.
+/// Finds an indeterminate put that cannot have produced `revision`, because a later read returned an
+/// older version of its key. Returns the put, the read, the read's revision and the `mod_revision` it
+/// returned.
 fn unchanged<'a>(ops: &Ops<'a>, revision: i64) -> Option<(&'a Record, &'a Record, i64, i64)> {
     let later = &ops.observers.all()[ops.observers.first(revision)..];
     later.iter().find_map(|(seen, place)| {
@@ -275,7 +269,7 @@ fn unchanged<'a>(ops: &Ops<'a>, revision: i64) -> Option<(&'a Record, &'a Record
     })
 }
 
-/// Whether any request may have put this value, transactions included.
+/// Returns whether any request, including a transaction, may have put this value.
 fn is_put(ops: &Ops<'_>, kv: &KeyValue) -> bool {
     let mut ops = ops.records.iter().flat_map(|record| record.request.ops());
     ops.any(|op| {
@@ -284,17 +278,17 @@ fn is_put(ops: &Ops<'_>, kv: &KeyValue) -> bool {
     })
 }
 
-/// Says how a write ended whose value was read at a revision that the write did not make.
+/// Describes the outcome of the put `twin`, whose value was read with a revision that it did not produce.
 fn fate(twin: &Record, observation: &Record) -> String {
     match (twin.outcome, words::revision(twin)) {
         (Outcome::Ok, made) => {
             let made = made.unwrap_or_default();
             format!("was acknowledged at revision {made}: it was applied twice")
         }
-        (Outcome::Fail, _) => "certainly did not happen".to_owned(),
+        (Outcome::Fail, _) => "definitely failed".to_owned(),
         (Outcome::Unknown, _) if observation.return_ns.is_some_and(|at| at < twin.call_ns) => {
-            format!("cannot have made it, since it was {}", words::relative(twin, observation))
+            format!("cannot have produced it, since it was {}", words::relative(twin, observation))
         }
-        (Outcome::Unknown, _) => "cannot have made it".to_owned(),
+        (Outcome::Unknown, _) => "cannot have produced it".to_owned(),
     }
 }

@@ -1,5 +1,5 @@
-//! Evidence from outside the quorum: watch events, and reads from one member's own store. This
-//! evidence may be wrong. If no order fits it, `order` tries again without it.
+//! Collects evidence from watch events and serializable reads. Both come from a single member and may
+//! be wrong, so if no order fits them, `order` retries without them.
 
 use std::collections::BTreeMap;
 
@@ -18,25 +18,24 @@ pub(crate) struct ReceivedEvent<'a> {
     pub(crate) record: &'a Record,
 }
 
-/// A write that contradicts what a watcher received.
+/// A disagreement between a write and the events that a watcher received.
 #[derive(Debug)]
 pub(crate) struct EventMismatch<'a> {
     pub(crate) mismatch: Mismatch,
-    /// The response with the wrong event. For a missing event: the request that created the
-    /// watcher.
+    /// The response with the wrong event or, if an event is missing, the watcher's create request.
     pub(crate) record: &'a Record,
 }
 
-/// All evidence of this kind, by revision.
+/// The events of all watchers, indexed by revision.
 #[derive(Debug)]
 pub(crate) struct WatchEvidence<'a, 'b> {
     received: ByRevision<ReceivedEvent<'a>>,
-    /// The `prev_kv` of events, by the revision that wrote it, where no watcher received that revision.
+    /// The `prev_kv` of events, by its `mod_revision`. Only covers revisions that no watcher received.
     earlier: BTreeMap<i64, &'a KeyValue>,
     watchers: &'b [Watcher<'a>],
     /// For each watcher: the last revision up to which it must have received every event.
     heard: Vec<i64>,
-    /// The highest revision in an event or in an answer from a member's own store.
+    /// The highest revision in any event or serializable read.
     pub(crate) top: i64,
 }
 
@@ -62,18 +61,18 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         WatchEvidence { received, earlier, watchers, heard, top }
     }
 
-    /// What a revision without events has put, if a later event shows that as its `prev_kv`.
+    /// Returns the key written at `revision`, if it is known only from the `prev_kv` of a later event.
     pub(crate) fn shown_later(&self, revision: i64) -> Option<&'a KeyValue> {
         self.earlier.get(&revision).copied()
     }
 
-    /// The events of one revision.
+    /// Returns the events at `revision`.
     pub(crate) fn at(&self, revision: i64) -> &[(i64, ReceivedEvent<'a>)] {
         self.received.at(revision)
     }
 
-    /// Calls `seen(revision, ns)` for each event, watch response and member's own answer: at `ns`
-    /// the revision had been made.
+    /// Calls `seen(revision, ns)` for each event, watch response and serializable read. Each call means
+    /// that the store had reached `revision` by time `ns`.
     pub(crate) fn observations(&self, ops: &Ops<'a>, mut seen: impl FnMut(i64, u64)) {
         for (revision, received) in self.received.all() {
             seen(*revision, received.record.call_ns);
@@ -90,8 +89,8 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         }
     }
 
-    /// Checks that the changes of `revision` are those that the watchers received. At a hole the
-    /// write is a guess, so a missing event counts too.
+    /// Checks the changes at `revision` against the events that watchers received. If the revision is
+    /// unclaimed (`hole`), its write is only a candidate, and a missing event also rules it out.
     pub(crate) fn agree(
         &self,
         recorded: Recorded,
@@ -115,7 +114,7 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         Ok(())
     }
 
-    /// Checks that every watcher that must have received a change did.
+    /// Checks that `change` reached every watcher that should have received it.
     fn silent(
         &self,
         received: &[(i64, ReceivedEvent<'a>)],
@@ -135,7 +134,7 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
             }) {
                 let mismatch = Mismatch {
                     field: "events".to_owned(),
-                    expected: format!("the change of {}", words::short(change.key)).into(),
+                    expected: format!("the event for {}", words::short(change.key)).into(),
                     got: "".into(),
                     scope: Scope::Key(change.key.clone()),
                 };
@@ -146,16 +145,16 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
     }
 }
 
-/// The index of the first change, from `from` on, that has the key and the kind of an event. A
-/// transaction may delete a key and put it again, so the key alone is not enough.
+/// Returns the index of the first change at or after `from` with the same key and type as `event`.
+/// The key alone is not enough, because a transaction may delete a key and put it again.
 #[inline]
 pub(crate) fn place_of(changes: &[Change<'_>], from: usize, event: &Event) -> Option<usize> {
     let about = |change: &Change<'_>| kind_of(change) == event.kind && *change.key == event.kv.key;
     changes.get(from..)?.iter().position(about).map(|ahead| from + ahead)
 }
 
-/// Checks that the events of one watcher describe changes that the write made. With `ordered` the
-/// events must have the order of the changes: another order is the effect of another write.
+/// Checks that each event of one watcher matches one of `changes`. If `ordered` is set, the events
+/// must also be in the same order, since a different order indicates a different write.
 fn one_watcher<'a>(
     changes: &[Change<'_>],
     received: &[(i64, ReceivedEvent<'a>)],
@@ -171,7 +170,7 @@ fn one_watcher<'a>(
             return Err(denied(wrong(
                 event,
                 "event",
-                "that revision did no such thing to the key".to_owned(),
+                "that revision made no such change to the key".to_owned(),
             )));
         };
         if let Some(last) = last.filter(|last| ordered && at < *last) {
@@ -201,14 +200,14 @@ pub(crate) fn kind_of(change: &Change<'_>) -> EventType {
     if change.now.is_deletion() { EventType::Delete } else { EventType::Put }
 }
 
-/// Checks that an event describes a change as the store has it.
+/// Checks that `event` matches the model's `change`.
 fn same_event(change: &Change<'_>, event: &Event, recorded: Recorded) -> Result<(), Mismatch> {
     let mut must = change.kv();
     recorded.fade_event_kv(&mut must);
     if event.kind == EventType::Put && must != event.kv {
         return Err(wrong(event, "event", {
             let shown = [change.key, &change.now.value].map(words::short);
-            format!("that revision made it {}={} @{}", shown[0], shown[1], must.mod_revision)
+            format!("that revision wrote {}={} @{}", shown[0], shown[1], must.mod_revision)
         }));
     }
     if let Some(denied) = wrong_creation(change, event) {
@@ -224,25 +223,25 @@ fn same_event(change: &Change<'_>, event: &Event, recorded: Recorded) -> Result<
             return Err(wrong(
                 event,
                 "prev_kv",
-                "its prev_kv is not what was there before".to_owned(),
+                "its prev_kv is not the previous version of the key".to_owned(),
             ));
         }
     }
     Ok(())
 }
 
-/// How a revision changed a key, if the `is_create` of the event contradicts that.
+/// If the event's `is_create` flag is wrong, returns a description of what really happened to the key.
 pub(crate) fn wrong_creation(change: &Change<'_>, event: &Event) -> Option<&'static str> {
     let created = change.now.version == 1;
     let wrong = event.is_create.is_some_and(|said| said.0 != created);
     wrong.then_some(match kind_of(change) {
         EventType::Delete => "deleted the key",
         EventType::Put if created => "created the key",
-        EventType::Put => "put a key that was there",
+        EventType::Put => "updated an existing key",
     })
 }
 
-/// Checks that an answer from a member's own store shows the store at the answer's revision.
+/// Checks a serializable read against `view`, the store at the revision in its response.
 pub(crate) fn local_answer(ops: &Ops<'_>, place: u32, view: View<'_>) -> Result<(), Mismatch> {
     let record = ops.record(place);
     let (mut expected, got) = match (&record.request, &record.response) {

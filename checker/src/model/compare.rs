@@ -1,4 +1,4 @@
-//! Compares a recorded answer with the answer that the model demands, field by field.
+//! Compares a recorded response with the model's response, field by field.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::history::{
     RequestOp, Response, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
 };
 
-/// Compares a recorded answer with the model's answer. The header at the top is left out.
+/// Returns the first difference between the `expected` and the recorded response. Ignores the top-level header.
 pub fn differ(request: &Request, expected: &Response, got: &Response) -> Verdict {
     let top = &Place::TOP;
     match (request, expected, got) {
@@ -26,14 +26,19 @@ pub fn differ(request: &Request, expected: &Response, got: &Response) -> Verdict
         }
         (_, Response::LeaseGrant(_), Response::LeaseGrant(_))
         | (_, Response::LeaseRevoke(_), Response::LeaseRevoke(_)) => Ok(()),
-        _ => Err(top.wrong("response", "an answer", "another kind", Scope::Nothing)),
+        _ => Err(top.wrong(
+            "response",
+            "the request's type",
+            "a response of another type",
+            Scope::Nothing,
+        )),
     }
 }
 
 fn header(place: &Place<'_>, expected: Option<Header>, got: Option<Header>) -> Verdict {
     let (Some(expected), Some(got)) = (expected, got) else { return Ok(()) };
     if got.revision == 0 {
-        return Ok(()); // etcd's own inner transactions leave it out
+        return Ok(()); // etcd omits the revision in nested transactions
     }
     place.same("header.revision", expected.revision, got.revision, || Scope::Request)
 }
@@ -55,7 +60,7 @@ fn range(
     place.same("more", expected.more, got.more, || Scope::Request)
 }
 
-/// Since 3.7 etcd serves such a range from its index, which has no leases.
+/// Returns whether the response may omit leases. Since 3.7, etcd serves keys-only ranges from its index.
 ///
 /// # Source
 /// etcd `server/storage/mvcc/kvstore_txn.go`, `FastKeysOnly`.
@@ -63,11 +68,11 @@ fn may_omit_lease(request: &RangeRequest) -> bool {
     request.keys_only && request.sort_target != SortTarget::Value
 }
 
-/// The keys of an answer, to be found one after the other.
+/// A lookup structure for the keys of a response.
 enum Keys<'a> {
-    /// In the order of the keys, each once. What is looked for is mostly the one after that found last.
+    /// Sorted by key, without duplicates. `next` speeds up sequential lookups.
     Sorted { kvs: &'a [KeyValue], next: usize },
-    /// In any order.
+    /// Unsorted, or with duplicates.
     Mixed(BTreeMap<&'a Blob, &'a KeyValue>),
 }
 
@@ -100,8 +105,8 @@ impl<'a> Keys<'a> {
     }
 }
 
-/// Compares the keys that a range shows. Keys with equal sort values may come in any order; if the
-/// limit cuts through such keys, any of them may be shown.
+/// Compares the keys in a range response. Keys that tie on the sort target may come in any order, and
+/// if the limit falls within a tie, any of the tied keys may be returned.
 fn kvs(
     place: &Place<'_>,
     request: &RangeRequest,
@@ -145,7 +150,7 @@ fn kvs(
             let place = Place { outer: Some(place), step: Step::Kv("kvs", index) };
             let sorted = request.sort_order != SortOrder::None || ties;
             let scope = if request.limit == 0 && !sorted {
-                Scope::Nothing // the same keys in another order
+                Scope::Nothing // the same keys in a different order
             } else {
                 Scope::Request
             };
@@ -216,7 +221,7 @@ fn txn(
                 txn(&inner, request, expected, got)?;
             }
             _ => {
-                let must = "an answer of the operation's kind";
+                let must = "a response of the operation's type";
                 return Err(inner.wrong("", must, "another", Scope::Nothing));
             }
         }

@@ -1,4 +1,4 @@
-//! Applies a request to the store: the changes it makes, and the answer that etcd must give.
+//! Applies a request to the store and computes the response that etcd must give.
 
 use std::collections::VecDeque;
 
@@ -9,34 +9,34 @@ use crate::history::{
     TxnRequest, TxnResponse,
 };
 
-/// Why the store refuses a request that is well formed.
+/// Why the store rejects a well-formed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// `ignore_value` or `ignore_lease` on a key that does not exist.
     KeyNotFound,
-    /// A put with a lease that is over, or the revocation of such a lease.
+    /// A put or revocation with a lease that has already ended.
     LeaseNotFound,
     /// A read of a revision that the store has not reached.
     FutureRevision,
-    /// An operation outside the model.
+    /// An operation that the model does not cover.
     NotModelled,
 }
 
 impl Refusal {
-    /// Etcd's own text.
+    /// Returns etcd's error message.
     pub fn text(self) -> &'static str {
         match self {
             Refusal::KeyNotFound => "etcdserver: key not found",
             Refusal::LeaseNotFound => "etcdserver: requested lease not found",
             Refusal::FutureRevision => "etcdserver: mvcc: required revision is a future revision",
-            Refusal::NotModelled => "not an operation of the key space",
+            Refusal::NotModelled => "not a key-value operation",
         }
     }
 }
 
 impl Store {
-    /// Applies a request and answers it. The answer has no header at the top: the header must name
-    /// the store's revision after the request. A refused request changes nothing.
+    /// Applies `request` and returns its response, without the top-level header. That header must carry
+    /// the store's revision after the request. A rejected request changes nothing.
     pub fn execute(&mut self, request: &Request) -> Result<Response, Refusal> {
         let mark = self.mark();
         let response = match request {
@@ -52,8 +52,7 @@ impl Store {
                 refusal_on(self.now(), request, &mut path.clone())?;
                 Response::Txn(self.txn(request, &mut path, mark))
             }
-            // The last revision may be this revocation itself, which ended the lease. So ask for
-            // the revision before.
+            // Check the previous revision, because the current one may be this very revocation.
             Request::LeaseRevoke(lease) if self.leases.over(lease.id, self.revision() - 1) => {
                 return Err(Refusal::LeaseNotFound);
             }
@@ -61,7 +60,7 @@ impl Store {
                 self.revoke(lease.id);
                 Response::LeaseRevoke(LeaseRevokeResponse::default())
             }
-            // The key space does not know whether a lease was granted.
+            // Grants are checked elsewhere; the store does not track them.
             Request::LeaseGrant(_) => Response::LeaseGrant(LeaseGrantResponse::default()),
             _ => return Err(Refusal::NotModelled),
         };
@@ -76,8 +75,8 @@ impl Store {
         Ok(self.past(request).range(request))
     }
 
-    /// The state that a range reads: the present state, with the changes of its own transaction so
-    /// far, or a past revision.
+    /// Returns the state that `request` reads: a past revision, or the current state including the
+    /// earlier changes of the enclosing transaction.
     fn past(&self, request: &RangeRequest) -> View<'_> {
         View::new(self, (request.revision > 0).then_some(request.revision))
     }
@@ -134,8 +133,8 @@ impl Store {
     }
 }
 
-/// The branches taken by the transaction and by nested transactions, the outer one first. All
-/// conditions are evaluated on the state before the first operation.
+/// Appends to `path` the branch taken by the transaction and by each nested one, in pre-order. All
+/// comparisons are evaluated on the state before the first operation.
 ///
 /// # Source
 /// etcd `server/etcdserver/txn`, `compareToPath`.
@@ -160,8 +159,7 @@ fn put_refusal(view: View<'_>, request: &PutRequest) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether an operation on the branches taken is refused. One refusal refuses the whole
-/// transaction.
+/// Fails if any operation on the branches in `path` would be rejected, which rejects the whole transaction.
 fn refusal_on(
     view: View<'_>,
     request: &TxnRequest,
@@ -181,7 +179,7 @@ fn refusal_on(
     Ok(())
 }
 
-/// The reason for which a request would be refused on a view, if any.
+/// Returns why `request` would be rejected in `view`, if it would be.
 pub(super) fn refusal(view: View<'_>, request: &Request) -> Option<Refusal> {
     match request {
         Request::Range(request) => {
@@ -198,12 +196,12 @@ pub(super) fn refusal(view: View<'_>, request: &Request) -> Option<Refusal> {
 }
 
 impl View<'_> {
-    /// The reason for which a request would be refused on this view, if any.
+    /// Returns why `request` would be rejected in this view, if it would be.
     pub fn refusal(&self, request: &Request) -> Option<Refusal> {
         refusal(*self, request)
     }
 
-    /// The answer to a transaction of ranges, which a member may give from its own store.
+    /// Returns the response to a read-only transaction, such as a serializable one.
     pub fn read_txn(&self, request: &TxnRequest) -> TxnResponse {
         let header = Some(Header { revision: self.revision(), ..Header::default() });
         let succeeded = request.compare.iter().all(|compare| holds(*self, compare));
@@ -217,7 +215,7 @@ impl View<'_> {
         TxnResponse { header: None, succeeded, responses }
     }
 
-    /// The state that a range reads, seen from this view.
+    /// Returns the view at the request's explicit revision, or this view if it has none.
     pub fn past(&self, request: &RangeRequest) -> View<'_> {
         if request.revision > 0 { View { at: Some(request.revision), ..*self } } else { *self }
     }

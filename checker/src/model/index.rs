@@ -1,33 +1,32 @@
-//! Numbers keys in the order in which they were entered, and finds a key's number in one step.
+//! Interns keys: assigns consecutive indexes in insertion order, with constant-time lookup.
 
 use crate::history::Blob;
 
-/// A hash table with open addressing. The hash is fixed, so the numbers depend on nothing but the
-/// keys.
+/// An open-addressing hash table from key to index. The hash is unseeded, so it is deterministic.
 ///
 /// Invariants: the number of slots is a power of two, at least half of them are free, and each key
-/// is found in one slot, by its own number.
+/// occupies one slot, which holds its index.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyIndex {
     keys: Vec<Blob>,
-    /// A part of the hash, and the key's number plus one; 0 marks a free slot.
+    /// The upper half of the hash, and the key's index plus one. An index field of 0 marks a free slot.
     slots: Vec<(u32, u32)>,
 }
 
 const LEAST_SLOTS: usize = 16;
 
 impl KeyIndex {
-    /// How many keys there are.
+    /// Returns the number of keys.
     pub(crate) fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// A key by its number.
+    /// Returns the key with index `number`.
     pub(crate) fn key(&self, number: u32) -> &Blob {
         &self.keys[number as usize]
     }
 
-    /// The number of a key, if it was entered.
+    /// Returns the index of `key`, if present.
     pub(crate) fn get(&self, key: &[u8]) -> Option<u32> {
         if self.slots.is_empty() {
             return None;
@@ -38,7 +37,7 @@ impl KeyIndex {
         }
     }
 
-    /// The number of a key; a new key is entered.
+    /// Returns the index of `key`, inserting the key if it is new.
     pub(crate) fn enter(&mut self, key: &Blob) -> u32 {
         if self.keys.len() * 2 >= self.slots.len() {
             self.grow();
@@ -73,20 +72,20 @@ impl KeyIndex {
         }
     }
 
-    /// Asserts the invariants, key by key.
+    /// Asserts the invariants.
     pub(super) fn check_invariants(&self) {
         let slots = self.slots.len();
         assert!(
             self.keys.is_empty() && slots == 0 || slots.is_power_of_two(),
-            "{slots} slots are no power of two"
+            "slot count {slots} is not a power of two"
         );
         let (keys, half) = (self.keys.len(), slots / 2);
-        assert!(keys <= half, "{keys} keys, but {half} are half of the slots");
+        assert!(keys <= half, "the table holds {keys} keys, but its limit is {half}");
         let taken = self.slots.iter().filter(|(_, next)| *next != 0).count();
-        assert_eq!(taken, self.keys.len(), "slots taken and keys");
+        assert_eq!(taken, self.keys.len(), "occupied slots and keys differ in number");
         for (number, key) in self.keys.iter().enumerate() {
             let found = self.get(key);
-            assert_eq!(found, Some(number as u32), "where key {key} is found and its number");
+            assert_eq!(found, Some(number as u32), "lookup of key {key} returned the wrong index");
         }
     }
 
@@ -113,7 +112,7 @@ fn tag(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
-/// Hashes eight bytes at a time; each word is mixed in by a multiplication to 128 bits.
+/// Hashes eight bytes at a time, mixing each chunk in with a 128-bit multiplication.
 fn hash(key: &[u8]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mut hash = key.len() as u64 ^ 0x2545_f491_4f6c_dd1d;
@@ -163,25 +162,25 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "15 slots are no power of two")]
+    #[should_panic(expected = "slot count 15 is not a power of two")]
     fn a_slot_that_is_missing_is_noticed() {
         broken(|index| index.slots.truncate(15));
     }
 
     #[test]
-    #[should_panic(expected = "3 keys, but 1 are half of the slots")]
+    #[should_panic(expected = "the table holds 3 keys, but its limit is 1")]
     fn a_table_that_is_too_full_is_noticed() {
         broken(|index| index.slots.truncate(2));
     }
 
     #[test]
-    #[should_panic(expected = "slots taken and keys")]
+    #[should_panic(expected = "occupied slots and keys differ in number")]
     fn a_key_without_a_slot_is_noticed() {
         broken(|index| index.keys.push("d".into()));
     }
 
     #[test]
-    #[should_panic(expected = "where key b is found and its number")]
+    #[should_panic(expected = "lookup of key b returned the wrong index")]
     fn a_key_that_is_not_found_is_noticed() {
         broken(|index| index.keys.swap(0, 1));
     }

@@ -1,5 +1,4 @@
-//! The effect of leases on the key space: the keys attached to each lease, and the leases that are
-//! over.
+//! Tracks the keys attached to each lease, and the leases that have ended (by revocation or expiry).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,23 +7,23 @@ use crate::history::Blob;
 
 /// The leases of a store.
 ///
-/// Invariants: `attached` has a lease only with a key, and never lease 0, which is none; `endings` is in
-/// the order of revisions, and each lease in it is in `ended`.
+/// Invariants: `attached` has no empty sets and no entry for lease 0 (no lease); `endings` is sorted
+/// by revision, and each of its leases is in `ended`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leases {
     /// The keys that were ever put with each lease. A later put may have attached a key to another
     /// lease.
     attached: BTreeMap<i64, BTreeSet<Blob>>,
-    /// Leases that are granted at most once: when such a lease ends, its id never comes back.
+    /// Lease ids that are granted at most once, and so stay invalid after the lease ends.
     once: BTreeSet<i64>,
-    /// The revisions that ended leases of `once`.
+    /// The revision at which each lease in `once` ended.
     ended: BTreeMap<i64, i64>,
     /// The entries of `ended`, ordered by revision.
     endings: Vec<(i64, i64)>,
 }
 
 impl Leases {
-    /// Notes that a key was put with a lease.
+    /// Records that `key` was put with `lease`.
     pub(super) fn attach(&mut self, lease: i64, key: &Blob) {
         if lease != 0 {
             let keys = self.attached.entry(lease).or_default();
@@ -34,36 +33,41 @@ impl Leases {
         }
     }
 
-    /// Forgets the ends of leases after a revision.
+    /// Undoes the lease ends after `revision`.
     pub(super) fn undo_to(&mut self, revision: i64) {
         while let Some((_, lease)) = self.endings.pop_if(|(at, _)| *at > revision) {
             self.ended.remove(&lease);
         }
     }
 
-    /// Whether a lease is certainly over at a revision.
+    /// Returns whether `lease` had definitely ended by `revision`.
     pub(super) fn over(&self, lease: i64, revision: i64) -> bool {
         self.ended.get(&lease).is_some_and(|ended| *ended <= revision)
     }
 
-    /// Drops what only `undo_to` needs, for revisions that will not be undone.
+    /// Drops the undo information for revisions up to `floor`.
     pub(super) fn forget(&mut self, floor: i64) {
         let known = self.endings.partition_point(|(at, _)| *at <= floor);
         self.endings.drain(..known);
     }
 
-    /// Asserts the invariants, lease by lease.
+    /// Asserts the invariants.
     pub(super) fn check_invariants(&self) {
         for (lease, keys) in &self.attached {
             assert!(*lease != 0, "keys are attached to lease 0");
-            assert!(!keys.is_empty(), "lease {lease} is kept without a key");
+            assert!(!keys.is_empty(), "lease {lease} has an empty set of attached keys");
         }
         for pair in self.endings.windows(2) {
-            assert!(pair[0].0 <= pair[1].0, "end {:?} before end {:?}", pair[0], pair[1]);
+            assert!(
+                pair[0].0 <= pair[1].0,
+                "lease ends out of order: {:?} precedes {:?}",
+                pair[0],
+                pair[1]
+            );
         }
         for (revision, lease) in &self.endings {
             let over = self.ended.contains_key(lease);
-            assert!(over, "revision {revision} ended lease {lease}, which is not over");
+            assert!(over, "revision {revision} ended lease {lease}, but it is not marked as ended");
         }
     }
 
@@ -75,23 +79,23 @@ impl Leases {
 }
 
 impl Store {
-    /// Declares which leases are granted at most once: once a revision has ended such a lease, no
-    /// put with it is legal.
+    /// Declares which lease ids are granted at most once. After such a lease ends, every put that uses it
+    /// is rejected.
     pub fn grant_once(&mut self, leases: BTreeSet<i64>) {
         self.leases.once = leases;
     }
 
-    /// Whether a lease is granted no more than once.
+    /// Returns whether `lease` is granted at most once.
     pub(crate) fn is_once(&self, lease: i64) -> bool {
         self.leases.once.contains(&lease)
     }
 
-    /// The revision that deleted the keys of a lease that is granted at most once.
+    /// Returns the revision that deleted the keys of `lease`, if it has ended and is granted at most once.
     pub(crate) fn lease_ended_at(&self, lease: i64) -> Option<i64> {
         self.leases.ended.get(&lease).copied()
     }
 
-    /// Records that a revision which the store made by another request was the end of a lease.
+    /// Records that `lease` ended at `revision`, although the replay produced that revision with another request.
     pub(crate) fn lease_ended(&mut self, lease: i64, revision: i64) {
         if self.leases.ended.insert(lease, revision).is_none() {
             let after = self.leases.endings.partition_point(|(at, _)| *at <= revision);
@@ -99,24 +103,24 @@ impl Store {
         }
     }
 
-    /// Records that a lease which was over was granted again.
+    /// Records that an ended lease was granted again.
     pub(crate) fn granted_again(&mut self, lease: i64) {
         if self.leases.ended.remove(&lease).is_some() {
             self.leases.endings.retain(|(_, ended)| *ended != lease);
         }
     }
 
-    /// Forgets a lease: no key is attached to it now or later.
+    /// Drops the state of `lease`. No key may be attached to it, now or later.
     pub(crate) fn forget_lease(&mut self, lease: i64) {
         self.leases.attached.remove(&lease);
     }
 
-    /// Every lease that a key was ever put with.
+    /// Returns every lease that a key was ever put with.
     pub fn leases(&self) -> impl Iterator<Item = i64> {
         self.leases.attached.keys().copied()
     }
 
-    /// The live keys attached to a lease, in order.
+    /// Returns the keys currently attached to `lease`, in order.
     pub fn attached(&self, lease: i64) -> Vec<Blob> {
         let now = self.now();
         let keys = self.leases.attached.get(&lease).into_iter().flatten();
@@ -140,7 +144,7 @@ impl Store {
 mod tests {
     use super::*;
 
-    /// Leases 1 and 2 with a key each, ended by revisions 5 and 6.
+    /// Applies `change` to leases 1 and 2, which have one key each and ended at revisions 5 and 6.
     fn broken(change: impl FnOnce(&mut Leases)) {
         let mut leases = Leases { once: BTreeSet::from([1, 2]), ..Leases::default() };
         for lease in [1, 2] {
@@ -169,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "lease 3 is kept without a key")]
+    #[should_panic(expected = "lease 3 has an empty set of attached keys")]
     fn a_lease_without_a_key_is_noticed() {
         broken(|leases| {
             let _ = leases.attached.insert(3, BTreeSet::new());
@@ -177,13 +181,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "end (6, 2) before end (5, 1)")]
+    #[should_panic(expected = "lease ends out of order: (6, 2) precedes (5, 1)")]
     fn ends_out_of_order_are_noticed() {
         broken(|leases| leases.endings.swap(0, 1));
     }
 
     #[test]
-    #[should_panic(expected = "revision 6 ended lease 2, which is not over")]
+    #[should_panic(expected = "revision 6 ended lease 2, but it is not marked as ended")]
     fn an_end_of_a_lease_that_is_not_over_is_noticed() {
         broken(|leases| {
             let _ = leases.ended.remove(&2);

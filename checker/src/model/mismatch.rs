@@ -1,24 +1,24 @@
-//! A mismatch says where a recorded answer differs from the model's answer, and how.
+//! Describes where and how a recorded response differs from the model's.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
 
 use crate::history::{Blob, KeyValue};
 
-/// A field of a recorded answer that differs from the model's answer.
+/// A field of a recorded response that differs from the model's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// The path of the field: `kvs[2].version`.
+    /// The path of the field, such as `kvs[2].version`.
     pub field: String,
-    /// The value that the model gives.
+    /// The model's value.
     pub expected: Told,
-    /// What was recorded.
+    /// The recorded value.
     pub got: Told,
-    /// The keys whose content decides whether the answer fits.
+    /// The keys whose state determines whether the response matches.
     pub scope: Scope,
 }
 
-/// A value of a field. It is written out when somebody reads it: a search gives most mismatches up unread.
+/// A field value. It is formatted lazily, because a search discards most mismatches without reporting them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
     /// A description.
@@ -27,7 +27,7 @@ pub enum Told {
     Number(i64),
     /// A key or a value.
     Bytes(Blob),
-    /// A key with its value and its last revision.
+    /// A key with its value and `mod_revision`.
     Key(Box<KeyValue>),
 }
 
@@ -87,19 +87,19 @@ impl From<&KeyValue> for Told {
     }
 }
 
-/// The part of the state that a mismatch is about.
+/// The part of the store's state that a mismatch depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// One key.
     Key(Blob),
     /// Anything the request reads.
     Request,
-    /// No state would fit.
+    /// No state: the response is wrong whatever the store holds.
     Nothing,
 }
 
 impl Mismatch {
-    /// Whether the response lacks a key that must be there, or shows an older version of it.
+    /// Returns whether the response lacks an expected key or has an older version of it.
     pub(crate) fn misses_a_write(&self) -> bool {
         match (&self.expected, &self.got) {
             (Told::Number(must), Told::Number(is)) => {
@@ -119,7 +119,7 @@ impl Display for Mismatch {
 
 pub(super) type Verdict = Result<(), Mismatch>;
 
-/// A position inside an answer; it is written out only for a mismatch.
+/// A path within a response. It is formatted only if there is a mismatch.
 pub(super) struct Place<'a> {
     pub(super) outer: Option<&'a Place<'a>>,
     pub(super) step: Step,

@@ -1,17 +1,16 @@
 //! A sequential model of etcd's key space, written from etcd's documentation alone.
 //!
-//! [`Store`] holds every version of every key, so it can be read at any past revision. It can undo
-//! its last revisions, so a search may try a write and take it back. A request that changes at
-//! least one key moves the store to the next revision, however many keys it changes; nothing else
-//! does. A fresh store is at revision 1.
+//! [`Store`] holds every version of every key, so it can be read at any past revision. It can undo its
+//! latest revisions, which lets a search try a write and backtrack. A request that changes one or more
+//! keys advances the revision by one; nothing else does. An empty store starts at revision 1.
 //!
-//! * [`Store::execute`] applies a request and returns the answer that etcd must give.
-//! * [`differ`] compares this answer with the recorded answer, field by field.
-//! * [`validate`] says what etcd refuses before it asks the store.
-//! * [`View`] reads the store as it is or as it was.
+//! * [`Store::execute`] applies a request and returns the response that etcd must give.
+//! * [`differ`] compares that response with the recorded one, field by field.
+//! * [`validate`] finds the requests that etcd rejects before they reach the store.
+//! * [`View`] reads the store at the current or a past revision.
 //!
-//! The store does not model compaction. A compaction only forbids reads, and its answer does not
-//! say when it took effect: the caller judges that.
+//! The store does not model compaction. A compaction only forbids reads, and its response does not say
+//! when it took effect, so the caller checks it.
 
 mod compare;
 mod execute;

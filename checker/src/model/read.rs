@@ -1,4 +1,4 @@
-//! Reads the store: ranges with all their options, and the conditions of transactions.
+//! Evaluates range requests and transaction comparisons against the store.
 
 use std::cmp::Ordering;
 
@@ -8,15 +8,15 @@ use crate::history::{
     SortTarget,
 };
 
-/// The store as it is or as it was.
+/// A read-only view of the store at the current or a past revision.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     pub(super) store: &'a Store,
     pub(super) at: Option<i64>,
 }
 
-/// The count in an answer that the model cannot predict: the revision read was forgotten or lies
-/// before the recording.
+/// Sentinel `count` for a response that the model cannot predict, because the revision read was
+/// discarded or predates the history.
 pub(super) const FORGOTTEN: i64 = i64::MIN;
 
 impl<'a> View<'a> {
@@ -24,12 +24,12 @@ impl<'a> View<'a> {
         View { store, at }
     }
 
-    /// The revision that the view reads.
+    /// Returns the revision of the view.
     pub fn revision(&self) -> i64 {
         self.at.unwrap_or(self.store.revision())
     }
 
-    /// Whether the store has forgotten the revision that the view reads.
+    /// Returns whether the view's revision is older than the oldest that the store retains.
     pub fn is_forgotten(&self) -> bool {
         self.revision() < self.store.floor()
     }
@@ -47,7 +47,7 @@ impl<'a> View<'a> {
         version.filter(|version| !version.is_deletion()).map(|version| (key, version))
     }
 
-    /// One key, if it exists.
+    /// Returns the version of `key`, if the key exists.
     pub fn get(&self, key: &[u8]) -> Option<&'a Version> {
         self.one(key).map(|(_, version)| version)
     }
@@ -56,7 +56,7 @@ impl<'a> View<'a> {
         self.store.index.get(key).and_then(|chain| self.version(chain))
     }
 
-    /// The keys of a span, in order.
+    /// Returns the keys in `span`, in order.
     pub fn within(&self, span: &Span) -> Vec<(&'a Blob, &'a Version)> {
         if span.is_one() {
             return self.one(&span.key).into_iter().collect();
@@ -67,8 +67,8 @@ impl<'a> View<'a> {
         found.filter_map(|(_, chain)| self.version(*chain)).collect()
     }
 
-    /// The answer to a range, without a header. The view decides the revision, whatever the request
-    /// says.
+    /// Returns the response to a range request, without a header. Reads at the view's revision and ignores
+    /// `request.revision`.
     pub fn range(&self, request: &RangeRequest) -> RangeResponse {
         if self.is_forgotten() {
             return RangeResponse { count: FORGOTTEN, ..RangeResponse::default() };
@@ -85,13 +85,12 @@ impl<'a> View<'a> {
         RangeResponse { header: None, kvs, more, count }
     }
 
-    /// The keys that a range may show, sorted, before the limit is applied; and the count.
+    /// Returns the sorted keys of a range before the limit is applied, and the total count.
     ///
-    /// Sorting by a target without an order sorts only the keys that the limit (plus one) lets
-    /// through.
+    /// If the request has a sort target but no sort order, only the first `limit + 1` keys are sorted.
     ///
     /// # Source
-    /// etcd `server/etcdserver/txn/range.go`: the limit is lifted for an order, not for a target.
+    /// etcd `server/etcdserver/txn/range.go` fetches all keys if a sort order is set, but not for a target alone.
     fn candidates(&self, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
         if request.range_end.is_empty() && !request.count_only {
             return self.single(request);
@@ -125,7 +124,7 @@ impl<'a> View<'a> {
 }
 
 impl View<'_> {
-    /// A range over one key, the most common one.
+    /// Fast path for the common single-key range.
     fn single(&self, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
         let Some(version) = self.get(&request.key) else { return (Vec::new(), 0) };
         if !shows(request, version) {
@@ -147,7 +146,7 @@ fn shows(request: &RangeRequest, version: &Version) -> bool {
         && within(version.create_revision, request.min_create_revision, request.max_create_revision)
 }
 
-/// The order of two keys in a range; keys with equal sort values may come in any order.
+/// Compares two keys by the request's sort target and order. Ties may be returned in any order.
 pub(super) fn order(request: &RangeRequest, a: &KeyValue, b: &KeyValue) -> Ordering {
     let order = match request.sort_target {
         SortTarget::Key => a.key.cmp(&b.key),
@@ -159,8 +158,8 @@ pub(super) fn order(request: &RangeRequest, a: &KeyValue, b: &KeyValue) -> Order
     if request.sort_order == SortOrder::Descend { order.reverse() } else { order }
 }
 
-/// Whether a condition holds: for every key of its range, or, if the range is empty, for a key with
-/// all numbers zero. A condition on a value never holds for a missing key.
+/// Evaluates a transaction comparison. It must hold for every key in its range. If there are none, it
+/// is evaluated on a key whose numeric fields are all zero, and a value comparison is false.
 ///
 /// # Source
 /// etcd `server/etcdserver/txn`, `applyCompare`.

@@ -1,4 +1,4 @@
-//! A range of keys as etcd's requests name it.
+//! A key range in etcd's `key` and `range_end` encoding.
 
 use std::ops::Bound;
 
@@ -6,33 +6,32 @@ use crate::history::Blob;
 
 type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
-/// Keys `[key, range_end)` with etcd's special ends.
+/// The key range `[key, range_end)`, with etcd's special values for `range_end`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
     /// First key.
     pub key: Blob,
-    /// Empty: only `key`. One zero byte: every key from `key` on. Otherwise the first key behind
-    /// the range.
+    /// The exclusive end. Empty means only `key`, and a single zero byte means all keys from `key` on.
     pub range_end: Blob,
 }
 
 impl Span {
-    /// From a request's two fields.
+    /// Creates a span from a request's `key` and `range_end`.
     pub fn new(key: &Blob, range_end: &Blob) -> Self {
         Span { key: key.clone(), range_end: range_end.clone() }
     }
 
-    /// Just one key.
+    /// Returns the span that contains only `key`.
     pub fn one(key: &Blob) -> Self {
         Span { key: key.clone(), range_end: Blob::default() }
     }
 
-    /// The span of all keys.
+    /// Returns the span of all keys.
     pub fn everything() -> Self {
         Span { key: Blob::from(&[0]), range_end: Blob::from(&[0]) }
     }
 
-    /// Whether the span is a single key.
+    /// Returns whether the span is a single key.
     #[inline]
     pub fn is_one(&self) -> bool {
         self.range_end.is_empty()
@@ -42,7 +41,7 @@ impl Span {
         self.range_end.as_slice() == [0]
     }
 
-    /// Whether the span holds `key`.
+    /// Returns whether the span contains `key`.
     #[inline]
     pub fn contains(&self, key: &[u8]) -> bool {
         if self.is_one() {
@@ -51,7 +50,7 @@ impl Span {
         key >= self.key.as_slice() && (self.is_open() || key < self.range_end.as_slice())
     }
 
-    /// Whether some key could be in both spans.
+    /// Returns whether some key could be in both spans.
     pub fn overlaps(&self, other: &Span) -> bool {
         if self.is_one() {
             return other.contains(&self.key);
@@ -63,7 +62,7 @@ impl Span {
         below(self, other) && below(other, self)
     }
 
-    /// The bounds for an ordered map; None if the span is empty or a single key.
+    /// Returns the bounds for a `BTreeMap` range query, or `None` if the span is empty or a single key.
     #[inline]
     pub(super) fn bounds(&self) -> Option<Bounds<'_>> {
         if self.is_open() {

@@ -1,4 +1,4 @@
-//! The versions of all keys, with the changes of each revision and a way to undo them.
+//! The model's multi-version key-value store, with a per-revision change log and undo.
 
 mod invariants;
 
@@ -15,7 +15,7 @@ pub struct Version {
     pub mod_revision: i64,
     /// The revision that created the key.
     pub create_revision: i64,
-    /// Puts since the creation; 0 marks a deletion.
+    /// The number of puts since the key was created. 0 marks a tombstone.
     pub version: i64,
     /// The lease, or 0.
     pub lease: i64,
@@ -24,12 +24,12 @@ pub struct Version {
 }
 
 impl Version {
-    /// Whether this version is a deletion.
+    /// Returns whether this version is a tombstone.
     pub fn is_deletion(&self) -> bool {
         self.version == 0
     }
 
-    /// The key with this version, as an answer shows it.
+    /// Returns this version of `key` as it appears in a response.
     pub fn of(&self, key: &Blob) -> KeyValue {
         KeyValue {
             key: key.clone(),
@@ -42,81 +42,78 @@ impl Version {
     }
 }
 
-/// The change of one key in one revision.
+/// A change to one key in one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change<'a> {
     /// The key.
     pub key: &'a Blob,
     /// The version after the change.
     pub now: &'a Version,
-    /// The version just before the change, which the same revision may have made; None if the key
-    /// did not exist.
+    /// The version immediately before the change, possibly from the same revision. `None` if the key did
+    /// not exist.
     pub before: Option<&'a Version>,
-    /// The version at the revision before; None if the key did not exist.
+    /// The version at the previous revision, or `None` if the key did not exist.
     pub past: Option<&'a Version>,
 }
 
 impl Change<'_> {
-    /// The key after the change; a deletion shows only its name and revision.
+    /// Returns the key after the change. For a delete, only `key` and `mod_revision` are set.
     pub fn kv(&self) -> KeyValue {
         self.now.of(self.key)
     }
 
-    /// The `prev_kv` of the watch event: the key as stored at the revision before, however often
-    /// this revision changed the key; None if this change created the key.
+    /// Returns the watch event's `prev_kv`: the key at the previous revision, even if this revision changes
+    /// it more than once. Returns `None` if this change created the key.
     ///
     /// # Source
-    /// etcd 3.4.23, asked: a transaction may delete `[k, \0)` and put k again, or put k and delete
-    /// `[k, \0)`, or put and delete k in transactions inside it. There are two events of k then, and
-    /// a deletion shows what k was before the transaction, a put that creates k nothing.
+    /// Observed on etcd 3.4.23. A transaction may delete `[k, \0)` and put k, put k and delete `[k, \0)`,
+    /// or put and delete k in nested transactions. This yields two events for k. The delete's `prev_kv` is
+    /// k before the transaction, and a put that creates k has none.
     pub fn prev_kv(&self) -> Option<KeyValue> {
         self.past.filter(|_| self.now.version != 1).map(|version| version.of(self.key))
     }
 }
 
-/// How many keys without versions the index may hold.
+/// Slack, in keys, before the index is rebuilt to drop the keys that have no versions left.
 const SPARE: usize = 16;
 
-/// The key space and its past since `floor`: revision 1, the start of the recording, or the
-/// revision up to which the past was forgotten.
+/// The key space and its history back to revision `floor`. The floor is 1, the initial revision of the
+/// recorded history, or the revision passed to [`Store::forget`].
 ///
-/// Invariants, where no request is half done:
-/// * `floor <= revision`, and each revision above the floor has its place in `begins`, at least one
-///   change, and its changes in a row in `changes`;
-/// * a change names a version of its chain that its revision wrote, and the changes of a chain name
-///   its versions one after another up to the last;
-/// * what the store wrote itself counts on: the version after a live one is one higher and keeps the
-///   creation, the version after a deletion is 1, and only live keys are deleted;
-/// * `all` has the keys with a version, `live` those of them whose last version is no deletion;
-/// * each number of the index has a chain, and `value_bytes` counts every value that is held.
+/// Invariants, between requests:
+/// * `floor <= revision`; each revision above the floor has an entry in `begins` and one or more
+///   contiguous entries in `changes`;
+/// * each change refers to a version that its revision wrote, and the changes of a key refer to its
+///   consecutive versions, up to the latest;
+/// * a put increments a live key's `version` and keeps its `create_revision`, a put after a tombstone
+///   has `version` 1, and only live keys are deleted;
+/// * `all` holds the keys that have a version, and `live` those whose latest version is not a tombstone;
+/// * each key in `index` has an entry in `chains`, and `value_bytes` covers every stored value.
 ///
-/// Keys that a store starts with come from a recording and may be anything.
+/// The initial keys come from a recorded history, so their fields may be arbitrary.
 #[derive(Clone, Debug)]
 pub struct Store {
     revision: i64,
     /// The lowest revision that can be read.
     floor: i64,
     pub(super) index: KeyIndex,
-    /// The versions of each key, by the key's number in the index. Empty for a key whose versions
-    /// were undone or forgotten.
+    /// The version chain of each key, by its position in `index`. Empty if all were undone or discarded.
     pub(super) chains: Vec<Vec<Version>>,
-    /// How many versions of each chain were forgotten.
+    /// For each key: the number of old versions discarded from its chain.
     gone: Vec<u32>,
     /// All keys with a version, in order.
     pub(super) all: BTreeMap<Blob, u32>,
     pub(super) live: BTreeMap<Blob, u32>,
-    /// The chain and version of each change, in the order of changes. The number of the version
-    /// counts forgotten ones too.
+    /// The change log, as (key index, position in the key's chain). Positions include discarded versions.
     changes: VecDeque<(u32, u32)>,
-    /// The first change of each revision above the floor. Numbers count forgotten changes too.
+    /// For each revision above the floor: the offset of its first change. Offsets include discarded changes.
     begins: VecDeque<u64>,
-    /// How many changes were forgotten.
+    /// The number of entries discarded from the front of `changes`.
     forgotten: u64,
-    /// Bytes of all values.
+    /// Total size of all stored values.
     value_bytes: u64,
     pub(super) leases: Leases,
-    /// Requests, and times that revisions were taken back or forgotten, as far as invariants are
-    /// checked.
+    /// The number of requests, undos and discards so far. Paces the invariant checks in debug builds.
     steps: u64,
 }
 
@@ -141,7 +138,7 @@ impl Default for Store {
 }
 
 impl Store {
-    /// A store that held exactly these keys at a revision.
+    /// Creates a store that holds exactly `kvs` at `revision`.
     pub fn starting_at(revision: i64, kvs: &[KeyValue]) -> Self {
         let mut store = Store { revision, floor: revision, ..Store::default() };
         for kv in kvs {
@@ -162,21 +159,23 @@ impl Store {
         store
     }
 
-    /// The lowest revision that can be read.
+    /// Returns the lowest revision that can be read.
     pub fn floor(&self) -> i64 {
         self.floor
     }
 
-    /// Forgets the past before `revision`; `revision` itself can still be read.
+    /// Discards the history before `revision`, like a compaction. `revision` itself stays readable.
     pub fn forget(&mut self, revision: i64) {
         let revision = revision.min(self.revision);
         while self.floor < revision {
             self.floor += 1;
-            let from = self.begins.pop_front().expect("each revision above the floor has a place");
+            let from =
+                self.begins.pop_front().expect("each revision above the floor is in `begins`");
             let to = self.begins.front().copied();
             let to = to.unwrap_or(self.forgotten + self.changes.len() as u64);
             for _ in from..to {
-                let (chain, _) = self.changes.pop_front().expect("a change of the revision");
+                let (chain, _) =
+                    self.changes.pop_front().expect("the revision's changes are in the log");
                 self.prune(chain);
             }
             self.forgotten = to;
@@ -188,7 +187,7 @@ impl Store {
         self.stepped();
     }
 
-    /// Drops the versions of a chain that no readable revision shows.
+    /// Drops the versions of a key that are not visible at any readable revision.
     fn prune(&mut self, chain: u32) {
         let versions = &mut self.chains[chain as usize];
         let known = versions.partition_point(|version| version.mod_revision <= self.floor);
@@ -202,7 +201,7 @@ impl Store {
         }
     }
 
-    /// Renumbers the keys that still have a version, and drops the others.
+    /// Rebuilds the index with only the keys that still have a version.
     fn renumber(&mut self) {
         let (mut index, mut moved) = (KeyIndex::default(), vec![0; self.chains.len()]);
         let (mut chains, mut gone) = (Vec::new(), Vec::new());
@@ -222,7 +221,7 @@ impl Store {
         (self.index, self.chains, self.gone) = (index, chains, gone);
     }
 
-    /// The number of a key's chain; a missing chain is made.
+    /// Returns the index of the version chain of `key`, creating the chain if needed.
     fn chain(&mut self, key: &Blob) -> u32 {
         let chain = self.index.enter(key);
         if self.chains.len() < self.index.len() {
@@ -232,22 +231,22 @@ impl Store {
         chain
     }
 
-    /// The revision of the last change.
+    /// Returns the current revision.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// The store as it is now.
+    /// Returns a view of the current state.
     pub fn now(&self) -> View<'_> {
         View::new(self, None)
     }
 
-    /// The store as it was when `revision` was its latest.
+    /// Returns a view of the state at `revision`.
     pub fn at(&self, revision: i64) -> View<'_> {
         View::new(self, (revision < self.revision).then_some(revision))
     }
 
-    /// The changes of a revision, in order; none for an unknown revision.
+    /// Returns the changes at `revision` in order, or nothing if the revision is out of range.
     pub fn changes(&self, revision: i64) -> impl ExactSizeIterator<Item = Change<'_>> {
         let (from, to) = self.bounds(revision);
         self.changes.range(from..to).map(move |&(chain, version)| {
@@ -262,15 +261,15 @@ impl Store {
         })
     }
 
-    /// The approximate heap bytes of the store, without values, which are shared.
+    /// Estimates the store's heap size in bytes, excluding values, which clones share.
     pub(crate) fn heap_bytes(&self) -> usize {
-        /// For a version with its place among the changes; for a key in lists and trees.
+        /// Bytes per change (version and log entry), and per key (list and tree entries).
         const CHANGE: usize = size_of::<Version>() + 2 * size_of::<(u32, u32)>();
         const KEY: usize = 12 * size_of::<Blob>();
         self.changes.len() * CHANGE + self.begins.len() * 16 + self.index.len() * KEY
     }
 
-    /// All bytes of the store, including values.
+    /// Estimates the store's heap size in bytes, including values.
     pub(crate) fn held_bytes(&self) -> u64 {
         self.heap_bytes() as u64 + self.value_bytes
     }
@@ -319,12 +318,12 @@ impl Store {
         self.stepped();
     }
 
-    /// The number of changes so far: the mark for [`Store::close`].
+    /// Returns the length of the change log, to be passed to [`Store::close`].
     pub(super) fn mark(&self) -> usize {
         self.changes.len()
     }
 
-    /// Ends a request: the changes since `mark` make up the next revision.
+    /// Commits the changes since `mark` as the next revision, if there are any.
     pub(super) fn close(&mut self, mark: usize) {
         if self.changes.len() > mark {
             self.begins.push_back(self.forgotten + mark as u64);

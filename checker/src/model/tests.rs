@@ -1,4 +1,4 @@
-//! The model against small stories of etcd's behaviour.
+//! Tests the model against small examples of etcd's behaviour.
 
 use super::*;
 use crate::history::CompareResult::{Equal, Greater, Less, NotEqual};
@@ -17,11 +17,11 @@ fn get(key: &str, end: &str) -> RangeRequest {
 }
 
 fn run(store: &mut Store, request: Request) -> Response {
-    store.execute(&request).expect("not refused")
+    store.execute(&request).expect("the request is accepted")
 }
 
 fn keys(response: &Response) -> Vec<String> {
-    let Response::Range(range) = response else { panic!("a range") };
+    let Response::Range(range) = response else { panic!("expected a range response") };
     range.kvs.iter().map(|kv| kv.key.to_string()).collect()
 }
 
@@ -121,7 +121,7 @@ fn inner_transactions_decide_before_anything_is_done() {
     let Response::Txn(answer) = run(&mut store, Request::Txn(outer)) else { panic!() };
     assert!(answer.succeeded);
     let ResponseOp::Txn(inner) = &answer.responses[2] else { panic!() };
-    assert!(inner.succeeded, "the inner condition is weighed on the state before");
+    assert!(inner.succeeded, "nested comparisons must see the state before the transaction");
     let ResponseOp::Range(range) = &inner.responses[0] else { panic!() };
     assert_eq!((range.kvs[0].version, range.kvs[0].mod_revision), (3, 6));
     let ResponseOp::Range(range) = &answer.responses[0] else { panic!() };

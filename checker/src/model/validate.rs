@@ -1,8 +1,8 @@
-//! Validates requests as etcd does before it asks the store.
+//! Validates requests as etcd does before they reach the store.
 //!
 //! # Source
-//! etcd `v3rpc/key.go` for the rules and their order, `etcdserver/v3_server.go` for the size of a
-//! write, `lease/lessor.go` for the longest time to live.
+//! etcd `v3rpc/key.go` for the rules and their order, `etcdserver/v3_server.go` for the request size
+//! limit, and `lease/lessor.go` for the maximum TTL.
 
 use std::collections::BTreeSet;
 
@@ -11,33 +11,33 @@ use crate::history::{
     Blob, DeleteRangeRequest, Operand, PlainOp, PutRequest, Request, RequestOp, TxnPart, TxnRequest,
 };
 
-/// The longest time to live of a lease, in seconds.
+/// Maximum lease TTL, in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
-/// The most bytes that the wire adds to an operation or a condition: tags, lengths, numbers.
+/// Upper bound on the protobuf overhead (tags, lengths, integers) per operation or comparison, in bytes.
 const OVERHEAD: u64 = 64;
 
-/// Why etcd refuses a request before the store is asked.
+/// Why etcd rejects a request before it reaches the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
     /// A key is empty.
     EmptyKey,
-    /// A value beside `ignore_value`.
+    /// A put has both a value and `ignore_value`.
     ValueProvided,
-    /// A lease beside `ignore_lease`.
+    /// A put has both a lease and `ignore_lease`.
     LeaseProvided,
     /// A transaction with too many operations.
     TooManyOps,
     /// A transaction that changes a key twice.
     DuplicateKey,
-    /// A write with too many bytes.
+    /// A write exceeds the request size limit.
     TooLarge,
-    /// A grant for too long.
+    /// A lease grant exceeds the maximum TTL.
     TtlTooLarge,
 }
 
 impl Invalid {
-    /// Every reason.
+    /// All variants.
     pub const ALL: [Invalid; 7] = [
         Invalid::EmptyKey,
         Invalid::ValueProvided,
@@ -48,7 +48,7 @@ impl Invalid {
         Invalid::TtlTooLarge,
     ];
 
-    /// Etcd's own text.
+    /// Returns etcd's error message.
     pub fn text(self) -> &'static str {
         match self {
             Invalid::EmptyKey => "etcdserver: key is not provided",
@@ -62,12 +62,12 @@ impl Invalid {
     }
 }
 
-/// What validation makes of a request.
+/// The result of validating a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Validity {
-    /// Why the request must be refused; the first reason in etcd's order.
+    /// Why the request must be rejected: the first failure in etcd's validation order.
     pub refused: Option<Invalid>,
-    /// Reasons for which etcd may refuse the request: what decides is not recorded, or is a quirk.
+    /// Errors that etcd may or may not return, depending on the exact encoded size or on implementation quirks.
     pub perhaps: Vec<Invalid>,
 }
 
@@ -125,7 +125,7 @@ fn put(put: &PutRequest) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// The longest list of a transaction counts against `left`; a transaction inside has the rest.
+/// Validates a transaction. Its longest list counts against the operation limit `left`; nested ones get the rest.
 fn shape(txn: &TxnRequest, left: usize) -> Result<(), Invalid> {
     let longest = [txn.compare.len(), txn.success.len(), txn.failure.len()].into_iter().max();
     let left = left.checked_sub(longest.unwrap_or(0)).ok_or(Invalid::TooManyOps)?;
@@ -143,7 +143,7 @@ fn shape(txn: &TxnRequest, left: usize) -> Result<(), Invalid> {
 struct Written<'a> {
     puts: BTreeSet<&'a Blob>,
     deletes: Vec<&'a DeleteRangeRequest>,
-    /// Whether an empty interval may count as a deletion of its first key.
+    /// Whether etcd may treat a delete with an empty interval as overlapping one of the puts.
     unclear: bool,
 }
 
@@ -161,8 +161,9 @@ impl<'a> Written<'a> {
     }
 }
 
-/// Whether a deletion counts as one of a key. The end `\0` is an end like any other here, and makes
-/// an empty interval; of such an interval etcd's tree finds the first key or not.
+/// Returns whether etcd's duplicate key check treats `delete` as covering `key`, or `None` if that is
+/// unpredictable. The check takes a range end of `\0` literally, which gives an empty interval, and
+/// etcd's interval tree may or may not match such an interval.
 fn deletes(delete: &DeleteRangeRequest, key: &Blob) -> Option<bool> {
     let (first, end) = (delete.key.as_slice(), delete.range_end.as_slice());
     let key = key.as_slice();
@@ -175,8 +176,8 @@ fn deletes(delete: &DeleteRangeRequest, key: &Blob) -> Option<bool> {
     Some(first <= key && key < end)
 }
 
-/// Deletions of this list come first, then each transaction inside with both its lists, then the
-/// puts of this list.
+/// Collects the keys that `ops` change, and fails on a duplicate. Follows etcd's order: deletes, then
+/// both branches of each nested transaction, then puts.
 fn written(ops: &[RequestOp]) -> Result<Written<'_>, Invalid> {
     let mut all = Written::default();
     all.deletes.extend(ops.iter().filter_map(|op| match op {
@@ -186,7 +187,7 @@ fn written(ops: &[RequestOp]) -> Result<Written<'_>, Invalid> {
     for op in ops {
         let RequestOp::Txn(inner) = op else { continue };
         let (then, otherwise) = (written(&inner.success)?, written(&inner.failure)?);
-        // Only one list of the two runs, so both may put a key.
+        // Only one of the two branches runs, so both may put the same key.
         for key in then.puts.union(&otherwise.puts) {
             all.put(key)?;
         }
@@ -201,8 +202,8 @@ fn written(ops: &[RequestOp]) -> Result<Written<'_>, Invalid> {
     Ok(all)
 }
 
-/// The bytes of keys and values in a write, and the number of its parts; 0 for what is not written
-/// to the log, which has no limit.
+/// Returns the bytes of keys and values in a write, and the number of parts that add encoding overhead.
+/// Returns zeros for a read, which is not written to the Raft log and has no size limit.
 fn size(request: &Request) -> (u64, u64) {
     let writes = request.ops().any(|op| !matches!(op, PlainOp::Range(_)));
     if !writes {
@@ -227,6 +228,6 @@ fn size(request: &Request) -> (u64, u64) {
             operand + bytes(&[&compare.key, &compare.range_end])
         }
     });
-    // The transactions inside add tags and lengths of their own.
+    // Overestimate the parts, since nested transactions add their own tags and lengths.
     sizes.fold((0, 256), |(bytes, parts), size| (bytes + size, parts + 2))
 }

@@ -1,4 +1,4 @@
-//! Decides which searches run on a history, one after another, and how much each search may spend.
+//! Runs the search repeatedly with different heuristics and growing step limits.
 
 use super::{Attempt, Prefer, Search, base_bytes};
 use crate::model::{Call, Limits, Model, Outcome, SearchResult, Stuck};
@@ -16,9 +16,8 @@ pub fn search<M: Model>(model: &M, calls: &[Call<M::Op>], limits: &Limits) -> Se
     }
 }
 
-/// Runs searches with two orders of candidates in turn, with growing budgets. The order in which
-/// candidates are tried decides between milliseconds and hours, and neither order is best for every
-/// history.
+/// Alternates between two candidate orderings with growing step limits. The ordering can make the
+/// difference between milliseconds and hours, and neither is best for every history.
 pub(crate) fn by_search<M: Model>(
     model: &M,
     calls: &[Call<M::Op>],
@@ -81,8 +80,8 @@ fn decide<M: Model>(
     if !pruned || !matches!(first.outcome, Outcome::Illegal(_)) {
         return first;
     }
-    // Two sets with the same 128-bit key would prune wrongly, at odds that never occur. A verdict
-    // of "illegal" is worth a second search with other keys.
+    // A 128-bit hash collision in the cache could prune a valid order. That is extremely unlikely, but
+    // confirm a violation with a second search that uses a different seed.
     let (second, _) = one(0x6a09_e667_f3bc_c908, limits);
     let steps = first.steps + second.steps;
     match second.outcome {

@@ -1,20 +1,19 @@
-//! Sorts operations with the same effect into classes, before a search begins.
+//! Groups operations with the same effect into equivalence classes before the search starts.
 
 use crate::list::END;
 use crate::model::{Call, Model};
 
-/// The operations with the same effect as an operation.
+/// The equivalence class of one operation.
 #[derive(Clone, Copy)]
 pub(super) struct Equal {
-    /// The number of the class of equal operations; END for an operation without equals.
+    /// The class index, or `END` if no other operation has the same effect.
     pub(super) class: u32,
-    /// For an indeterminate operation: its predecessor, the last earlier call of an indeterminate
-    /// operation with the same effect, or END. The predecessor stands for this operation until the
-    /// search linearizes the predecessor.
+    /// For an indeterminate operation: the previous indeterminate operation with the same effect, or
+    /// `END`. The search skips this operation until that one is linearized.
     pub(super) twin: u32,
 }
 
-/// The equal operations of each operation, and the number of classes.
+/// Returns the equivalence class of each operation, and the number of classes.
 pub(super) fn equal<M: Model>(model: &M, calls: &[Call<M::Op>]) -> (Vec<Equal>, usize) {
     let effects = calls.iter().enumerate();
     let effects = effects.filter_map(|(op, call)| Some((model.effect(&call.op)?, call.call, op)));

@@ -1,12 +1,11 @@
-//! Puts the longest order that failed into words, when a search is over.
+//! Builds the failure report from the longest valid prefix that the search found.
 
 use super::{Furthest, Search};
 use crate::model::{Model, Stuck};
 
 impl<M: Model> Search<'_, M> {
-    /// The longest order that failed, in words. If a candidate is legal and only the lookahead
-    /// forbids it, the order goes on with this candidate, and the operation that it makes
-    /// impossible is reported.
+    /// Returns the longest valid prefix and why each next operation fails. If only the lookahead rejected
+    /// a candidate, appends that candidate and reports the operation that it makes impossible.
     pub(super) fn stuck(&mut self) -> Stuck {
         let Furthest { order, state, next, .. } = &mut self.furthest;
         let (mut order, next) = (std::mem::take(order), std::mem::take(next));

@@ -1,26 +1,26 @@
-//! Ambiguous revisions: holes whose effect is certain, and which several writes could have made.
+//! Tracks revisions whose effect is known but that more than one write could have produced.
 //!
-//! A followed recording releases a part once the effect of that part is certain. Two indeterminate
-//! writes may have the same effect at a hole. For example both delete a key: one by name and one as
-//! part of a range, or by the end of the lease to which only this key is attached. The store is the
-//! same either way, and only the writes that remain for later holes differ. So the hole becomes an
-//! **ambiguous revision** with several **possible writers**. Ambiguous revisions hold together as
-//! long as each can have a writer of its own. A later hole may use a possible writer if the
-//! ambiguous revisions hold together without that writer.
+//! Follow mode discards a window once the effect of all its revisions is known. Two indeterminate
+//! writes may have the same effect at an unclaimed revision. For example, the same key may be removed
+//! by a single-key delete, a range delete, or the end of a lease that has no other keys. The store is
+//! the same in each case; only the set of writes left for later revisions differs. Such a revision is
+//! **ambiguous**, and has several **possible writers**. A set of ambiguous revisions is satisfiable if
+//! each can be assigned a distinct writer. A later revision may use a possible writer if the set
+//! remains satisfiable without it.
 //!
-//! All operations that need the same lease count as a single writer. If any of them takes effect
-//! later, the lease had not ended here.
+//! All operations that need the same lease count as a single writer: if any of them takes effect
+//! later, the lease did not end at the ambiguous revision.
 //!
-//! This is exact. At each hole of a released part every write that the evidence allows was tried.
-//! Each such write had the effect of the chosen write, or contradicted the evidence. So every order
-//! leaves the same store, and the orders are exactly the ways to give each hole a writer of its
-//! own.
+//! No precision is lost. At each unclaimed revision of a discarded window, every write that the
+//! evidence allows was tried, and either had the same effect as the chosen write or contradicted the
+//! evidence. So every valid order leaves the same store, and the valid orders are exactly the
+//! assignments of distinct writers to the unclaimed revisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Record, Request};
 
-/// A possible writer of a revision.
+/// A write or lease end that may have produced a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Writer {
     /// The write of the record with this id.
@@ -30,7 +30,7 @@ pub(crate) enum Writer {
 }
 
 impl Writer {
-    /// The writer that a record counts as.
+    /// Returns the writer that `record` represents.
     pub(crate) fn of(record: &Record) -> Self {
         match &record.request {
             Request::LeaseRevoke(lease) => Writer::End(lease.id),
@@ -38,7 +38,7 @@ impl Writer {
         }
     }
 
-    /// The lease that this writer ended.
+    /// Returns the lease that this writer ends, if any.
     pub(crate) fn ended(self) -> Option<i64> {
         match self {
             Writer::End(lease) => Some(lease),
@@ -47,42 +47,41 @@ impl Writer {
     }
 }
 
-/// A revision with its possible writers.
+/// A revision and the writes that could have produced it.
 #[derive(Clone, Debug)]
 pub(crate) struct AmbiguousRevision {
     pub(crate) revision: i64,
-    /// A time by which the writer had been called.
+    /// A time by which the actual writer must have been called.
     pub(crate) by: u64,
     pub(crate) among: Vec<Writer>,
-    /// Whether a possible writer is a recorded revocation.
+    /// Whether one of the possible writers is a revocation that a client requested.
     pub(crate) asked: bool,
-    /// If a single record is the only possible writer: its id.
+    /// The record id, if a single record is the only possible writer.
     pub(crate) only: Option<u64>,
 }
 
-/// The result of asking for the writers of one hole.
+/// The writes that could have produced one unclaimed revision.
 #[derive(Clone, Debug)]
 pub(crate) struct Attribution {
-    /// The hole with its possible writers, by call.
+    /// The revision and its possible writers, in call order.
     pub(crate) ambiguity: AmbiguousRevision,
-    /// Whether all possible writers have equal requests: then the choice between them does not
-    /// matter.
+    /// Whether all possible writers have identical requests, so that the choice among them does not matter.
     pub(crate) alike: bool,
 }
 
-/// The writers that are certain up to a revision, and the revisions that stay ambiguous.
+/// The writers that are known up to some revision, and the revisions that remain ambiguous.
 #[derive(Debug, Default)]
 pub(crate) struct Settled {
-    /// Writers that certainly took effect, and cannot take effect later.
+    /// Writers that have definitely taken effect and so cannot produce a later revision.
     pub(crate) spent: BTreeSet<Writer>,
-    /// Revisions whose writer is certain.
+    /// Revisions whose writer is known.
     pub(crate) made: Vec<(AmbiguousRevision, Writer)>,
     pub(crate) ambiguities: Vec<AmbiguousRevision>,
 }
 
 impl Settled {
-    /// Takes the ambiguous revisions of earlier parts and the attributions of later holes.
-    /// `alive(lease, revision)` tells whether a put used the lease after the revision.
+    /// Combines the ambiguous revisions of earlier windows with the `attributions` of the current one.
+    /// `alive(lease, revision)` returns whether a put used the lease after that revision.
     pub(crate) fn new(
         ambiguities: &[AmbiguousRevision],
         attributions: impl Iterator<Item = Attribution>,
@@ -90,10 +89,10 @@ impl Settled {
     ) -> Self {
         let mut settled = Settled { ambiguities: ambiguities.to_vec(), ..Settled::default() };
         for Attribution { ambiguity, alike } in attributions {
-            // Among equal requests the one that was called last is in time for the fewest other
-            // holes.
+            // Among identical requests, use up the one called last: it is a candidate for the fewest other
+            // revisions.
             let last = ambiguity.among.iter().rfind(|writer| !settled.spent.contains(writer));
-            // An id that was granted several times may have ended before.
+            // A lease id that was granted more than once may already be in `spent`.
             let last = last.or(ambiguity.among.first());
             match last.copied() {
                 Some(writer) if alike => settled.make(ambiguity, writer),
@@ -116,8 +115,7 @@ impl Settled {
         self.made.push((ambiguity, writer));
     }
 
-    /// Removes the writers that cannot have made a revision, and the revisions that are no longer
-    /// ambiguous.
+    /// Eliminates impossible writers, and resolves the revisions that have only one writer left.
     fn narrow(&mut self) {
         loop {
             let spent = &self.spent;
@@ -142,7 +140,7 @@ impl Settled {
         self.close();
     }
 
-    /// Removes each writer of a revision that would leave another revision without a writer.
+    /// Removes a writer from a revision if choosing it would leave another revision with no writer.
     /// Returns whether any was removed.
     fn exclude(&mut self) -> bool {
         let mut wrong: Vec<(usize, Writer)> = Vec::new();
@@ -165,8 +163,8 @@ impl Settled {
         !wrong.is_empty()
     }
 
-    /// Removes the revisions whose possible writers are all needed: none of these can take effect
-    /// later.
+    /// Resolves the revisions whose possible writers are all used in every assignment. None of these
+    /// writers can take effect later.
     fn close(&mut self) {
         let mut closed: BTreeSet<usize> = BTreeSet::new();
         for places in self.together() {
@@ -184,7 +182,7 @@ impl Settled {
         }
     }
 
-    /// Groups of ambiguous revisions that share possible writers, by index.
+    /// Groups the indexes of ambiguous revisions that share possible writers.
     fn together(&self) -> Vec<Vec<usize>> {
         let groups: Vec<&[Writer]> =
             self.ambiguities.iter().map(|ambiguity| &ambiguity.among[..]).collect();
@@ -194,7 +192,7 @@ impl Settled {
     }
 }
 
-/// Indexes of groups that share members, directly or through other groups.
+/// Returns the connected components of `groups`, as indexes. Two groups are connected if they share a writer.
 pub(super) fn together(groups: &[&[Writer]]) -> Vec<Vec<usize>> {
     let mut holders: BTreeMap<Writer, Vec<usize>> = BTreeMap::new();
     for (place, group) in groups.iter().enumerate() {
@@ -220,14 +218,14 @@ pub(super) fn together(groups: &[&[Writer]]) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether each group can have a writer of its own that is not barred. Computes a bipartite
-/// matching that grows along augmenting paths.
+/// Returns whether each group can be assigned a distinct writer that is not `barred`. Uses bipartite
+/// matching with augmenting paths.
 pub(super) fn each_has_one(groups: &[&[Writer]], barred: impl Fn(Writer) -> bool) -> bool {
     let mut matching = Matching { groups, barred, group_of: BTreeMap::new() };
     (0..groups.len()).all(|group| matching.augment(group, &mut BTreeSet::new()))
 }
 
-/// A partial matching of groups with writers.
+/// A partial matching of groups to writers.
 struct Matching<'a, Barred> {
     groups: &'a [&'a [Writer]],
     barred: Barred,
@@ -235,7 +233,7 @@ struct Matching<'a, Barred> {
 }
 
 impl<Barred: Fn(Writer) -> bool> Matching<'_, Barred> {
-    /// Gives a writer to one more group. `seen` holds the writers that this path has tried.
+    /// Searches for an augmenting path from `group`. `seen` holds the writers already visited.
     fn augment(&mut self, group: usize, seen: &mut BTreeSet<Writer>) -> bool {
         let groups = self.groups;
         for writer in groups[group] {

@@ -1,5 +1,5 @@
-//! Tracks which choice point uses which write, and which writes ambiguous revisions of earlier
-//! parts leave free.
+//! Tracks which indeterminate writes the search has used, and which are reserved because they may have
+//! taken effect in an earlier window.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,8 @@ use super::ambiguity::Writer;
 use crate::linearizability::replay::Replay;
 
 impl Replay<'_, '_> {
-    /// Whether a write is taken: by a choice point, or by an ambiguous revision of an earlier part
-    /// whose other possible writers are in use. Adds the choice points that this depends on to
-    /// `by`.
+    /// Returns whether write `number` is unavailable: a choice point uses it, or an ambiguous revision
+    /// of an earlier window has no other writer left. Adds the responsible choice points to `by`.
     pub(in crate::linearizability) fn is_taken(
         &self,
         number: u32,
@@ -29,14 +28,14 @@ impl Replay<'_, '_> {
         true
     }
 
-    /// Lets a choice point use a write.
+    /// Marks write `number` as used by choice point `point`.
     pub(in crate::linearizability) fn take(&mut self, number: u32, point: usize) {
         self.used[number as usize] = Some(point);
         self.claims
             .extend(self.indeterminate.reservations.of(number).map(|writer| (writer, point)));
     }
 
-    /// Takes back what `take` gave to a choice point.
+    /// Undoes `take`.
     pub(in crate::linearizability) fn give_back(&mut self, number: u32, point: usize) {
         self.used[number as usize] = None;
         self.claims.retain(|(_, other)| *other != point);

@@ -1,9 +1,9 @@
-//! The part of this check that only a followed recording needs (`follow`): the possible writers of
-//! each hole, and the writes that remain for later parts.
+//! Support for follow mode (`follow`): finds the writes that could have produced each unclaimed
+//! revision, and the writes that remain available for later windows.
 //!
-//! [`ambiguity`] is a revision with several possible writers. [`writers`] finds the possible
-//! writers after an order was found. [`reservations`] keeps the possible writers of earlier parts,
-//! and [`claims`] tracks which of them a replay uses. All of them are empty for a whole recording.
+//! [`ambiguity`] tracks revisions with several possible writers. [`writers`] finds these writers once
+//! an order is known. [`reservations`] holds the possible writers of earlier windows, and [`claims`]
+//! tracks which of them a replay uses. None of this is used when a whole history is checked at once.
 
 pub(crate) mod ambiguity;
 mod claims;
@@ -12,11 +12,11 @@ pub(super) mod writers;
 
 use ambiguity::Attribution;
 
-/// The possible writers of all holes.
+/// The writes that could have produced each unclaimed revision.
 #[derive(Debug, Default)]
 pub(crate) struct PossibleWriters {
-    /// The first *guessed* hole: a write of another effect could have filled it too.
+    /// The first *guessed* revision: one that a write with a different effect could also have produced.
     pub(crate) guessed: Option<i64>,
-    /// By hole. A guessed hole has only the write that was chosen.
+    /// One entry per unclaimed revision. A guessed revision lists only the chosen write.
     pub(crate) attributions: Vec<Attribution>,
 }

@@ -1,23 +1,23 @@
-//! Writes that ambiguous revisions of earlier parts may have used, while later holes are filled.
+//! Reserves indeterminate writes that may already have taken effect in an earlier window of follow mode.
 
 use std::collections::BTreeMap;
 
 use super::ambiguity::{AmbiguousRevision, Writer, each_has_one, together};
 use crate::history::{Record, Request};
 
-/// The ambiguous revisions of earlier parts.
+/// The possible writers of the revisions that earlier windows left ambiguous.
 #[derive(Debug, Default)]
 pub(crate) struct Reservations {
-    /// Possible writers by revision. Revisions that share possible writers are in one group.
+    /// The possible writers of each revision. Revisions that share a writer are in the same group.
     groups: Vec<Vec<Vec<Writer>>>,
     /// For each possible writer: the index of its group.
     at: BTreeMap<Writer, usize>,
-    /// For each reserved write, by number: the writer that it counts as.
+    /// Maps the index of each reserved write to the writer that it represents.
     of: BTreeMap<u32, Writer>,
 }
 
 impl Reservations {
-    /// Takes the ambiguous revisions, and all indeterminate writes by number.
+    /// Builds the reservations. `writes` must yield all indeterminate writes in call order.
     pub(in crate::linearizability) fn new<'a>(
         ambiguities: &[AmbiguousRevision],
         writes: impl Iterator<Item = &'a Record>,
@@ -49,13 +49,13 @@ impl Reservations {
         Reservations { groups, at, of }
     }
 
-    /// The writer that a reserved write counts as.
+    /// Returns the writer that write `number` represents, if the write is reserved.
     pub(in crate::linearizability) fn of(&self, number: u32) -> Option<Writer> {
         self.of.get(&number).copied()
     }
 
-    /// Whether the group of a writer holds together without that writer, and without the claimed
-    /// ones.
+    /// Returns whether every revision in the group of `one` can still get a distinct writer without
+    /// using `one` or a `claimed` writer.
     pub(in crate::linearizability) fn hold_without(
         &self,
         one: Writer,

@@ -1,13 +1,14 @@
-//! Finds the possible writers of each hole after an order was found, for a followed recording.
+//! Finds every write that could have produced each unclaimed revision, once follow mode has an order.
 //!
-//! Every write that the evidence allows is tried at each hole. A write of the same effect as the
-//! chosen one is a possible writer too (`ambiguity`). If a write of another effect agrees with the
-//! evidence, or if no evidence names the writer, then the hole was **guessed**, and nothing from
-//! there on is certain.
+//! Every write that the evidence allows is tried at each unclaimed revision. A write with the same
+//! effect as the chosen one is also a possible writer (see `ambiguity`). If a write with a different
+//! effect agrees with the evidence, or if no evidence identifies the writer, the revision was
+//! **guessed**, and the state from there on is uncertain.
 //!
-//! If no answer or event describes a hole, its candidates leave out writes that earlier holes use.
-//! Equal requests count as possible writers all the same. If an earlier hole is itself ambiguous,
-//! every write that its timelines allow is an alternative, and this hole counts as guessed.
+//! If no response or event describes a revision, its candidates exclude the writes that earlier
+//! revisions use. Identical requests still count as possible writers. If an earlier revision is itself
+//! ambiguous, every write that the key timelines allow is an alternative, and the revision counts as
+//! guessed.
 
 use std::collections::BTreeSet;
 
@@ -19,22 +20,21 @@ use crate::linearizability::replay::ChoicePoint;
 use crate::linearizability::replay::Replay;
 use crate::model::Version;
 
-/// Every change of a write, in order.
+/// The changes that a write makes, in order.
 pub(in crate::linearizability) type Effect = Vec<(Blob, Version)>;
 
 /// How a candidate compares with the chosen write.
 enum Alternative {
-    /// The same effect.
+    /// The candidate has the same effect.
     SameEffect,
     /// The candidate contradicts the evidence.
     Impossible,
-    /// Another effect, which agrees with the evidence.
+    /// The candidate has a different effect but also agrees with the evidence.
     OtherEffect,
 }
 
 impl Replay<'_, '_> {
-    /// Finds the possible writers of all holes. Leaves the store at the same revision with the same
-    /// content.
+    /// Finds the possible writers of every unclaimed revision. Leaves the store's revision and keys unchanged.
     pub(in crate::linearizability) fn possible_writers(&mut self) -> PossibleWriters {
         let mut writers = PossibleWriters::default();
         let points = std::mem::take(&mut self.choice_points);
@@ -58,15 +58,16 @@ impl Replay<'_, '_> {
         writers
     }
 
-    /// Applies the answered writes up to a revision.
+    /// Reapplies the acknowledged writes up to `revision`.
     fn redo_to(&mut self, revision: i64) {
         while self.store.revision() < revision {
-            let place = self.ops.mutator(self.store.revision() + 1).expect("a known revision");
+            let place =
+                self.ops.mutator(self.store.revision() + 1).expect("revision is acknowledged");
             let _ = self.store.execute(&self.ops.record(place).request);
         }
     }
 
-    /// Fills a hole again. Returns its possible writers, and whether the hole was guessed.
+    /// Reapplies the revision of `point`. Returns its possible writers and whether the choice was a guess.
     fn writer(
         &mut self,
         place: usize,
@@ -76,8 +77,8 @@ impl Replay<'_, '_> {
         let own = chosen(point);
         let (mut able, mut other) = self.able(place, point, before);
         other |= !self.can_stay_ambiguous(&able);
-        // Later writes that need this lease are tried as if it were alive, because it may not have
-        // ended here.
+        // Prefer a writer that does not end a lease. The lease may still be alive, and later writes that
+        // need it must remain possible.
         let stays = able.iter().copied().find(|number| self.ends(*number).is_none());
         let executed = stays.filter(|_| !other).unwrap_or(own);
         let _ = self.store.execute(&self.indeterminate.writes[executed as usize].record.request);
@@ -88,8 +89,8 @@ impl Replay<'_, '_> {
         (self.attribution(point, &able), other)
     }
 
-    /// The writes that could have had the same effect at a hole, and whether a write of another
-    /// effect was possible.
+    /// Returns the writes that would have the same effect as the one chosen at `point`, and whether a
+    /// write with a different effect was also possible.
     fn able(
         &mut self,
         place: usize,
@@ -106,20 +107,20 @@ impl Replay<'_, '_> {
         let was_ambiguous = !self.ops.ambiguities.is_empty()
             || before.attributions.iter().any(|attribution| !attribution.alike);
         if point.narrowed && !others.is_empty() {
-            let effect = self.effect(own, point.hole).expect("it was done before");
+            let effect = self.effect(own, point.hole).expect("the chosen write applied before");
             self.store.undo_to(point.hole - 1);
             for number in others {
                 match self.alternative(number, point.hole, &effect) {
                     Alternative::SameEffect => able.push(number),
                     Alternative::Impossible => {}
-                    // The search refuted this candidate only with the writes that were left then.
+                    // The search ruled this candidate out only for the set of writes that was unused at the time.
                     Alternative::OtherEffect => other |= was_ambiguous || untried.contains(&number),
                 }
             }
         } else if !point.narrowed {
             let free = |number: &u32| self.used[*number as usize].is_none_or(|user| user >= place);
             other |= untried.iter().any(|number| free(number) && !alike(number));
-            // The pool leaves out writes that earlier choice points use.
+            // The candidate pool excludes writes that earlier choice points use, so scan all writes.
             let in_time = 0..self.in_time(point.hole);
             able = in_time
                 .clone()
@@ -134,8 +135,8 @@ impl Replay<'_, '_> {
         (able, other)
     }
 
-    /// Whether another write could have filled a hole without evidence, if ambiguous revisions had
-    /// other writers.
+    /// Returns whether write `number` could have produced revision `hole` instead of `own`, had the
+    /// earlier ambiguous revisions been resolved differently.
     fn could_be(&mut self, number: u32, own: u32, hole: i64) -> bool {
         let deletes = |number: u32| match &self.indeterminate.writes[number as usize].record.request
         {
@@ -159,7 +160,7 @@ impl Replay<'_, '_> {
         alternative
     }
 
-    /// Applies a write and returns its changes. None if it makes no revision.
+    /// Applies write `number` and returns its changes, or `None` if it does not produce revision `hole`.
     pub(in crate::linearizability) fn effect(&mut self, number: u32, hole: i64) -> Option<Effect> {
         self.steps += 1;
         let done = self.store.execute(&self.indeterminate.writes[number as usize].record.request);
@@ -170,7 +171,7 @@ impl Replay<'_, '_> {
         Some(changes.map(|change| (change.key.clone(), change.now.clone())).collect())
     }
 
-    /// The lease that a write ends.
+    /// Returns the lease that write `number` revokes, if any.
     pub(in crate::linearizability) fn ends(&self, number: u32) -> Option<i64> {
         match &self.indeterminate.writes[number as usize].record.request {
             Request::LeaseRevoke(lease) => Some(lease.id),
@@ -178,9 +179,9 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Whether a hole can stay ambiguous, so that later parts can tell which writes remain. No
-    /// possible writer may put a key with a lease, and at most one lease may have ended. That lease
-    /// must be the only one of its id, and no transaction may put a key with it.
+    /// Returns whether the choice among the writes in `able` can be deferred to later windows. No write
+    /// may put a key with a lease, and at most one lease may end. That lease's id must be granted only
+    /// once, and no transaction may put a key with it.
     fn can_stay_ambiguous(&self, able: &[u32]) -> bool {
         if self.ask_the_same(able) {
             return true;
@@ -221,5 +222,5 @@ impl Replay<'_, '_> {
 }
 
 fn chosen(point: &ChoicePoint) -> u32 {
-    point.chosen.expect("every hole is filled")
+    point.chosen.expect("every choice point has chosen a write")
 }

@@ -1,4 +1,4 @@
-//! Enters each indeterminate write into the indexes by key, value and range.
+//! Indexes each indeterminate write by key, value and key range.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl<'a> IndeterminateWrites<'a> {
         }
     }
 
-    /// Enters the end of a lease. It deletes the attached keys, and no put with the lease can
+    /// Indexes a lease revocation or expiry. It deletes the attached keys, and no put with the lease can
     /// follow it.
     pub(super) fn enter_revoke(
         &mut self,

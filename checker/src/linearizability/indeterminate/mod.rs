@@ -1,4 +1,4 @@
-//! Indeterminate writes: the keys that each could change, and the keys that its effect depends on.
+//! Indexes the indeterminate writes by the keys that they could change and the keys that they depend on.
 
 mod index;
 mod spans;
@@ -13,49 +13,48 @@ use crate::model::{KeyIndex, Span};
 
 pub(super) use spans::reads;
 
-/// One indeterminate write.
+/// A write whose outcome is unknown.
 #[derive(Debug)]
 pub(crate) struct IndeterminateWrite<'a> {
     pub(crate) record: &'a Record,
     /// Keys that the write could put or delete, in either branch of a transaction.
     pub(crate) touches: Vec<Span>,
-    /// Keys that decide what the write changes.
+    /// Keys whose state determines what the write changes.
     pub(crate) depends: Vec<Span>,
-    /// The number of the first write with an equal request. A write that was called in time for a
-    /// hole was in time for all later holes, so writes with equal requests are interchangeable.
+    /// The index of the first write with an identical request. Such writes are interchangeable once
+    /// both have been called.
     pub(crate) class: u32,
-    /// The first and the last revision that the write can have made, as far as leases and answers
-    /// tell.
+    /// The first and last revision that the write can have produced, given its lease's lifetime or
+    /// its response header.
     pub(crate) within: (i64, i64),
 }
 
-/// All indeterminate writes by call, with indexes. The *number* of a write is its index here.
+/// All indeterminate writes in call order, with lookup tables. A write's *number* is its index in `writes`.
 #[derive(Debug, Default)]
 pub(crate) struct IndeterminateWrites<'a> {
     pub(crate) writes: Vec<IndeterminateWrite<'a>>,
     /// For each key and value: the writes that could put that value.
     puts: BTreeMap<&'a Blob, BTreeMap<&'a Blob, Vec<u32>>>,
-    /// For each key: the writes that could put the key and keep its value.
+    /// For each key: the writes that could put it with `ignore_value`.
     keeps: BTreeMap<&'a Blob, Vec<u32>>,
-    /// For each key: the writes that could delete the key other than as part of a range.
+    /// For each key: the writes that could delete it, excluding range deletes.
     deletes: BTreeMap<&'a Blob, Vec<u32>>,
     /// The writes that could delete a range of keys.
     range_deletes: Vec<(Span, u32)>,
-    /// The keys that writes name.
+    /// The keys that the writes mention.
     names: KeyIndex,
     of_key: Vec<WritesOfKey>,
-    /// The writes that are not plain.
+    /// The writes other than simple single-key puts and deletes (see [`Plain`]).
     others: Vec<u32>,
-    /// By range of keys, as far as it was looked up: the first write that could change a key of the
-    /// range.
+    /// A cache of the first write that could change a key in each range.
     firsts: RefCell<BTreeMap<Span, Option<u32>>>,
-    /// The writes that ambiguous revisions of earlier parts may have used.
+    /// In follow mode: the writes that may already have taken effect in an earlier window.
     pub(in crate::linearizability) reservations: Reservations,
-    /// Whether a write can be the end of a lease.
+    /// Whether any of the writes is a lease revocation or expiry.
     pub(crate) ends: bool,
 }
 
-/// The writes that name one key, by call.
+/// The indeterminate writes that mention one key, in call order.
 #[derive(Debug, Default)]
 struct WritesOfKey {
     plain_puts: Vec<u32>,
@@ -66,22 +65,22 @@ struct WritesOfKey {
     first: OnceCell<Option<u32>>,
 }
 
-/// The effect of a *plain* write: an indeterminate write of one key whose effect depends on no
-/// other key.
+/// The effect of a *plain* write: an indeterminate single-key put or delete that does not depend on
+/// any other key or on a lease.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Plain<'a> {
-    /// Puts this value over any state of the key.
+    /// Puts the value, whatever the current state of the key.
     Put { key: &'a Blob, value: &'a Blob },
     /// Deletes one key.
     Delete,
-    /// The write is not plain.
+    /// Any other write.
     No,
 }
 
 impl<'a> IndeterminateWrite<'a> {
     pub(crate) fn plain(&self) -> Plain<'a> {
         match &self.record.request {
-            // The end of a lease may delete the keys that are attached to it.
+            // A put with a lease is not plain, because its key is deleted when the lease ends.
             Request::Put(put) if !put.ignore_value && !put.ignore_lease && put.lease == 0 => {
                 Plain::Put { key: &put.key, value: &put.value }
             }
@@ -90,7 +89,7 @@ impl<'a> IndeterminateWrite<'a> {
         }
     }
 
-    /// The lease to which a put attaches its key, or 0.
+    /// Returns the lease of a put, or 0.
     pub(crate) fn lease(&self) -> i64 {
         match &self.record.request {
             Request::Put(put) => put.lease,
@@ -109,7 +108,7 @@ impl<'a> IndeterminateWrites<'a> {
         for (number, place) in ops.unknown.iter().enumerate() {
             let record = ops.record(*place);
             let alike = classes.entry(bucket(&record.request)).or_default();
-            // An answered revocation can have made only the revision of its header.
+            // An acknowledged revocation can only have produced the revision in its header.
             let only = record.response.as_ref().and_then(Response::header);
             let only = only.map(|header| (header.revision, header.revision));
             let life = match &record.request {
@@ -143,7 +142,7 @@ impl<'a> IndeterminateWrites<'a> {
         all
     }
 
-    /// Whether an indeterminate transaction may put a key with a lease.
+    /// Returns whether an indeterminate transaction may put a key with `lease`.
     pub(in crate::linearizability) fn puts_in_txn(&self, lease: i64) -> bool {
         self.writes.iter().any(|write| {
             let request = &write.record.request;
@@ -156,13 +155,12 @@ impl<'a> IndeterminateWrites<'a> {
         self.writes.len()
     }
 
-    /// How many writes were called no later than `at`. They have the lowest numbers.
+    /// Returns how many writes were called at or before time `at`. They form a prefix of `writes`.
     pub(crate) fn called_by(&self, at: u64) -> usize {
         self.writes.partition_point(|unknown| unknown.record.call_ns <= at)
     }
 
-    /// The writes that could put a key, by call. With a value: the writes that could put that
-    /// value.
+    /// Returns the writes that could put `key` (with `value`, if given), in call order.
     pub(crate) fn putters(&self, key: &Blob, value: Option<&Blob>) -> Vec<u32> {
         let mut found: Vec<u32> = self.keeps.get(key).cloned().unwrap_or_default();
         if let Some(values) = self.puts.get(key) {
@@ -176,7 +174,7 @@ impl<'a> IndeterminateWrites<'a> {
         found
     }
 
-    /// The writes that could delete a key, by call.
+    /// Returns the writes that could delete `key`, in call order.
     pub(crate) fn deleters(&self, key: &Blob) -> Vec<u32> {
         let by_range = self.range_deletes.iter().filter(|(span, _)| span.contains(key));
         let mut found: Vec<u32> = by_range.map(|(_, number)| *number).collect();
@@ -186,47 +184,47 @@ impl<'a> IndeterminateWrites<'a> {
         found
     }
 
-    /// How many keys the writes name.
+    /// Returns the number of distinct keys that the writes mention.
     pub(crate) fn keys(&self) -> u32 {
         self.of_key.len() as u32
     }
 
-    /// The key with a number.
+    /// Returns the key with the given index.
     pub(crate) fn key(&self, key: u32) -> &Blob {
         self.names.key(key)
     }
 
-    /// The number of a key, if a write names the key.
+    /// Returns the index of `key`, if any write mentions it.
     pub(crate) fn number(&self, key: &[u8]) -> Option<u32> {
         self.names.get(key)
     }
 
-    /// The plain puts of a key, by call.
+    /// Returns the unconditional, leaseless puts of `key`, in call order.
     pub(crate) fn plain_puts(&self, key: u32) -> &[u32] {
         &self.of_key[key as usize].plain_puts
     }
 
-    /// The plain deletions of a key, by call.
+    /// Returns the single-key deletes of `key`, in call order.
     pub(crate) fn plain_deletes(&self, key: u32) -> &[u32] {
         &self.of_key[key as usize].plain_deletes
     }
 
-    /// Every put of a key, by call. A transaction with two such puts counts twice.
+    /// Returns every put of `key`, in call order. A transaction with two such puts appears twice.
     pub(crate) fn suppliers(&self, key: u32) -> &[u32] {
         &self.of_key[key as usize].suppliers
     }
 
-    /// The writes that are not plain, by call.
+    /// Returns the writes other than simple single-key puts and deletes, in call order.
     pub(crate) fn others(&self) -> &[u32] {
         &self.others
     }
 
-    /// Whether a write could change a key of the span.
+    /// Returns whether write `number` could change a key in `span`.
     pub(crate) fn touches(&self, number: u32, span: &Span) -> bool {
         self.writes[number as usize].touches.iter().any(|own| own.overlaps(span))
     }
 
-    /// The earliest call of a write that could change a key of the span.
+    /// Returns the earliest call time of a write that could change a key in `span`.
     pub(crate) fn first_touching(&self, span: &Span) -> Option<u64> {
         let find = || (0..self.writes.len() as u32).find(|number| self.touches(*number, span));
         let first = if let Some(key) = self.names.get(&span.key).filter(|_| span.is_one()) {
@@ -242,14 +240,13 @@ impl<'a> IndeterminateWrites<'a> {
         first.map(|first| self.writes[first as usize].record.call_ns)
     }
 
-    /// Whether a write could delete a range that contains a key.
+    /// Returns whether an indeterminate range delete covers `key`.
     pub(crate) fn in_deleted_range(&self, key: &Blob) -> bool {
         self.range_deletes.iter().any(|(span, _)| span.contains(key))
     }
 }
 
-/// By lease: the keys that requests put with the lease, and the keys that were attached to it at
-/// the start.
+/// Returns, for each lease, the keys that were initially attached to it or that any request puts with it.
 fn attached<'a>(ops: &Ops<'a>) -> BTreeMap<i64, BTreeSet<&'a Blob>> {
     let mut attached: BTreeMap<i64, BTreeSet<&Blob>> = BTreeMap::new();
     let ends = ops.unknown.iter().map(|place| &ops.record(*place).request);
@@ -265,7 +262,7 @@ fn attached<'a>(ops: &Ops<'a>) -> BTreeMap<i64, BTreeSet<&'a Blob>> {
     attached
 }
 
-/// Operation, key and value of a request. Equal requests share them, others mostly do not.
+/// Returns a bucket key (operation, key, value) for finding identical requests. Collisions are possible.
 fn bucket(request: &Request) -> (Op, &Blob, &Blob) {
     fn first(op: &RequestOp) -> Option<(&Blob, &Blob)> {
         match op {

@@ -1,17 +1,17 @@
-//! The spans of keys that an answer depends on.
+//! Computes the key ranges that a request's response depends on.
 
 use crate::history::{Blob, PlainOp, Request, TxnPart};
 use crate::model::Span;
 
-/// A span that stands for the end of a lease. If a real key has this name, conflict sets only grow
-/// larger than necessary.
+/// Returns a pseudo-key that represents the end of `lease` in dependency tracking. A collision with a
+/// real key is harmless: it only makes conflict sets larger than necessary.
 pub(super) fn end_of(lease: i64) -> Span {
     let mut name = b"\0the end of lease \0".to_vec();
     name.extend(lease.to_be_bytes());
     Span::one(&Blob::from(name))
 }
 
-/// Every span of keys that decides the answer of a request.
+/// Returns every key range that affects the response to `request`.
 pub(in crate::linearizability) fn reads(request: &Request) -> Vec<Span> {
     let mut spans = Vec::new();
     if matches!(request, Request::LeaseRevoke(_)) {

@@ -1,4 +1,4 @@
-//! Applies a write, and compares the store with every answer and event of its revision.
+//! Applies a write and compares the model with every response and watch event at its revision.
 
 use super::outcome::Contradiction;
 use super::{Cause, Replay};
@@ -8,13 +8,13 @@ use crate::linearizability::unplaced::oldest_read;
 use crate::linearizability::watch_evidence::local_answer;
 use crate::model::{Mismatch, Scope, Span, differ};
 
-/// To compare so many keys takes as long as a step.
+/// Number of key comparisons that cost as much time as one replay step.
 const KEYS_A_STEP: u64 = 32;
 
 impl Replay<'_, '_> {
-    /// Applies the write that claims a revision, and checks the gap after it.
+    /// Applies the acknowledged write of `revision`, then checks the reads at that revision.
     pub(super) fn apply_answered(&mut self, revision: i64) -> Result<(), Contradiction> {
-        let place = self.ops.mutator(revision).expect("a known revision");
+        let place = self.ops.mutator(revision).expect("revision is acknowledged");
         let result = self.check_answer(place);
         if let Err(mismatch) = result {
             return Err(self.contradiction(place, mismatch, revision));
@@ -26,7 +26,7 @@ impl Replay<'_, '_> {
         self.check_gap(revision)
     }
 
-    /// Checks every answer and event that shows the store at a revision.
+    /// Checks every read and watch event at `revision` against the store.
     pub(super) fn check_gap(&mut self, revision: i64) -> Result<(), Contradiction> {
         let ops = self.ops;
         for (_, place) in ops.observers.at(revision) {
@@ -51,7 +51,7 @@ impl Replay<'_, '_> {
         Ok(())
     }
 
-    /// Executes a request, and compares the answer of the model with the recorded answer.
+    /// Executes a request on the model and compares the result with the recorded response.
     fn check_answer(&mut self, place: u32) -> Result<(), Mismatch> {
         let record = self.ops.record(place);
         self.steps += 1 + record.response.as_ref().map_or(0, keys_shown) / KEYS_A_STEP;
@@ -69,17 +69,13 @@ impl Replay<'_, '_> {
             self.store.undo_to(revision);
         }
         let result = result.and_then(|()| {
-            if changed {
-                Err(refused("a change there, which makes a revision of its own"))
-            } else {
-                Ok(())
-            }
+            if changed { Err(refused("a write that produces a new revision")) } else { Ok(()) }
         });
         result.map_err(|mismatch| self.contradiction(place, mismatch, revision))
     }
 
-    /// The contradiction of an answer that differs from the model's. It depends on the state just
-    /// before the revision, or at the oldest past revision that the request reads.
+    /// Builds the contradiction for a mismatched response. It depends on the state just before
+    /// `revision`, or at the oldest explicit revision that the request reads.
     fn contradiction(&self, place: u32, mismatch: Mismatch, revision: i64) -> Contradiction {
         let past = oldest_read(&self.ops.record(place).request);
         let at = past.map_or(revision - 1, |past| past.min(revision - 1));
@@ -101,12 +97,12 @@ impl Replay<'_, '_> {
         spans_of(mismatch, || reads(&self.ops.record(place).request))
     }
 
-    /// Whether the write that was applied at a hole agrees with answers and events.
+    /// Returns whether the write just applied at revision `hole` agrees with all responses and events.
     pub(in crate::linearizability) fn stands(&mut self, hole: i64) -> bool {
         self.check_keys_seen(hole).and_then(|()| self.check_gap(hole)).is_ok()
     }
 
-    /// Checks that the write at a hole wrote every key that an answer shows with this revision.
+    /// Checks that the write at revision `hole` wrote every key that a response shows with that `mod_revision`.
     pub(super) fn check_keys_seen(&self, hole: i64) -> Result<(), Contradiction> {
         for seen in self.answer_evidence.at_hole(hole) {
             let kv = seen.kv;
@@ -116,7 +112,7 @@ impl Replay<'_, '_> {
                 self.ops.recorded.fade_kv(&mut must);
                 if seen.keys_only {
                     must.value = Blob::default();
-                    // etcd 3.7 omits the lease.
+                    // etcd 3.7 omits the lease in keys-only responses.
                     must.lease = if kv.lease == 0 { 0 } else { must.lease };
                 }
                 must.mod_revision == hole && must == *kv
@@ -126,10 +122,10 @@ impl Replay<'_, '_> {
                     field: "kvs".to_owned(),
                     expected: now.map_or_else(
                         || "absent".into(),
-                        |now| format!("{}={} of version {}", kv.key, now.value, now.version).into(),
+                        |now| format!("{}={} at version {}", kv.key, now.value, now.version).into(),
                     ),
                     got: format!(
-                        "{}={} of version {} (mod_revision {hole})",
+                        "{}={} at version {} (mod_revision {hole})",
                         kv.key, kv.value, kv.version
                     )
                     .into(),
@@ -147,7 +143,7 @@ impl Replay<'_, '_> {
     }
 }
 
-/// How many keys the ranges of an answer show.
+/// Returns the number of keys returned by the ranges in `response`.
 fn keys_shown(response: &Response) -> u64 {
     let shown = |answer| match answer {
         PlainAnswer::Range(range) => range.kvs.len() as u64,

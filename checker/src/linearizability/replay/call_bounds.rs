@@ -1,11 +1,11 @@
-//! Bounds the call time of each revision's write, by the first answer or event that shows the
-//! revision.
+//! Computes the latest possible call time of each revision's write, from the first response or event
+//! that shows the revision.
 
 use super::Replay;
 
 impl Replay<'_, '_> {
-    /// The write of revision r was called before any operation of a higher slot returned. Fills
-    /// `called_by` with these times.
+    /// Fills `called_by`. The write of revision r must have been called before any operation that is
+    /// later in revision order returned.
     pub(super) fn bound_calls(&mut self) {
         let base = self.ops.base;
         let mut bound = vec![u64::MAX; (self.top - base) as usize + 1];

@@ -1,11 +1,11 @@
-//! Gathers the indeterminate writes that may fill a hole, the likeliest first.
+//! Collects the indeterminate writes that may have produced an unclaimed revision, most likely first.
 //!
-//! Evidence names the candidates of a hole. Without evidence every write that was called in time is
-//! a candidate, unless
+//! If a response or event shows what the revision changed, that determines the candidates. Otherwise
+//! every write that was called early enough is a candidate, unless
 //!
-//! * the timelines of its keys exclude it (`fits`), or
-//! * a later hole needs it (`later_needs`): answers show how often a key was put between two
-//!   revisions, and which value was written at another hole.
+//! * the timelines of its keys rule it out (`fits`), or
+//! * a later revision needs it (`later_needs`): responses reveal how often a key was put between two
+//!   revisions, and which value was written at another unclaimed revision.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,26 +16,26 @@ use crate::history::{EventType, PlainOp};
 use crate::linearizability::key_fit::Fit;
 use crate::linearizability::watch_evidence::WatchEvidence;
 
-/// What another hole may lose if this hole uses a write.
+/// How likely it is that another revision needs a write, from least to most likely.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Worth {
-    /// A plain put whose value no answer shows at any hole.
+    /// A simple put whose value no response shows at any unclaimed revision.
     Unobserved,
     Unknown,
-    /// An answer shows the value of this put at a later hole.
+    /// A put whose value a response shows at a later unclaimed revision.
     ShownLater,
 }
 
-/// The candidates of a hole without evidence, while they are gathered.
+/// Accumulates the candidates for a revision that no response or event describes.
 #[derive(Default)]
 struct Gathered {
     hole: i64,
-    /// How many indeterminate writes were called in time. They have the lowest numbers.
+    /// Number of indeterminate writes that were called early enough. They have the lowest indexes.
     in_time: u32,
-    /// Whether unobserved puts of one key are interchangeable.
+    /// Whether puts of the same key are interchangeable if their values were never read.
     alike: bool,
-    /// Candidates by fit, then by their worth to other holes, then with the latest call first: most
-    /// writes are done soon after their call, or never.
+    /// Candidates to be sorted by `Fit`, then `Worth`, then latest call first, because most writes take
+    /// effect soon after their call or never.
     ranked: Vec<(Fit, Worth, u32)>,
     stands_for_others: bool,
     conflicts: BTreeSet<usize>,
@@ -44,7 +44,7 @@ struct Gathered {
 }
 
 impl Replay<'_, '_> {
-    /// Opens a choice point for a hole.
+    /// Opens a choice point for the unclaimed revision `hole`.
     pub(super) fn open_choice_point(&mut self, hole: i64) {
         let mut point = if let Some(mut pool) = self.named_candidates(hole) {
             let matched = self.survey.as_ref().and_then(|survey| survey.writers.get(&hole));
@@ -73,15 +73,16 @@ impl Replay<'_, '_> {
         self.push_point(point);
     }
 
-    /// Moves the puts to the front whose value a later event shows as written at the hole. The search would otherwise
-    /// learn of a wrong choice only at that event. No candidate is dropped: the event may be wrong.
+    /// If a later event's `prev_kv` shows the value written at `hole`, moves the puts of that value to the
+    /// front. Otherwise a wrong choice would surface only at that event. Drops no candidate, since the
+    /// event may be wrong.
     fn prefer_shown_later(&self, hole: i64, pool: &mut [u32]) {
         let Some(kv) = self.watch_evidence.and_then(|all| all.shown_later(hole)) else { return };
         let putters = self.indeterminate.putters(&kv.key, Some(&kv.value));
         pool.sort_by_key(|number| !putters.contains(number));
     }
 
-    /// The unused write that a hint names for a hole at which no answer shows a value.
+    /// Returns an unused write that the hints suggest for revision `hole`, unless a response describes it.
     fn hinted(&self, hole: i64) -> Option<u32> {
         let hints = self.hints.filter(|_| self.answer_evidence.at_hole(hole).is_empty())?;
         let in_time = self.in_time(hole);
@@ -92,7 +93,7 @@ impl Replay<'_, '_> {
         })
     }
 
-    /// The writes that evidence names for a hole, and that can have made it. None without evidence.
+    /// Like `evidence`, but keeps only the writes whose call time and lease allow them to produce `hole`.
     pub(super) fn named_candidates(&self, hole: i64) -> Option<Vec<u32>> {
         let in_time = self.in_time(hole);
         let mut pool = self.evidence(hole)?;
@@ -100,7 +101,7 @@ impl Replay<'_, '_> {
         Some(pool)
     }
 
-    /// The candidates that evidence names for a hole. None without evidence.
+    /// Returns the writes that match what responses or events show of revision `hole`; `None` if they show nothing.
     fn evidence(&self, hole: i64) -> Option<Vec<u32>> {
         if let Some(seen) =
             self.answer_evidence.at_hole(hole).iter().min_by_key(|seen| seen.keys_only)
@@ -114,7 +115,7 @@ impl Replay<'_, '_> {
         self.watched(self.watch_evidence?, hole)
     }
 
-    /// The writes that can have made the first event of a hole. None without an event.
+    /// Returns the writes that could have caused the first event at revision `hole`; `None` if there is no event.
     fn watched(&self, watch_evidence: &WatchEvidence<'_, '_>, hole: i64) -> Option<Vec<u32>> {
         let (_, received) = watch_evidence.at(hole).first()?;
         let kv = &received.event.kv;
@@ -124,7 +125,7 @@ impl Replay<'_, '_> {
         })
     }
 
-    /// Gathers the candidates of a hole without evidence.
+    /// Collects the candidates for a revision that no response or event describes.
     fn gather(&mut self, hole: i64, in_time: u32) -> Gathered {
         let indeterminate = self.indeterminate;
         let alike = self.watch_evidence.is_none() && !self.answer_evidence.values_matter();
@@ -155,8 +156,8 @@ impl Replay<'_, '_> {
         gathered
     }
 
-    /// A put that keeps the value of its key is a candidate for every hole that shows the key. So no count
-    /// proves that such a hole needs the put of that value, though the hole almost always does.
+    /// Rates how likely a later revision is to need write `number`. This is only a heuristic: a put with
+    /// `ignore_value` can also explain a value seen later, so counting cannot prove that the write is needed.
     fn worth(&self, number: u32, hole: i64) -> Worth {
         let request = &self.indeterminate.writes[number as usize].record.request;
         let is_shown_later = |op| {
@@ -172,7 +173,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Gathers the plain puts of a key that may fill the hole.
+    /// Adds the simple puts of `key` that may have produced the revision.
     fn plain_puts(&mut self, key: u32, gathered: &mut Gathered) {
         let Gathered { hole, in_time, alike, .. } = *gathered;
         self.steps += 1;
@@ -181,7 +182,7 @@ impl Replay<'_, '_> {
         if ruled_out(fit, key, gathered) {
             return;
         }
-        // Later holes need every put of the key that is left.
+        // Skip the key if later revisions need all its remaining puts.
         if let Fit::Free | Fit::Conditional(_) = fit {
             let known = self.answer_evidence.of(name);
             let later = known.map_or(&[][..], |known| known.put_needs(hole));
@@ -189,7 +190,7 @@ impl Replay<'_, '_> {
                 return gathered.conflicts.extend(points);
             }
         }
-        // No write is left that could delete the key again in time.
+        // Skip the key if it must be deleted again but no write is left to do so.
         if let (Fit::Conditional(by), Some(known)) = (fit, self.answer_evidence.of(name))
             && let Some(points) = self.all_used(&known.deleters, by)
         {
@@ -225,7 +226,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Gathers the plain deletions of a key that may fill the hole.
+    /// Adds the single-key deletes of `key` that may have produced the revision.
     fn plain_deletes(&mut self, key: u32, gathered: &mut Gathered) {
         let Gathered { hole, in_time, .. } = *gathered;
         self.steps += 1;
@@ -236,13 +237,13 @@ impl Replay<'_, '_> {
         if ruled_out(if unchanged { Fit::Never } else { fit }, key, gathered) {
             return;
         }
-        // Later holes need every deletion of the key that is left.
+        // Skip the key if later revisions need all its remaining deletes.
         if let (Fit::Free | Fit::Conditional(_), Some(known)) = (fit, self.answer_evidence.of(name))
             && let Some(points) = self.too_few_left(known.deletion_needs(hole), &known.deleters)
         {
             return gathered.conflicts.extend(points);
         }
-        // No write is left that could put the key again in time.
+        // Skip the key if it must be put again but no write is left to do so.
         if let Fit::Conditional(by) = fit
             && let Some(points) = self.all_used(self.indeterminate.suppliers(key), by)
         {
@@ -254,7 +255,7 @@ impl Replay<'_, '_> {
         let mut stands = false;
         for number in called {
             let reserved = self.indeterminate.reservations.of(number).is_some();
-            // All deletions of one key have the same effect.
+            // All deletes of a key have the same effect, so one unreserved candidate is enough.
             if (reserved || !stands) && !self.is_taken(number, &mut users) {
                 gathered.ranked.push((fit, Worth::Unknown, number));
                 stands |= !reserved;
@@ -266,7 +267,7 @@ impl Replay<'_, '_> {
     }
 }
 
-/// Whether no plain put (or plain deletion) of a key fits the hole.
+/// Returns whether `fit` rules out the change. Records `key` if the reason is the current state.
 fn ruled_out(fit: Fit, key: u32, gathered: &mut Gathered) -> bool {
     if fit == Fit::Wrong && gathered.unfit_keys.last() != Some(&key) {
         gathered.unfit_keys.push(key);

@@ -1,41 +1,41 @@
-//! A choice point: a hole, its candidates, and why some of them failed.
+//! A choice point of the backtracking search: an unclaimed revision, its candidate writes, and why some failed.
 
 use std::collections::BTreeSet;
 
 use crate::model::Span;
 
-/// A hole with its candidates. Writes are given by number.
+/// An unclaimed revision and the indeterminate writes (by index) that may have produced it.
 #[derive(Debug)]
 pub(in crate::linearizability) struct ChoicePoint {
     pub(in crate::linearizability) hole: i64,
-    /// The candidates, the likeliest first.
+    /// The candidates, most likely first.
     pub(in crate::linearizability) pool: Vec<u32>,
     pub(in crate::linearizability) next: usize,
     pub(in crate::linearizability) chosen: Option<u32>,
-    /// Whether evidence names the candidates. Otherwise all writes that were called in time are
-    /// candidates.
+    /// Whether a response or event narrowed down the candidates. Otherwise every write that was called
+    /// early enough is a candidate.
     pub(in crate::linearizability) narrowed: bool,
-    /// Whether a candidate stands for other writes that no answer tells apart from it.
+    /// Whether a candidate represents other writes that no response can distinguish from it.
     pub(in crate::linearizability) stands_for_others: bool,
-    /// The conflict set of the failures so far: earlier choice points.
+    /// The earlier choice points that contributed to the failures so far (the conflict set).
     pub(super) conflicts: BTreeSet<usize>,
-    /// The kinds of candidates that were tried.
+    /// The equivalence classes of the candidates tried so far.
     pub(super) tried: BTreeSet<u32>,
-    /// The keys whose state before the hole made candidates fail. Their conflict set is computed
-    /// only when no candidate is left.
+    /// The keys whose prior state made candidates fail. Their conflict set is computed only once no
+    /// candidate is left.
     pub(super) rests_on: Vec<Span>,
-    /// Candidates that did not fit the state before the hole. True if the keys that the write
-    /// changes matter for that; otherwise only the keys that its effect depends on do.
+    /// Candidates ruled out by the prior state. The flag is true if the keys that the write changes
+    /// contributed, and false if only the keys that it depends on did.
     pub(super) unfit: Vec<(u32, bool)>,
-    /// Keys, by number, whose plain puts or deletions did not fit the state before the hole.
+    /// Indexes of the keys whose simple puts or deletes were ruled out by the prior state.
     pub(super) unfit_keys: Vec<u32>,
-    /// The jobs of `Demand` that the chosen write served.
+    /// Indexes of the jobs in `Demand` that the chosen write served.
     pub(super) fulfilled: Vec<u32>,
 }
 
 impl ChoicePoint {
-    /// The memory that the choice point takes. A candidate is in the pool and perhaps among those
-    /// tried; an earlier choice point is in a set that is at worst half empty.
+    /// Estimates the memory used, in bytes. Assumes that each candidate is in both `pool` and `tried`,
+    /// and that sets are half empty.
     pub(super) fn bytes(&self) -> u64 {
         const FIXED: usize = 2 * size_of::<ChoicePoint>();
         const SPAN: usize = 2 * size_of::<Span>();

@@ -1,15 +1,16 @@
-//! Computes the conflict set of a contradiction: earlier choices that together imply it. The search
-//! may jump back to the latest of them.
+//! Computes the conflict set of a contradiction: the earlier choices that together cause it. The search
+//! can backjump to the latest of them.
 //!
-//! A contradiction over a key depends on the choices that could have changed the key: at holes
+//! A contradiction on a key depends on the choices that could have changed the key. These are the
+//! choices at unclaimed revisions
 //!
-//! 1. for which a write that could change the key was called in time,
-//! 2. at which no answer shows the key unchanged (unless the chosen write changes it), and
-//! 3. after the last revision at which an answer shows the key completely and the replay agrees.
-//!    Any other choice before that revision contradicts the answer, or leaves the key as it is now.
+//! 1. for which a write that could change the key was called early enough,
+//! 2. at which no response proves the key unchanged (unless the chosen write changes it), and
+//! 3. after the last revision at which a response gives the key's full state and the replay agrees.
+//!    A different choice before that revision either contradicts the response or leads to the same state.
 //!
-//! The effect of an indeterminate transaction depends on its conditions. If one was chosen, the
-//! contradiction also depends on the choices that could have changed the keys of its conditions.
+//! The effect of an indeterminate transaction depends on its comparisons. If one was chosen, the
+//! contradiction also depends on the choices that could have changed the compared keys.
 
 use std::collections::BTreeSet;
 
@@ -18,12 +19,12 @@ use crate::history::KeyValue;
 use crate::linearizability::indeterminate::Plain;
 use crate::model::Span;
 
-/// To find a key among many takes as long as so many looks at a choice point.
+/// The cost of one key lookup, in choice point visits.
 const LOOKUP: u64 = LOOKS_A_STEP / 4;
 
 impl Replay<'_, '_> {
-    /// The choice points, among the first `points`, that a contradiction depends on. The
-    /// contradiction is over the spans as they were at revision `at`.
+    /// Returns which of the first `points` choice points could have affected the state of `spans` at
+    /// revision `at`.
     pub(super) fn conflict_set(&self, spans: &[Span], at: i64, points: usize) -> BTreeSet<usize> {
         let (mut found, mut looks) = (BTreeSet::new(), 0);
         let mut open: Vec<(Span, i64, usize)> =
@@ -67,18 +68,18 @@ impl Replay<'_, '_> {
         found
     }
 
-    /// Whether timelines of keys are worth gathering. If watchers saw everything, contradictions
-    /// are few.
+    /// Returns whether building the key timelines is worth the cost. If watch events cover every
+    /// change, the search hits few contradictions and does not need them.
     pub(super) fn answer_evidence_pays(&self) -> bool {
         const FEW: u64 = 1_000;
         self.watch_evidence.is_none() || self.contradictions > FEW
     }
 
-    /// The last revision up to `at` at which an answer shows a key completely and the replay
-    /// agrees.
+    /// Returns the last revision up to `at` at which a response gives the key's full state and the
+    /// replay agrees with it.
     fn last_agreement(&self, span: &Span, at: i64) -> i64 {
         const TRIES: usize = 4;
-        // Without recorded leases, no answer shows completely a key that may end with a lease.
+        // If the history omits lease ids and a lease may end, no response gives a key's full state.
         let hidden = self.indeterminate.ends && !self.ops.recorded.lease;
         if !span.is_one() || hidden || !self.answer_evidence_pays() {
             return i64::MIN;

@@ -1,23 +1,23 @@
-//! Counts the writes that must still fill one of the remaining holes, key by key.
+//! Counts, per key, the puts and deletes that must still be assigned to an unclaimed revision.
 
 use crate::linearizability::key_timeline::Need;
 
-/// The writes that must fill holes, and the holes.
+/// The puts and deletes that responses prove happened, and the unclaimed revisions available for them.
 pub(super) struct Demand {
-    /// By deadline: the last hole at which the job can be done.
+    /// Sorted by deadline, the last revision at which the job can be done.
     pub(super) jobs: Vec<Job>,
-    /// For each key: the indexes in `jobs` of its puts and of its deletions.
+    /// For each key: the indexes in `jobs` of its puts and of its deletes.
     pub(super) of_key: Vec<[Vec<u32>; 2]>,
     pub(super) holes: Vec<i64>,
-    /// For each hole: how many indeterminate writes were called in time.
+    /// For each unclaimed revision: how many indeterminate writes were called early enough for it.
     pub(super) in_time: Vec<u32>,
 }
 
-/// Puts or deletions of a key that holes must hold.
+/// Puts or deletes of one key that must happen within a range of revisions.
 pub(super) struct Job {
     pub(super) key: u32,
     pub(super) deletion: bool,
     pub(super) need: Need,
-    /// How many of them are still to be done.
+    /// How many of them are not yet assigned to a revision.
     pub(super) left: i64,
 }

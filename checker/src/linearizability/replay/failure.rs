@@ -1,4 +1,4 @@
-//! Remembers the deepest contradiction, and which write had last changed its key.
+//! Records the contradiction at the highest revision reached, and the write that last changed its key.
 
 use super::{Cause, Failure, Replay};
 use crate::history::{PlainOp, Request, TxnRequest};
@@ -7,7 +7,7 @@ use crate::model::Scope;
 impl Replay<'_, '_> {
     pub(super) fn deepen(&mut self, revision: i64, cause: Cause) {
         let deepest = self.deepest.as_ref();
-        // An answer of the quorum weighs more than a watcher's event.
+        // At the same revision, prefer a specific mismatch over `NoWriter`.
         let better = deepest.is_none_or(|deepest| {
             deepest.revision < revision
                 || deepest.revision == revision && matches!(deepest.cause, Cause::NoWriter)
@@ -41,7 +41,7 @@ impl Replay<'_, '_> {
         Failure { revision, cause, writer, guessed: !self.choice_points.is_empty(), held: None }
     }
 
-    /// The revision whose state an answer shows. None if parts of the answer show several.
+    /// Returns the revision whose state a response reflects, or `None` if it may read several revisions.
     fn looked_at(&self, place: u32, revision: i64) -> Option<i64> {
         let latest = match self.ops.mutator(revision) {
             Some(mutator) if mutator == place => revision - 1,
@@ -60,7 +60,7 @@ impl Replay<'_, '_> {
     }
 }
 
-/// Whether a transaction reads a past revision.
+/// Returns whether `txn` reads at an explicit revision.
 fn looks_back(txn: &TxnRequest) -> bool {
     txn.ops().any(|op| matches!(op, PlainOp::Range(range) if range.revision > 0))
 }

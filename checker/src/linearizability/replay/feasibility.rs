@@ -1,20 +1,19 @@
-//! Tells whether the remaining holes suffice for the writes that must still fill one.
+//! Checks that enough holes (unclaimed revisions) remain for the writes that are known to have happened.
 //!
-//! Answers show how many indeterminate puts or deletions of a key lie between two revisions
-//! ([`Need`]). Each of them takes a hole in between, and an unused write that was called in time
-//! for that hole. A hole holds one write, and a plain write serves one need. So this is a
-//! scheduling problem of unit jobs, each with a first hole and a last hole (its deadline). The jobs
-//! are taken by deadline, and each gets the first free hole. If any schedule exists, this one
-//! succeeds: where another schedule gives that hole to a later job, the two jobs can be swapped,
-//! since the later job has the later deadline.
+//! Responses reveal how many indeterminate puts or deletes of a key happened between two revisions
+//! ([`Need`]). Each requires a hole in that range and an unused write that was called early enough. A
+//! hole takes one write, and a simple put or delete serves one need. So this is a scheduling problem
+//! with unit jobs, each with an earliest hole and a deadline. Jobs are taken in deadline order, and each
+//! gets the first free hole. This succeeds if any schedule exists: if another schedule gives that hole
+//! to a job with a later deadline, the two jobs can be swapped.
 //!
-//! If a job finds no hole, it competes with the jobs that hold the holes it could have, with the
-//! jobs that hold the holes these could have, and so on. Together these jobs outnumber their holes.
-//! The conflict depends on the choices within their ranges of revisions, and on the choices that
-//! used a write which could serve them. With the same choices the schedule fails again.
+//! A job that finds no hole competes with the jobs that occupy its possible holes, with the jobs that
+//! occupy theirs, and so on. Together these jobs outnumber their holes. The conflict set consists of
+//! the choices within their revision ranges and the choices that used a write that could serve them.
+//! With the same choices, scheduling would fail again.
 //!
-//! The look-ahead ends at the first hole that an unused write could fill which is not plain: it may
-//! serve several needs.
+//! The lookahead stops at the first hole that an unused complex write, such as a transaction, could
+//! fill, because such a write may serve several needs.
 
 use std::collections::BTreeSet;
 
@@ -23,26 +22,26 @@ use super::demand::{Demand, Job};
 use crate::linearizability::indeterminate::Plain;
 use crate::linearizability::key_timeline::Need;
 
-/// How many holes the schedule looks ahead.
+/// Maximum number of unclaimed revisions to look ahead.
 const HORIZON: usize = 96;
 
-/// One unit of a job, and the first hole that it could have.
+/// One put or delete of a job, and the earliest revision that it could be scheduled at.
 #[derive(Clone, Copy)]
 struct JobUnit {
-    /// Index of the job in the demand.
+    /// Index in `Demand::jobs`.
     job: usize,
-    /// Index of the hole in the schedule.
+    /// Index in `Schedule::holes`.
     since: usize,
 }
 
-/// The holes ahead, and the unit that each holds.
+/// The upcoming unclaimed revisions, and the put or delete scheduled at each.
 struct Schedule<'a> {
     holes: &'a [i64],
     taken: Vec<Option<JobUnit>>,
 }
 
 impl Replay<'_, '_> {
-    /// The demand before any hole was filled.
+    /// Collects all required puts and deletes from the key timelines.
     fn initial_demand(&self) -> Demand {
         let indeterminate = self.indeterminate;
         let mut jobs = Vec::new();
@@ -65,8 +64,8 @@ impl Replay<'_, '_> {
         Demand { jobs, of_key, holes, in_time }
     }
 
-    /// Whether too few holes are left after the last choice. Returns the conflict set of that,
-    /// among earlier choice points.
+    /// Checks whether the choice at `own` leaves too few unclaimed revisions for the required writes. If
+    /// so, returns the conflict set of earlier choice points.
     pub(super) fn infeasible(&mut self, own: usize) -> Option<BTreeSet<usize>> {
         if !self.answer_evidence_pays() || !self.answer_evidence.counted {
             return None;
@@ -113,7 +112,7 @@ impl Replay<'_, '_> {
         None
     }
 
-    /// The indeterminate writes that could do a job.
+    /// Returns the indeterminate writes that could serve `job`.
     fn able_writers(&self, job: &Job) -> &[u32] {
         if !job.deletion {
             return self.indeterminate.suppliers(job.key);
@@ -122,7 +121,7 @@ impl Replay<'_, '_> {
         known.map_or(&[], |known| &known.deleters)
     }
 
-    /// The conflict set of a unit that found no hole.
+    /// Returns the conflict set for a put or delete that could not be scheduled.
     fn conflicts_of(
         &self,
         own: usize,
@@ -166,7 +165,7 @@ impl Replay<'_, '_> {
         conflicts
     }
 
-    /// Counts the jobs that the write of a choice point does.
+    /// Decrements the jobs that the write chosen at `point` serves.
     fn fulfil(&mut self, point: usize) {
         let hole = self.choice_points[point].hole;
         let Some(demand) = &mut self.demand else { return };
@@ -182,7 +181,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Takes back what `fulfil` counted for a choice point.
+    /// Undoes `fulfil`.
     pub(super) fn unfulfil(&mut self, point: usize) {
         let Some(demand) = &mut self.demand else { return };
         for place in self.choice_points[point].fulfilled.drain(..) {

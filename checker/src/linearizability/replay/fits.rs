@@ -1,4 +1,4 @@
-//! Tells whether a write can fill a hole, and how well its changes fit the timelines of its keys.
+//! Checks whether a write can have produced an unclaimed revision, given what responses show of its keys.
 
 use super::Replay;
 use crate::history::Blob;
@@ -6,14 +6,14 @@ use crate::linearizability::key_fit::{Fit, Hole};
 use crate::model::{Change, Version};
 
 impl Replay<'_, '_> {
-    /// Whether a write's own answer and its lease allow it to make a revision.
+    /// Returns whether the write's response header and lease lifetime allow it to produce revision `hole`.
     pub(in crate::linearizability) fn could_make(&self, number: u32, hole: i64) -> bool {
         let (first, last) = self.indeterminate.writes[number as usize].within;
         (first..=last).contains(&hole)
     }
 
-    /// How many indeterminate writes were called in time for a revision. They have the lowest
-    /// numbers.
+    /// Returns how many indeterminate writes were called early enough to produce `revision`. They have
+    /// the lowest indexes.
     pub(in crate::linearizability) fn in_time(&self, revision: i64) -> u32 {
         let place = self.place(revision.clamp(self.ops.base + 1, self.top));
         self.indeterminate.called_by(self.called_by[place]) as u32
@@ -34,8 +34,8 @@ impl Replay<'_, '_> {
         known.fit_delete(&at, now, putters)
     }
 
-    /// How well the changes of a candidate fit the timelines of their keys. Leaves the store
-    /// unchanged.
+    /// Tries write `number` as the next revision and rates its changes against the key timelines. Leaves
+    /// the store unchanged.
     pub(in crate::linearizability) fn fit(&mut self, number: u32) -> Fit {
         let before = self.store.revision();
         let hole = before + 1;
@@ -49,7 +49,7 @@ impl Replay<'_, '_> {
         let changes: Vec<Change<'_>> = self.store.changes(hole).collect();
         for (place, change) in changes.iter().enumerate() {
             if changes[place + 1..].iter().any(|later| later.key == change.key) {
-                continue; // deleted and put again in one transaction: only the end counts
+                continue; // the transaction changes this key again, and only the last change matters
             }
             let fit = if change.now.is_deletion() {
                 change.before.map_or(Fit::Free, |now| self.fit_delete(change.key, hole, now))

@@ -1,13 +1,12 @@
-//! Groups writes that are interchangeable at every hole: the search tries a single write of each
-//! group.
+//! Groups interchangeable writes into equivalence classes, so that the search tries only one per class.
 //!
-//! An **unobserved put** is a plain put of a key whose value no answer shows at any hole.
-//! Unobserved puts of one key differ only in the times of their calls, and a write that was called
-//! in time for a hole is in time for all later holes. So two unobserved puts that were in time for
-//! the same hole can change places in any order, and the search tries a single put for the group.
+//! An **unobserved put** is a simple put whose value no response shows at any unclaimed revision.
+//! Unobserved puts of the same key differ only in call time, and a write that was called early enough
+//! for one revision is early enough for all later ones. So two unobserved puts that are candidates for
+//! the same revision can be swapped in any valid order.
 //!
-//! Two cases are excluded: requests that compare values or leases, and replays that weigh watch
-//! events or members' own answers, which may show the value.
+//! This does not apply if requests compare values or leases, or if the replay uses watch events or
+//! serializable reads, which may reveal the value.
 
 use super::Replay;
 use crate::linearizability::indeterminate::Plain;
@@ -20,7 +19,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// The kind of a write: writes of one kind are interchangeable at every hole.
+    /// Returns the equivalence class of write `number`. Writes in the same class are interchangeable.
     pub(super) fn kind(&self, number: u32) -> u32 {
         let own = &self.indeterminate.writes[number as usize];
         if self.indeterminate.reservations.of(number).is_some() {
@@ -33,7 +32,7 @@ impl Replay<'_, '_> {
         {
             return own.class;
         }
-        let key = self.indeterminate.number(key).expect("the key of a put is named");
+        let key = self.indeterminate.number(key).expect("the key of every put is indexed");
         let same = |other: &&u32| {
             let reserved = self.indeterminate.reservations.of(**other).is_some();
             let lease = self.indeterminate.writes[**other as usize].lease();

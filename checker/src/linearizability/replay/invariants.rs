@@ -1,10 +1,10 @@
-//! What is always true of a replay, asserted in builds with debug assertions.
+//! Invariant checks for [`Replay`], enabled by debug assertions.
 
 use super::{ChoicePoint, Replay};
 
 impl Replay<'_, '_> {
-    /// A revision was applied, perhaps after others were taken back: checks what is cheap each time,
-    /// and everything after 1, 2, 4, 8, … times.
+    /// Called after each applied revision. Runs the cheap checks every time, and the full check on calls
+    /// 1, 2, 4, 8, and so on.
     pub(super) fn applied(&mut self) {
         if cfg!(debug_assertions) {
             self.applied += 1;
@@ -15,48 +15,68 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Asserts what is true of the store and of the last choice point.
+    /// Asserts the invariants of the store's revision and the last choice point.
     fn check_step(&self) {
         let (base, top, at) = (self.ops.base, self.top, self.store.revision());
-        assert!(base < at && at <= top, "revision {at} outside {base}..={top}");
+        assert!(base < at && at <= top, "store revision {at} is outside {base}..={top}");
         let Some(own) = self.choice_points.len().checked_sub(1) else { return };
         let point = &self.choice_points[own];
         let hole = point.hole;
-        assert!(hole <= at, "hole {hole} has a choice point, but the store stands at {at}");
+        assert!(
+            hole <= at,
+            "revision {hole} has a choice point, but the store is only at revision {at}"
+        );
         let before = own.checked_sub(1).map(|before| self.choice_points[before].hole);
-        assert!(before < Some(hole), "hole {hole} comes after hole {before:?}");
+        assert!(
+            before < Some(hole),
+            "choice points out of order: revision {hole} follows {before:?}"
+        );
         self.check_choice(own, point);
     }
 
     fn check_choice(&self, own: usize, point: &ChoicePoint) {
         let hole = point.hole;
         let tried = point.next.checked_sub(1).and_then(|last| point.pool.get(last)).copied();
-        assert!(tried.is_some(), "no candidate of hole {hole} was tried");
-        assert_eq!(point.chosen, tried, "what hole {hole} has chosen and the last that was tried");
+        assert!(tried.is_some(), "no candidate was tried for revision {hole}");
+        assert_eq!(
+            point.chosen, tried,
+            "the write chosen for revision {hole} is not the last one tried"
+        );
         let user = point.chosen.and_then(|number| self.used[number as usize]);
-        assert_eq!(user, Some(own), "who uses what hole {hole} has chosen, and its choice point");
+        assert_eq!(
+            user,
+            Some(own),
+            "the write chosen for revision {hole} is not marked as used by it"
+        );
         let last = point.conflicts.last().copied();
-        assert!(last < Some(own), "choice point {own} is in conflict with {last:?}");
+        assert!(
+            last < Some(own),
+            "the conflict set of choice point {own} contains non-earlier {last:?}"
+        );
     }
 
-    /// Asserts the invariants, choice point by choice point.
+    /// Asserts all invariants.
     pub(super) fn check_invariants(&self) {
         self.check_step();
         for (own, point) in self.choice_points.iter().enumerate() {
             self.check_choice(own, point);
             let answered = self.ops.mutator(point.hole);
-            assert_eq!(answered, None, "who claims hole {}", point.hole);
+            assert_eq!(answered, None, "acknowledged revision {} has a choice point", point.hole);
         }
         for pair in self.choice_points.windows(2) {
             let (before, hole) = (pair[0].hole, pair[1].hole);
-            assert!(before < hole, "hole {hole} comes after hole {before}");
+            assert!(before < hole, "choice points out of order: revision {hole} follows {before}");
         }
         let users = self.used.iter().flatten().count();
-        assert_eq!(users, self.choice_points.len(), "writes used and choice points");
+        assert_eq!(
+            users,
+            self.choice_points.len(),
+            "used writes and choice points differ in number"
+        );
         let held: u64 = self.choice_points.iter().map(ChoicePoint::bytes).sum();
-        assert_eq!(self.held, held, "bytes counted and bytes of the choice points");
+        assert_eq!(self.held, held, "tracked bytes differ from the size of the choice points");
         let mut bounds = self.called_by.windows(2);
-        assert!(bounds.all(|pair| pair[0] <= pair[1]), "a later revision was called earlier");
+        assert!(bounds.all(|pair| pair[0] <= pair[1]), "call time bounds are not sorted");
         self.check_claims();
         self.check_demand();
     }
@@ -69,7 +89,10 @@ impl Replay<'_, '_> {
             Some((writer, own))
         });
         let claims: Vec<_> = claims.collect();
-        assert_eq!(self.claims, claims, "claims kept and claims of the choice points");
+        assert_eq!(
+            self.claims, claims,
+            "`claims` differs from the reserved writes that were chosen"
+        );
     }
 
     fn check_demand(&self) {
@@ -80,10 +103,10 @@ impl Replay<'_, '_> {
         }
         for (job, served) in demand.jobs.iter().zip(served) {
             let done = job.need.count - job.left;
-            assert_eq!(done, served, "what was done by {} and served", job.need.by);
+            assert_eq!(done, served, "the job due by revision {} has a wrong count", job.need.by);
         }
         let due = demand.jobs.windows(2).all(|pair| pair[0].need.by <= pair[1].need.by);
-        assert!(due, "demands are out of order");
+        assert!(due, "jobs are not sorted by deadline");
     }
 }
 
@@ -112,7 +135,7 @@ mod tests {
         record.ok(100 + id, Response::Put(PutResponse { header, prev_kv: None }))
     }
 
-    /// Revisions 2 and 5 are answered, 3 and 4 are holes, filled by puts without an answer.
+    /// Applies `change` to a replay where revisions 2 and 5 are acknowledged and indeterminate puts fill 3 and 4.
     fn broken(change: impl FnOnce(&mut Replay<'_, '_>)) {
         let records = vec![
             put(1, "a", Some(2)),
@@ -122,7 +145,7 @@ mod tests {
             put(5, "e", Some(5)),
         ];
         let history = History { origin: Origin::default(), records };
-        let ops = Ops::new(&history, &[], &JudgedRange::whole(1)).expect("places");
+        let ops = Ops::new(&history, &[], &JudgedRange::whole(1)).expect("the history is valid");
         let indeterminate = IndeterminateWrites::new(&ops);
         let answer_evidence = AnswerEvidence::new(&ops, &indeterminate, Answers::OfQuorum);
         let input = Input {
@@ -149,46 +172,46 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "revision 1 outside 1..=5")]
+    #[should_panic(expected = "store revision 1 is outside 1..=5")]
     fn a_store_at_its_start_is_noticed() {
         broken(|replay| replay.store.undo_to(1));
     }
 
     #[test]
-    #[should_panic(expected = "hole 4 has a choice point, but the store stands at 3")]
+    #[should_panic(expected = "revision 4 has a choice point, but the store is only at revision 3")]
     fn a_store_that_lacks_a_hole_is_noticed() {
         broken(|replay| replay.store.undo_to(3));
     }
 
     #[test]
-    #[should_panic(expected = "hole 3 comes after hole Some(4)")]
+    #[should_panic(expected = "choice points out of order: revision 3 follows Some(4)")]
     fn choice_points_out_of_order_are_noticed() {
         broken(|replay| replay.choice_points.swap(0, 1));
     }
 
     #[test]
-    #[should_panic(expected = "no candidate of hole 3 was tried")]
+    #[should_panic(expected = "no candidate was tried for revision 3")]
     fn a_choice_without_a_try_is_noticed() {
         broken(|replay| replay.choice_points[0].next = 0);
     }
 
     #[test]
-    #[should_panic(expected = "what hole 4 has chosen and the last that was tried")]
+    #[should_panic(expected = "the write chosen for revision 4 is not the last one tried")]
     fn a_choice_that_was_not_tried_is_noticed() {
         broken(|replay| replay.choice_points[1].chosen = None);
     }
 
     #[test]
-    #[should_panic(expected = "who uses what hole 3 has chosen")]
+    #[should_panic(expected = "the write chosen for revision 3 is not marked as used")]
     fn a_choice_that_is_not_used_is_noticed() {
         broken(|replay| {
-            let chosen = replay.choice_points[0].chosen.expect("a choice");
+            let chosen = replay.choice_points[0].chosen.expect("a write was chosen");
             replay.used[chosen as usize] = None;
         });
     }
 
     #[test]
-    #[should_panic(expected = "choice point 0 is in conflict with Some(1)")]
+    #[should_panic(expected = "choice point 0 contains non-earlier Some(1)")]
     fn a_conflict_with_a_later_choice_is_noticed() {
         broken(|replay| {
             let point = &mut replay.choice_points[0];
@@ -197,34 +220,34 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "who claims hole 2")]
+    #[should_panic(expected = "acknowledged revision 2 has a choice point")]
     fn a_choice_where_an_answer_claims_the_revision_is_noticed() {
         broken(|replay| replay.choice_points[0].hole = 2);
     }
 
     #[test]
-    #[should_panic(expected = "writes used and choice points")]
+    #[should_panic(expected = "used writes and choice points differ in number")]
     fn a_write_that_is_used_without_a_choice_is_noticed() {
         broken(|replay| {
-            let free = replay.used.iter().position(Option::is_none).expect("a third put");
+            let free = replay.used.iter().position(Option::is_none).expect("one put is unused");
             replay.used[free] = Some(1);
         });
     }
 
     #[test]
-    #[should_panic(expected = "bytes counted and bytes of the choice points")]
+    #[should_panic(expected = "tracked bytes differ from the size of the choice points")]
     fn bytes_that_are_not_counted_are_noticed() {
         broken(|replay| replay.held += 1);
     }
 
     #[test]
-    #[should_panic(expected = "a later revision was called earlier")]
+    #[should_panic(expected = "call time bounds are not sorted")]
     fn bounds_of_calls_out_of_order_are_noticed() {
         broken(|replay| replay.called_by[0] = u64::MAX);
     }
 
     #[test]
-    #[should_panic(expected = "claims kept and claims of the choice points")]
+    #[should_panic(expected = "`claims` differs from the reserved writes")]
     fn a_claim_without_a_choice_is_noticed() {
         broken(|replay| replay.claims.push((Writer::End(7), 0)));
     }
@@ -238,13 +261,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "what was done by 3 and served")]
+    #[should_panic(expected = "the job due by revision 3 has a wrong count")]
     fn a_demand_that_nothing_served_is_noticed() {
         broken(|replay| replay.demand = Some(demanding([3, 4], 0)));
     }
 
     #[test]
-    #[should_panic(expected = "demands are out of order")]
+    #[should_panic(expected = "jobs are not sorted by deadline")]
     fn demands_out_of_order_are_noticed() {
         broken(|replay| replay.demand = Some(demanding([4, 3], 1)));
     }

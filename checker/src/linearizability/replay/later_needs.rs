@@ -1,4 +1,4 @@
-//! Finds the writes that later holes need, so that an earlier hole does not use them up.
+//! Prunes candidate writes that a later revision needs.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use crate::linearizability::indeterminate::Plain;
 use crate::linearizability::key_timeline::Need;
 
 impl Replay<'_, '_> {
-    /// If one write less leaves too few writers of a key for its later needs: the choice points
-    /// that used the others. A transaction that could put the key twice counts twice.
+    /// Checks whether using one more of `suppliers` would leave too few for the `later` needs. If so,
+    /// returns the choice points that use the others. A transaction that could put the key twice counts twice.
     pub(super) fn too_few_left(
         &self,
         later: &[Need],
@@ -33,16 +33,16 @@ impl Replay<'_, '_> {
         None
     }
 
-    /// If every writer that was called in time for a revision is used: the choice points that used
-    /// them.
+    /// Checks whether all `writers` that were called early enough for revision `by` are in use. If so,
+    /// returns the choice points that use them.
     pub(super) fn all_used(&self, writers: &[u32], by: i64) -> Option<BTreeSet<usize>> {
         let in_time = self.in_time(by);
         let called = writers.iter().take_while(|number| **number < in_time);
         called.map(|number| self.used[*number as usize]).collect()
     }
 
-    /// If a later hole needs this put because an answer shows its value there: the choice points
-    /// that used the other puts of that value.
+    /// Checks whether put `number` must be saved for a later revision at which a response shows its value.
+    /// If so, returns the choice points that use the other puts of that value.
     pub(super) fn needed_later(&self, number: u32, hole: i64) -> Option<BTreeSet<usize>> {
         let Plain::Put { key, value } = self.indeterminate.writes[number as usize].plain() else {
             return None;

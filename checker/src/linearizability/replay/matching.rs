@@ -1,57 +1,57 @@
-//! Gives each hole a writer of its own, where the evidence fixes the effect of the holes.
+//! Assigns writes to holes (unclaimed revisions) by bipartite matching, when the effect of each is known.
 //!
-//! Many different requests can have one effect: a deletion of a key, of a range with only that key,
-//! a transaction. If watchers saw every change, the store is known at each revision, and only the
-//! writers are open. The search tries writers in every order when an early hole has used the write
-//! that a later hole needs. A bipartite matching of holes and writes takes polynomial time.
+//! Many different requests can have the same effect: a single-key delete, a range delete that covers
+//! only that key, or a transaction. If watchers saw every change, the store is known at each revision
+//! and only the writers are unknown. When an early hole takes a write that a later hole needs,
+//! backtracking tries every permutation of writers, whereas matching takes polynomial time.
 //!
-//! The **survey** replays the revisions once, up to the first hole without evidence. At each hole
-//! it tries every candidate, used or not. The candidates whose changes agree with the evidence are
-//! the **able** writers of the hole. An augmenting path then gives the hole an able writer.
+//! The **survey** replays the revisions once, up to the first hole without evidence. At each hole it
+//! tries every candidate, used or not. The candidates whose changes agree with the evidence are the
+//! hole's **eligible** writers. An augmenting path then assigns one of them to the hole.
 //!
-//! * The matching only tells the search which candidate to try first. The search checks every order
-//!   that is accepted, and loses no candidate.
-//! * The survey is **exact** while all able writers of each hole make the same changes. By induction
-//!   over the revisions, every order then has the keys of the survey, and gives each hole an able
-//!   writer of its own. So no order exists if an answered write contradicts these keys, or if a hole
-//!   has no augmenting path (Berge's lemma). That revision is a **dead end**.
+//! * The matching only tells the search which candidate to try first. The search still verifies the
+//!   order and drops no candidate.
+//! * The survey is **exact** as long as all eligible writers of each hole make the same changes. By
+//!   induction over the revisions, every valid order then has the same store as the survey, and assigns
+//!   each hole a distinct eligible writer. So no order exists if an acknowledged write contradicts that
+//!   store, or if a hole has no augmenting path (Berge's lemma). That revision is a **dead end**.
 //!
-//! The survey ignores reservations, and lets a lease live unless every able writer ends the lease.
-//! Both only allow more orders, so a dead end holds all the same.
+//! The survey ignores reservations, and keeps a lease alive unless every eligible writer ends it. Both
+//! only admit more orders, so a dead end remains valid.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{LOOKS_A_STEP, Replay};
 use crate::linearizability::followed::writers::Effect;
 
-/// What the survey found.
+/// The result of matching writes to unclaimed revisions.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// By hole: the write to try first.
+    /// For each unclaimed revision: the write to try first.
     pub(super) writers: BTreeMap<i64, u32>,
-    /// A revision that no order passes.
+    /// A revision at which every order fails, if the matching proved one.
     pub(super) dead_end: Option<i64>,
 }
 
-/// Holes with a writer each. Holes are given by index, writes by number.
+/// A bipartite matching between unclaimed revisions and indeterminate writes, both by index.
 #[derive(Default)]
 struct Matching {
-    /// For each hole: its revision and its able writers, the preferred first.
+    /// Each unclaimed revision with its eligible writes, most preferred first.
     holes: Vec<(i64, Vec<u32>)>,
-    /// For each matched write: its hole.
+    /// For each matched write: its index in `holes`.
     hole_of: BTreeMap<u32, usize>,
     bytes: u64,
 }
 
 impl Matching {
-    /// Adds a hole, and moves earlier holes to other writers if need be. Returns false if the holes
-    /// cannot all have a writer.
+    /// Adds a revision and matches it, reassigning earlier revisions if necessary. Returns false if there
+    /// is no augmenting path.
     fn add(&mut self, revision: i64, able: Vec<u32>, steps: &mut u64) -> bool {
         const FIXED: usize = 128;
         self.bytes += (FIXED + able.capacity() * size_of::<u32>()) as u64;
         let new = self.holes.len();
         self.holes.push((revision, able));
-        // For each hole that was reached: its writer, and the hole that wants this writer.
+        // For each revision that the BFS reached: its current write, and the revision that wants that write.
         let mut wanted: BTreeMap<usize, (u32, usize)> = BTreeMap::new();
         let mut open = VecDeque::from([new]);
         while let Some(hole) = open.pop_front() {
@@ -78,8 +78,8 @@ impl Matching {
 }
 
 impl Replay<'_, '_> {
-    /// Surveys the revisions after the current one, with at most half of the steps that are left.
-    /// No choice point may be open. Leaves the store unchanged.
+    /// Computes the matching for the revisions after the current one, using at most half of the remaining
+    /// steps. No choice point may be open. Leaves the store unchanged.
     pub(super) fn survey(&mut self) -> Survey {
         let start = self.store.revision();
         let limit = self.spent() + self.budget.steps.saturating_sub(self.spent()) / 2;
@@ -111,8 +111,8 @@ impl Replay<'_, '_> {
         Survey { writers: writers.collect(), dead_end }
     }
 
-    /// The able writers of a hole that make the same changes as the first, and whether no able
-    /// writer makes other changes. Ends of leases come last, and reserved writes just before them.
+    /// Returns the writes in `pool` that fit revision `hole` and have the same effect as the first that
+    /// does, and whether no fitting write has another effect. Reserved writes and then lease ends sort last.
     fn able_at(&mut self, hole: i64, mut pool: Vec<u32>) -> (Vec<u32>, bool) {
         let mut first: Option<Effect> = None;
         let mut one_effect = true;

@@ -1,5 +1,5 @@
-//! Replays the writes in the order of their revisions, and fills each hole with an indeterminate
-//! write.
+//! Replays the writes in revision order, and searches for an indeterminate write to fill each hole (a
+//! revision that no acknowledged write produced).
 
 mod answers;
 mod call_bounds;
@@ -33,8 +33,8 @@ use demand::Demand;
 use matching::Survey;
 pub(crate) use outcome::{Cause, Ending, Failure, Placement};
 
-/// So many looks at a choice point take as long as a step of the replay. A contradiction over many keys after
-/// many holes takes thousands of looks.
+/// Number of choice point visits that cost as much time as one replay step. Computing one conflict set
+/// can take thousands of visits.
 const LOOKS_A_STEP: u64 = 32;
 
 /// The operations and the evidence that a replay must agree with.
@@ -43,55 +43,55 @@ pub(crate) struct Input<'a, 'b> {
     pub(crate) ops: &'b Ops<'a>,
     pub(crate) indeterminate: &'b IndeterminateWrites<'a>,
     pub(crate) answer_evidence: &'b AnswerEvidence<'a, 'b>,
-    /// None if watch events and members' own answers are not weighed.
+    /// `None` if watch events and serializable reads are ignored.
     pub(crate) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
 }
 
-/// A replay while it runs. The store stands at the last revision that was applied; every hole below
-/// it has a choice point.
+/// The state of a running replay. The store is at the last applied revision, and every unclaimed
+/// revision up to there has a choice point.
 ///
-/// Invariants, where no candidate is half tried:
-/// * choice points are in the order of their holes, and each has chosen the last candidate that it
-///   tried; its conflict set names earlier ones only;
-/// * a write is used by the choice point that has chosen it, and by no other; what it claims of an
-///   ambiguous revision is in `claims`, in the order of the choice points;
-/// * of each demand as much is left as the choice points have not served;
-/// * a write was called no later than those of later revisions, as far as answers bound them;
-/// * `held` counts the memory of the choice points.
+/// Invariants, except while a candidate is being tried:
+/// * choice points are sorted by revision; each has chosen the last candidate that it tried, and its
+///   conflict set contains only earlier choice points;
+/// * `used` maps a write to the choice point that chose it; if the write is reserved by an earlier
+///   window, it is also in `claims`, which is in choice point order;
+/// * each job in `demand` has as many units left as the choice points have not served;
+/// * `called_by` is non-decreasing;
+/// * `held` equals the memory used by the choice points.
 pub(crate) struct Replay<'a, 'b> {
     pub(super) ops: &'b Ops<'a>,
     pub(super) indeterminate: &'b IndeterminateWrites<'a>,
     pub(super) answer_evidence: &'b AnswerEvidence<'a, 'b>,
     pub(super) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
-    /// Watch events that do not bind, and say which candidate to try first.
+    /// Watch events that only determine which candidate is tried first, and never rule one out.
     hints: Option<&'b WatchEvidence<'a, 'b>>,
-    /// At index i: the time by which the write of revision base + 1 + i was called.
+    /// At index i: the latest time at which the write of revision `base + 1 + i` can have been called.
     pub(super) called_by: Vec<u64>,
-    /// The last revision to reach.
+    /// The last revision to replay.
     top: i64,
     first_hole: i64,
     budget: Budget,
-    /// The memory that the choice points take.
+    /// Bytes used by the choice points.
     held: u64,
-    /// Computed on first use.
+    /// The puts and deletes that remain to be explained. Computed on first use.
     demand: Option<Demand>,
     pub(super) store: Store,
     pub(super) choice_points: Vec<ChoicePoint>,
-    /// For each indeterminate write, by number: the choice point that uses it.
+    /// For each indeterminate write: the index of the choice point that uses it.
     pub(super) used: Vec<Option<usize>>,
-    /// The writers of ambiguous revisions that choice points use.
+    /// The writers reserved by earlier windows that are now in use, each with its choice point.
     pub(super) claims: Vec<(Writer, usize)>,
     pub(super) steps: u64,
-    /// Looks at choice points while conflict sets were computed.
+    /// Number of choice points visited while computing conflict sets.
     looks: Cell<u64>,
-    /// How many candidates were given up so far.
+    /// Number of candidates rejected so far.
     contradictions: u64,
-    /// How often the search jumped back.
+    /// Number of backjumps so far.
     backjumps: u64,
-    /// Made once, if the search jumps back often.
+    /// The result of bipartite matching. Computed once, if the search backjumps often.
     survey: Option<Survey>,
     deepest: Option<Failure>,
-    /// Revisions applied and taken back, as far as invariants are checked.
+    /// Number of revisions applied, including undone ones. Paces the invariant checks in debug builds.
     applied: u64,
 }
 
@@ -128,13 +128,13 @@ impl<'a, 'b> Replay<'a, 'b> {
         replay
     }
 
-    /// Lets the events of watchers that were refuted choose among candidates. One wrong event then does not make the
-    /// order contradict all the right ones.
+    /// Uses watch events that no order fully satisfies to rank the candidates. This keeps a single wrong
+    /// event from yielding an order that contradicts all the correct ones.
     pub(crate) fn with_hints(self, hints: Option<&'b WatchEvidence<'a, 'b>>) -> Self {
         Replay { hints, ..self }
     }
 
-    /// The steps so far, with what conflict sets took: the bound on steps is to bound the time.
+    /// Returns the steps so far, including conflict set computation, so that the step limit bounds run time.
     fn spent(&self) -> u64 {
         self.steps + self.looks.get() / LOOKS_A_STEP
     }

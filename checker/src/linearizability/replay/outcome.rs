@@ -1,4 +1,4 @@
-//! The outcomes of a replay: an order of all operations, or the deepest contradiction.
+//! The result of a replay: a linearization, or the contradiction at the highest revision reached.
 
 use std::collections::BTreeMap;
 
@@ -6,23 +6,23 @@ use crate::linearizability::followed::PossibleWriters;
 use crate::linearizability::followed::ambiguity::{AmbiguousRevision, Settled};
 use crate::model::{Mismatch, Span, Store};
 
-/// The order that a replay found.
+/// The linearization that a replay found.
 #[derive(Debug)]
 pub(crate) struct Placement {
-    /// The store with every revision.
+    /// The store after the replay, including all past revisions.
     pub(crate) store: Store,
-    /// The indeterminate writes that fill holes: (revision, place in `records`).
+    /// The indeterminate writes that took effect, as (revision, index in `records`).
     pub(crate) placed: Vec<(i64, u32)>,
-    /// The possible writers of each hole, if the recording goes on.
+    /// In follow mode: the writes that could have produced each unclaimed revision.
     pub(crate) writers: PossibleWriters,
     pub(crate) steps: u64,
-    /// The revision that the replay began with.
+    /// The revision at which the replay started.
     pub(super) base: i64,
 }
 
 impl Placement {
-    /// The certain writers up to the revision `firm`, given the ambiguous revisions of earlier
-    /// parts.
+    /// Determines which writes definitely took effect up to revision `firm`, given the ambiguous
+    /// revisions of earlier windows.
     pub(crate) fn settled(&self, ambiguities: &[AmbiguousRevision], firm: i64) -> Settled {
         let mut put: BTreeMap<i64, i64> = BTreeMap::new();
         for revision in self.base + 1..=firm.min(self.store.revision()) {
@@ -43,29 +43,29 @@ impl Placement {
 pub(crate) struct Failure {
     pub(crate) revision: i64,
     pub(crate) cause: Cause,
-    /// The write that last changed the key of the contradiction, with its revision, if known.
+    /// The revision and record index of the last write to the mismatched key, if known.
     pub(crate) writer: Option<(i64, u32)>,
-    /// Whether holes had been filled before.
+    /// Whether the search had assigned revisions to indeterminate writes before the contradiction.
     pub(crate) guessed: bool,
-    /// If the memory ran out: the bytes that the choice points took.
+    /// The bytes used by the choice points, if the memory limit was exceeded.
     pub(crate) held: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum Cause {
-    /// The answer of this operation differs from the model's.
+    /// The response of this operation differs from the model's.
     Answer(u32, Box<Mismatch>),
-    /// This write claims the revision, and changes nothing there.
+    /// This write was acknowledged with the revision, but changes nothing in the model.
     Nothing(u32),
-    /// No write can have made the revision.
+    /// No write can have produced the revision.
     NoWriter,
-    /// The budget ran out before any contradiction.
+    /// The budget ran out before any contradiction was found.
     Open,
-    /// A watch event contradicts the write. The id is that of its record.
+    /// A watch event contradicts the write. Holds the id of the event's record.
     Event(Box<Mismatch>, u64),
 }
 
-/// How a replay ends. Without an order it returns the store as it was before.
+/// How a replay ended. The failure variants return the store in its initial state.
 #[derive(Debug)]
 pub(crate) enum Ending {
     Placed(Placement),
@@ -77,6 +77,6 @@ pub(crate) enum Ending {
 pub(super) struct Contradiction {
     pub(super) cause: Cause,
     pub(super) spans: Vec<Span>,
-    /// The contradiction depends on the spans as they were at this revision.
+    /// The contradiction depends on the state of `spans` at this revision.
     pub(super) at: i64,
 }

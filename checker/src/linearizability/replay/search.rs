@@ -1,12 +1,11 @@
-//! The search over the holes: tries candidates, and jumps back to the latest choice in a conflict
-//! set.
+//! Searches for the write behind each unclaimed revision, using conflict-directed backjumping.
 
 use std::collections::BTreeSet;
 
 use super::{Cause, ChoicePoint, Replay};
 use crate::model::Span;
 
-/// After so many jumps back, a survey of all candidates is likely cheaper than the search.
+/// Number of backjumps after which bipartite matching is likely cheaper than continuing the search.
 const FEW_BACKJUMPS: u64 = 32;
 
 impl Replay<'_, '_> {
@@ -34,7 +33,7 @@ impl Replay<'_, '_> {
                 continue;
             }
             if !self.choice_points[own].tried.insert(kind) {
-                continue; // a candidate of the same kind was tried before
+                continue; // an equivalent candidate was already tried
             }
             if self.exhausted() {
                 return Ok(()); // the caller checks the budget again
@@ -74,14 +73,14 @@ impl Replay<'_, '_> {
         let conflicts =
             self.conflict_set(&self.rests_on(own), self.choice_points[own].hole - 1, own);
         self.add_conflicts(own, conflicts);
-        let point = self.drop_point().expect("the choice point that was tried");
+        let point = self.drop_point().expect("the current choice point exists");
         if point.pool.is_empty() || self.deepest.is_none() {
             self.deepen(point.hole, Cause::NoWriter);
         }
         Err(point.conflicts)
     }
 
-    /// The keys whose state before the hole left a choice point without a candidate.
+    /// Returns the keys whose prior state ruled out the candidates of choice point `own`.
     fn rests_on(&self, own: usize) -> Vec<Span> {
         let point = &self.choice_points[own];
         let mut all: BTreeSet<Span> = point.rests_on.iter().cloned().collect();
@@ -94,7 +93,7 @@ impl Replay<'_, '_> {
         all.into_iter().collect()
     }
 
-    /// Notes the keys whose state before the hole made a candidate fail.
+    /// Records that the prior state of `spans` made a candidate of choice point `own` fail.
     fn rest_on(&mut self, own: usize, spans: &[Span]) {
         for span in spans {
             let point = &mut self.choice_points[own];
@@ -123,12 +122,12 @@ impl Replay<'_, '_> {
         false
     }
 
-    /// Whether it is time for the survey of `matching`.
+    /// Returns whether the search has backjumped often enough to justify bipartite matching.
     pub(super) fn survey_pays(&self) -> bool {
         self.watch_evidence.is_some() && self.survey.is_none() && self.backjumps >= FEW_BACKJUMPS
     }
 
-    /// Takes back every choice, and surveys the holes for the next try.
+    /// Undoes every choice and computes the matching that guides the next attempt.
     pub(super) fn start_again(&mut self) {
         self.keep_points(0);
         self.store.undo_to(self.first_hole - 1);
@@ -136,7 +135,7 @@ impl Replay<'_, '_> {
         self.survey = Some(self.survey());
     }
 
-    /// Whether the survey proved that no order exists. Notes a hole that is left without a writer.
+    /// Returns whether the matching proved that no order exists, and records the revision that lacks a writer.
     pub(super) fn has_dead_end(&mut self) -> bool {
         let Some(revision) = self.survey.as_ref().and_then(|survey| survey.dead_end) else {
             return false;

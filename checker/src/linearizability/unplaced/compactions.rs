@@ -1,4 +1,4 @@
-//! Checks compactions against the store, against each other, and against reads of the past.
+//! Checks compactions against the store's revision, each other, and historical reads.
 
 use super::oldest_read_done;
 use super::slots::SlotBounds;
@@ -29,8 +29,8 @@ pub(super) fn compaction(
     let bounds = slots.bounds(record);
     if revision > store.revision() || revision.saturating_mul(2) >= bounds.high {
         let reason = format!(
-            "{} succeeded, but the store cannot have reached that revision by then (the last that \
-             was made is {})",
+            "{} succeeded, but the store cannot have reached that revision by then (its last \
+             revision is {})",
             words::describe(record),
             store.revision()
         );
@@ -46,7 +46,7 @@ pub(super) fn compaction(
     let at = header.revision.saturating_mul(2).saturating_add(1);
     if at < bounds.low || at > bounds.high || header.revision < revision {
         let reason = format!(
-            "{} was answered from revision {}, which was not the store's at any moment of the call",
+            "{} returned revision {}, but the store was not at that revision at any time during the call",
             words::describe(record),
             header.revision
         );
@@ -57,8 +57,8 @@ pub(super) fn compaction(
     Ok(())
 }
 
-/// Checks that successful compactions have rising revisions in real time. Narrows their slots by
-/// each other.
+/// Checks that the revisions of successful compactions increase in real-time order, and uses that
+/// order to narrow their slot bounds.
 pub(super) fn in_order(ops: &Ops<'_>, all: &mut [Compaction<'_>]) -> Result<(), Verdict> {
     let done: Vec<usize> = (0..all.len()).filter(|place| all[*place].done).collect();
     let mut latest: Option<usize> = None;
@@ -89,8 +89,8 @@ pub(super) fn in_order(ops: &Ops<'_>, all: &mut [Compaction<'_>]) -> Result<(), 
         Some(place) => {
             let compaction = &all[*place];
             let reason = format!(
-                "{} succeeded, but no moment of its call lies between the answers around it: it must \
-                 come after all compactions at lower revisions and before those at higher ones",
+                "{} succeeded, but it cannot be ordered: it must come after all compactions at lower \
+                 revisions and before all at higher ones, and no time during its call satisfies both",
                 words::describe(compaction.record)
             );
             let (reason, evidence) = with_neighbours(
@@ -110,7 +110,7 @@ fn out_of_order(below: &Compaction<'_>, above: &Compaction<'_>) -> Verdict {
     let swapped = same && below.record.call_ns < above.record.call_ns;
     let (below, above) = if swapped { (above, below) } else { (below, above) };
     let reason = format!(
-        "{} succeeded although {} had succeeded before ({}): it had to be refused",
+        "{} succeeded although {} had already succeeded ({}): it should have been rejected",
         words::describe(below.record),
         words::describe(above.record),
         words::relative(above.record, below.record)
@@ -118,13 +118,13 @@ fn out_of_order(below: &Compaction<'_>, above: &Compaction<'_>) -> Verdict {
     broken(WRONG_COMPACTION, reason, vec![below.record.id, above.record.id], below.revision)
 }
 
-/// Checks that no read of a past revision succeeded after a compaction above that revision.
+/// Checks that no historical read succeeded after its revision was compacted.
 pub(super) fn past_reads(ops: &Ops<'_>, all: &[Compaction<'_>]) -> Result<(), Verdict> {
     let done: Vec<&Compaction<'_>> = all.iter().filter(|compaction| compaction.done).collect();
     if done.is_empty() {
         return Ok(());
     }
-    // At index i: the compaction with the earliest return among all from i on.
+    // At index i: the compaction in `done[i..]` that returned first.
     let mut soonest: Vec<&Compaction<'_>> = done.clone();
     for place in (0..done.len() - 1).rev() {
         if soonest[place + 1].record.return_ns < soonest[place].record.return_ns {
@@ -143,7 +143,7 @@ pub(super) fn past_reads(ops: &Ops<'_>, all: &[Compaction<'_>]) -> Result<(), Ve
         if returned || compaction.bounds.high < slot {
             let cause = if returned { before } else { compaction };
             let reason = format!(
-                "{} read revision {past} after {} had succeeded ({}): it had to be refused",
+                "{} read revision {past} after {} had succeeded ({}): it should have been rejected",
                 words::describe(record),
                 words::describe(cause.record),
                 words::relative(cause.record, record)

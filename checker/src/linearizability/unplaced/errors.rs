@@ -1,4 +1,4 @@
-//! Checks that the store could have answered with each definite error.
+//! Checks that each definite error is justified by the state of the store.
 
 use std::fmt::Write as _;
 
@@ -21,13 +21,13 @@ const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted"
 pub(super) struct ErrorContext<'a, 'b> {
     pub(super) ops: &'b Ops<'a>,
     pub(super) slots: SlotBounds<'b>,
-    /// By revision, then by call.
+    /// Sorted by revision, then by call time.
     pub(super) compactions: &'b [Compaction<'a>],
     pub(super) store: &'b Store,
     pub(super) indeterminate: &'b IndeterminateWrites<'a>,
 }
 
-/// Checks that the store could have answered with this error at some slot.
+/// Checks that the store could have returned the record's error at some point during the call.
 pub(super) fn error(
     record: &Record,
     context: &ErrorContext<'_, '_>,
@@ -49,15 +49,15 @@ pub(super) fn error(
     };
     let explained = if message == COMPACTED {
         let inclusive = matches!(record.request, Request::Compact(_));
-        // Compactions before the recording are not recorded.
+        // The revision may have been compacted before the history began.
         let past = |asked: &i64| store.floor() > 1 && *asked <= store.floor();
         asked.iter().any(|asked| past(asked) || compacted(record, *asked, inclusive, bounds, all))
     } else if message == Refusal::FutureRevision.text() {
-        // The store may have been as low as real time allows.
+        // Assume the lowest store revision that real-time order allows.
         asked.iter().any(|asked| bounds.low / 2 < *asked) || is_local(&record.request)
     } else if message == Refusal::KeyNotFound.text() {
         let last = (bounds.high / 2).min(store.revision());
-        // An indeterminate write may have deleted the key at any slot.
+        // An indeterminate write may have deleted the key at any time.
         let spans = reads(&record.request);
         let mut unknown = 0..indeterminate.len() as u32;
         let mut found =
@@ -69,9 +69,9 @@ pub(super) fn error(
             }
             if *steps == 0 {
                 let reason = format!(
-                    "whether {} was rightly refused with \"{message}\" is open: it may stand \
-                     anywhere from revision {} to {last}, and the steps ran out at revision \
-                     {revision}; --steps gives more",
+                    "cannot decide whether {} was correctly rejected with \"{message}\": it may have run \
+                     at any revision from {} to {last}, and the check ran out of steps at revision \
+                     {revision}; raise the limit with --steps",
                     words::describe(record),
                     bounds.low / 2
                 );
@@ -90,8 +90,7 @@ pub(super) fn error(
     Err(unexplained(record, message, context, bounds.low / 2))
 }
 
-/// The verdict on an error without a reason. `from` is the first revision at which it may have been
-/// answered.
+/// Builds the violation for an unjustified error. `from` is the lowest revision the request can have seen.
 fn unexplained(
     record: &Record,
     message: &str,
@@ -100,8 +99,8 @@ fn unexplained(
 ) -> Verdict {
     let ErrorContext { ops, compactions: all, store, .. } = context;
     let reason = format!(
-        "{}, called at {}, was refused with \"{message}\", but at no moment of the call was there a \
-         reason",
+        "{}, called at {}, was rejected with \"{message}\", but that error did not apply at any time \
+         during the call",
         words::describe(record),
         words::time(record.call_ns)
     );
@@ -112,7 +111,7 @@ fn unexplained(
         Sides { before: message == Refusal::FutureRevision.text(), after: false },
     );
     if message == Refusal::KeyNotFound.text() {
-        reason.push_str(": what it wanted to keep was there all the time");
+        reason.push_str(": the key existed throughout");
         let kept = kept(&record.request).and_then(|key| store.at(from).get(key));
         let writer =
             kept.and_then(|kept| Some((kept.mod_revision, ops.mutator(kept.mod_revision)?)));
@@ -133,13 +132,13 @@ fn unexplained(
                 );
                 evidence.push(one.record.id);
             }
-            None => reason.push_str(": no compaction had been asked for by then"),
+            None => reason.push_str(": no compaction had been requested by then"),
         }
     }
     broken(WRONG_ERROR, reason, evidence, from)
 }
 
-/// The key whose value or lease a put asks to keep.
+/// Returns the key of a put, which must exist if the put sets `ignore_value` or `ignore_lease`.
 fn kept(request: &Request) -> Option<&Blob> {
     match request {
         Request::Put(put) => Some(&put.key),
@@ -155,7 +154,7 @@ fn compacted(
     all: &[Compaction<'_>],
 ) -> bool {
     if inclusive && asked <= 0 {
-        return true; // stores differ in whether revision 0 counts as compacted
+        return true; // implementations differ on whether revision 0 counts as compacted
     }
     all.iter().any(|compaction| {
         let above = compaction.revision > asked || inclusive && compaction.revision == asked;

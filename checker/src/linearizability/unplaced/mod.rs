@@ -1,6 +1,6 @@
-//! Checks unplaced operations: compactions and definite errors. Real time bounds the slot of an
-//! operation: the slots that returned before its call lie below, and the slots that were called
-//! after its return lie above.
+//! Checks compactions and definite errors, which are *unplaced*: their responses do not determine their
+//! position in the order. Real time bounds the position: it is after every operation that returned
+//! before the call, and before every operation that was called after the return.
 
 mod compactions;
 mod errors;
@@ -17,8 +17,8 @@ use compactions::{Compaction, compaction, in_order, past_reads};
 use errors::{ErrorContext, error};
 use slots::SlotBounds;
 
-/// Checks all unplaced operations against the store of a replay, and returns their slots. If the
-/// recording goes on, operations whose upper slot is still open are left for the next part.
+/// Checks all compactions and errors against the replayed `store`, and returns their slot bounds. In
+/// follow mode, operations that have no upper bound yet are left for the next window.
 pub(crate) fn check(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
@@ -61,18 +61,18 @@ pub(crate) fn check(
     Ok(found)
 }
 
-/// The lowest past revision that a request reads.
+/// Returns the lowest explicit revision that `request` reads.
 pub(in crate::linearizability) fn oldest_read(request: &Request) -> Option<i64> {
     past_revisions(request).min()
 }
 
-/// The past revisions that a request reads, in either branch of a transaction.
+/// Returns the explicit revisions that `request` reads, in either branch of a transaction.
 fn past_revisions(request: &Request) -> impl Iterator<Item = i64> {
     request.ops().filter_map(past_revision)
 }
 
-/// The lowest past revision that an answered request has read: in a transaction the branch that was
-/// taken counts, and the other one read nothing.
+/// Returns the lowest explicit revision that a completed request read. For a transaction, only the
+/// branch that was taken counts.
 fn oldest_read_done(record: &Record) -> Option<i64> {
     match (&record.request, &record.response) {
         (Request::Txn(txn), Some(Response::Txn(answer))) => {

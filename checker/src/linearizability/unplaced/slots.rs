@@ -1,4 +1,4 @@
-//! The slots that real time leaves for an unplaced operation.
+//! Uses real-time order to bound the slot (position in revision order) of a compaction or an error.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use crate::history::Record;
 use crate::linearizability::judged_range::Bounds;
 use crate::linearizability::ops::Ops;
 
-/// Gives the slots that real time leaves for an interval.
+/// Maps an operation's call and return times to the range of slots that it may occupy.
 pub(super) struct SlotBounds<'a> {
     base: i64,
-    /// Slots that earlier parts of the recording found, by record id.
+    /// Bounds computed in earlier windows of follow mode, by record id.
     known: &'a BTreeMap<u64, Bounds>,
-    /// By return time: the highest slot that had returned by then.
+    /// Sorted (time, slot) pairs: the highest slot of any operation that had returned by that time.
     returned: Vec<(u64, i64)>,
-    /// By call time: the lowest slot that was called from then on.
+    /// Sorted (time, slot) pairs: the lowest slot of any operation called at or after that time.
     called: Vec<(u64, i64)>,
 }
 

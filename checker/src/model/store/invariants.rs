@@ -1,12 +1,12 @@
-//! What is always true of a store, asserted in builds with debug assertions.
+//! Invariant checks for [`Store`], enabled by debug assertions.
 
 use std::collections::BTreeMap;
 
 use super::{Store, Version};
 
 impl Store {
-    /// A request was done, or revisions were taken back or forgotten: checks what is cheap each
-    /// time, and everything after 1, 2, 4, 8, … times.
+    /// Called after each request, undo or discard. Runs the cheap checks every time, and the full check on
+    /// calls 1, 2, 4, 8, and so on.
     pub(super) fn stepped(&mut self) {
         if cfg!(debug_assertions) {
             self.steps += 1;
@@ -17,14 +17,17 @@ impl Store {
         }
     }
 
-    /// Asserts what takes the same time for a store of any size.
+    /// Asserts the invariants that take constant time.
     fn check_step(&self) {
         let (floor, revision) = (self.floor, self.revision);
-        assert!(floor <= revision, "floor {floor} above revision {revision}");
+        assert!(
+            floor <= revision,
+            "oldest readable revision {floor} is above current revision {revision}"
+        );
         assert_eq!(
             self.begins.len() as i64,
             revision - floor,
-            "revisions with a place and revisions above the floor"
+            "`begins` must have one entry per retained revision"
         );
         let end = self.forgotten + self.changes.len() as u64;
         let last = self.begins.back().copied().unwrap_or(self.forgotten);
@@ -32,13 +35,21 @@ impl Store {
             last < end || self.begins.is_empty() && last == end,
             "the last revision begins at change {last} of {end}"
         );
-        assert_eq!(self.chains.len(), self.index.len(), "chains and keys in the index");
-        assert_eq!(self.gone.len(), self.chains.len(), "counts of what was forgotten and chains");
+        assert_eq!(
+            self.chains.len(),
+            self.index.len(),
+            "each indexed key must have one version chain"
+        );
+        assert_eq!(
+            self.gone.len(),
+            self.chains.len(),
+            "each version chain must have one discard count"
+        );
         let (live, all) = (self.live.len(), self.all.len());
-        assert!(live <= all, "{live} live keys of {all}");
+        assert!(live <= all, "{live} keys are live, but only {all} have a version");
     }
 
-    /// Asserts the invariants, change by change and key by key.
+    /// Asserts all invariants.
     pub(crate) fn check_invariants(&self) {
         self.check_step();
         self.index.check_invariants();
@@ -50,26 +61,30 @@ impl Store {
             held += versions.iter().map(|version| version.value.len() as u64).sum::<u64>();
             let known = self.all.get(key).copied();
             let must = (!versions.is_empty()).then_some(chain);
-            assert_eq!(known, must, "the chain of key {key} among all keys, and its own");
+            assert_eq!(known, must, "key {key} has a wrong entry in `all`");
             let live = self.live.get(key).copied();
             let own = written.get(&chain).copied();
             let last = self.gone[number] + versions.len() as u32;
             let unwritten = own.is_some_and(|own| own + 1 != last);
-            assert!(!unwritten, "key {key} has a version after its last change");
+            assert!(!unwritten, "key {key} has a version that is not in the change log");
             match versions.last() {
                 Some(version) if !version.is_deletion() => {
-                    assert_eq!(live, Some(chain), "the chain of live key {key}");
+                    assert_eq!(
+                        live,
+                        Some(chain),
+                        "key {key} has a wrong or missing entry in `live`"
+                    );
                 }
-                // A recording may say that a store starts with a key at version 0.
+                // A history may give an initial key version 0, which looks like a tombstone.
                 Some(_) if own.is_none() => {}
-                _ => assert_eq!(live, None, "the chain of key {key}, which is gone"),
+                _ => assert_eq!(live, None, "deleted key {key} is still in `live`"),
             }
         }
         let counted = self.value_bytes;
-        assert!(held <= counted, "{held} bytes of values are held, {counted} are counted");
+        assert!(held <= counted, "values take {held} bytes, but only {counted} are accounted for");
     }
 
-    /// Walks the changes of all revisions; gives the last version that each chain got.
+    /// Checks the change log, and returns the position of the last version written to each key.
     fn check_changes(&self) -> BTreeMap<u32, u32> {
         let mut written: BTreeMap<u32, u32> = BTreeMap::new();
         let mut next = self.forgotten;
@@ -77,10 +92,10 @@ impl Store {
             let revision = self.floor + 1 + place as i64;
             assert_eq!(
                 *begin, next,
-                "where revision {revision} begins, and the one before it ends"
+                "the changes of revision {revision} must start where the previous revision's end"
             );
             let (from, to) = self.bounds(revision);
-            assert!(from < to, "revision {revision} changes nothing");
+            assert!(from < to, "revision {revision} has no changes");
             for (chain, number) in self.changes.range(from..to) {
                 let before = written.insert(*chain, *number);
                 self.check_change(revision, *chain, *number, before);
@@ -90,27 +105,30 @@ impl Store {
         written
     }
 
-    /// Asserts what is true of a change, given the number of the version that its chain got in the
-    /// change before it, if there is one above the floor.
+    /// Asserts the invariants of one change. `before` is the chain position written by the previous change
+    /// of the same key, if that change is still in the log.
     fn check_change(&self, revision: i64, chain: u32, number: u32, before: Option<u32>) {
         let key = self.index.key(chain);
         let versions = &self.chains[chain as usize];
         let place = number.checked_sub(self.gone[chain as usize]).map(|place| place as usize);
         let version = place.and_then(|place| versions.get(place));
         let Some(version) = version else {
-            panic!("revision {revision} wrote version {number} of key {key}, which is not there");
+            panic!("revision {revision} wrote version {number} of key {key}, which is missing");
         };
         let wrote = version.mod_revision;
-        assert_eq!(wrote, revision, "the revision that a version of key {key} names, and its own");
+        assert_eq!(wrote, revision, "a version of key {key} has the wrong mod_revision");
         if let (Some(before), Some(place)) = (before, place) {
-            assert_eq!(number, before + 1, "the version of key {key}, and one after the last");
+            assert_eq!(number, before + 1, "the change log skips a version of key {key}");
             let fits = follows(version, &versions[place - 1]);
-            assert!(fits, "revision {revision} of key {key} does not count on from the one before");
+            assert!(
+                fits,
+                "key {key} at revision {revision} does not follow from its previous version"
+            );
         }
     }
 }
 
-/// Whether a version may come right after another of its key.
+/// Returns whether `version` is a valid successor of `before`.
 fn follows(version: &Version, before: &Version) -> bool {
     if version.is_deletion() {
         !before.is_deletion()
@@ -126,7 +144,7 @@ mod tests {
     use super::*;
     use crate::history::{DeleteRangeRequest, PutRequest, Request};
 
-    /// Key a is put at revisions 2 and 3 and deleted at 4; key b is put at 5.
+    /// Applies `change` to a store where key a is put at revisions 2 and 3 and deleted at 4, and b is put at 5.
     fn broken(change: impl FnOnce(&mut Store)) {
         let mut store = Store::default();
         let put = |key: &str| {
@@ -135,7 +153,7 @@ mod tests {
         };
         let delete = DeleteRangeRequest { key: "a".into(), ..DeleteRangeRequest::default() };
         for request in [put("a"), put("a"), Request::DeleteRange(delete), put("b")] {
-            store.execute(&request).expect("not refused");
+            store.execute(&request).expect("the request is accepted");
         }
         store.check_invariants();
         change(&mut store);
@@ -150,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "floor 6 above revision 5")]
+    #[should_panic(expected = "oldest readable revision 6 is above current revision 5")]
     fn a_floor_above_the_revision_is_noticed() {
         broken(|store| store.floor = 6);
     }
 
     #[test]
-    #[should_panic(expected = "revisions with a place and revisions above the floor")]
+    #[should_panic(expected = "`begins` must have one entry per retained revision")]
     fn a_revision_without_a_place_is_noticed() {
         broken(|store| {
             let _ = store.begins.pop_front();
@@ -172,13 +190,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "chains and keys in the index")]
+    #[should_panic(expected = "each indexed key must have one version chain")]
     fn a_chain_without_a_key_is_noticed() {
         broken(|store| store.chains.push(Vec::new()));
     }
 
     #[test]
-    #[should_panic(expected = "counts of what was forgotten and chains")]
+    #[should_panic(expected = "each version chain must have one discard count")]
     fn a_chain_without_its_count_is_noticed() {
         broken(|store| {
             let _ = store.gone.pop();
@@ -186,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "2 live keys of 1")]
+    #[should_panic(expected = "2 keys are live, but only 1 have a version")]
     fn a_live_key_too_many_is_noticed() {
         broken(|store| {
             store.all.remove(&b"a"[..]);
@@ -195,31 +213,31 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "where revision 2 begins")]
+    #[should_panic(expected = "the changes of revision 2 must start")]
     fn a_change_of_no_revision_is_noticed() {
         broken(|store| store.begins[0] = 1);
     }
 
     #[test]
-    #[should_panic(expected = "revision 2 changes nothing")]
+    #[should_panic(expected = "revision 2 has no changes")]
     fn a_revision_without_a_change_is_noticed() {
         broken(|store| store.begins[1] = 0);
     }
 
     #[test]
-    #[should_panic(expected = "version 1 of key b, which is not there")]
+    #[should_panic(expected = "version 1 of key b, which is missing")]
     fn a_change_without_its_version_is_noticed() {
         broken(|store| store.changes[3].1 = 1);
     }
 
     #[test]
-    #[should_panic(expected = "the revision that a version of key a names")]
+    #[should_panic(expected = "a version of key a has the wrong mod_revision")]
     fn a_version_of_another_revision_is_noticed() {
         broken(|store| store.chains[0][0].mod_revision = 3);
     }
 
     #[test]
-    #[should_panic(expected = "the version of key a, and one after the last")]
+    #[should_panic(expected = "the change log skips a version of key a")]
     fn a_version_that_is_skipped_is_noticed() {
         broken(|store| {
             store.chains[0][2].mod_revision = 3;
@@ -228,13 +246,13 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "revision 3 of key a does not count on")]
+    #[should_panic(expected = "key a at revision 3 does not follow")]
     fn a_version_left_out_is_noticed() {
         broken(|store| store.chains[0][1].version = 3);
     }
 
     #[test]
-    #[should_panic(expected = "key b has a version after its last change")]
+    #[should_panic(expected = "key b has a version that is not in the change log")]
     fn a_version_that_no_revision_wrote_is_noticed() {
         broken(|store| {
             let version = store.chains[1][0].clone();
@@ -243,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "the chain of key b among all keys")]
+    #[should_panic(expected = "key b has a wrong entry in `all`")]
     fn a_key_with_the_chain_of_another_is_noticed() {
         broken(|store| {
             let _ = store.all.insert("b".into(), 0);
@@ -251,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "the chain of live key b")]
+    #[should_panic(expected = "key b has a wrong or missing entry in `live`")]
     fn a_live_key_that_is_missing_is_noticed() {
         broken(|store| {
             let _ = store.live.remove(&b"b"[..]);
@@ -259,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "the chain of key a, which is gone")]
+    #[should_panic(expected = "deleted key a is still in `live`")]
     fn a_deleted_key_that_is_live_is_noticed() {
         broken(|store| {
             let _ = store.live.insert("a".into(), 0);
@@ -267,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "3 bytes of values are held, 2 are counted")]
+    #[should_panic(expected = "values take 3 bytes, but only 2 are accounted for")]
     fn bytes_that_are_not_counted_are_noticed() {
         broken(|store| store.value_bytes = 2);
     }
