@@ -1,8 +1,8 @@
-//! Members that have lost their logs and ask to be taken in anew: the log has to say it, once.
+//! Readmits members that have lost their WAL, by proposing one `Rejoin` entry for each.
 //!
-//! Such a member asks several times a second, until it hears that the log has taken it in. The leader alone
-//! proposes it, and only when the member's old process has been silent for a while: while that process lives, it
-//! acknowledges entries, and the new one does not have them.
+//! Such a member repeats its request several times a second until it learns that the entry is applied. Only the leader
+//! proposes the entry, and only after the member's old process has been silent for a while: a running old process
+//! acknowledges entries that the new one does not have.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ use crate::consensus::types::NodeId;
 
 type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
 
-/// See the head of the file.
+/// The leader's pending rejoin proposals, and when it last received a message from each member.
 #[derive(Default)]
 pub(super) struct Admissions {
-    /// For each member the proposal that is on its way.
+    /// The rejoin proposal in flight for each member.
     proposed: BTreeMap<NodeId, (Rejoin, Answer)>,
-    /// Ticks since this member leads.
+    /// Ticks since this member became the leader.
     ticks: u32,
-    /// At which of them each member was heard last.
+    /// The value of `ticks` at the last message from each member.
     heard: BTreeMap<NodeId, u32>,
 }
 
@@ -36,27 +36,27 @@ impl Admissions {
         }
     }
 
-    /// A member's process has said something.
+    /// Records that a message from `member` has arrived.
     pub(super) fn heard(&mut self, member: NodeId) {
         self.heard.insert(member, self.ticks);
     }
 
-    /// For how many ticks of this member's leadership another was silent.
+    /// Returns the ticks since the last message from `member`, or since this member became the leader.
     pub(super) fn silence(&self, member: NodeId) -> u32 {
         self.ticks - self.heard.get(&member).copied().unwrap_or(0)
     }
 
-    /// Whether a member was heard after a tick of this leadership.
+    /// Returns whether a message from `member` arrived after `tick` of the current leadership.
     pub(super) fn was_heard_after(&self, member: NodeId, tick: u32) -> bool {
         self.heard.get(&member).is_some_and(|heard| *heard > tick)
     }
 
-    /// For how many ticks this member leads.
+    /// Returns the ticks since this member became the leader.
     pub(super) fn leads_for(&self) -> u32 {
         self.ticks
     }
 
-    /// The proposal that takes a member in, unless it is on its way.
+    /// Returns the proposal that readmits a member, or `None` if the same one is already in flight.
     pub(super) fn propose(&mut self, rejoin: Rejoin) -> Option<Proposal> {
         if let Some((asked, answer)) = self.proposed.get_mut(&rejoin.member)
             && *asked == rejoin
@@ -91,15 +91,15 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_proposed_once_for_each_life() {
+    fn a_rejoin_is_proposed_once_per_boot() {
         let mut admissions = Admissions::default();
         let rejoin = Rejoin { member: 3, life: Life { incarnation: 8, boot: 5 } };
-        let first = admissions.propose(rejoin).expect("nobody asked before");
-        assert!(admissions.propose(rejoin).is_none(), "it is on its way");
+        let first = admissions.propose(rejoin).expect("the first request is proposed");
+        assert!(admissions.propose(rejoin).is_none(), "the proposal is already in flight");
         let _ = first.reply.send(Err(NodeError::TooManyRequests));
-        let again = admissions.propose(rejoin).expect("it was not taken");
+        let again = admissions.propose(rejoin).expect("a rejected proposal is retried");
         let later = Rejoin { life: Life { boot: 6, ..rejoin.life }, ..rejoin };
         assert!(admissions.propose(later).is_some());
-        assert!(again.reply.is_closed(), "nobody waits for the life before");
+        assert!(again.reply.is_closed(), "the proposal for the earlier boot is abandoned");
     }
 }

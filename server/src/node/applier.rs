@@ -1,4 +1,4 @@
-//! The applier: a task of its own that turns committed entries into state, and feeds the watchers.
+//! The applier task: applies committed entries to the store and notifies the watchers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::event::{Defragmented, Event, Written};
 use super::handle::Shared;
 use super::lessor::Word;
 use super::members_file::Kept;
-use super::storing::{Storing, flush};
+use super::storing::{StoreScheduler, flush};
 use super::{Fatal, Tasks, declared, defragment, mend, snapshot};
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
@@ -20,51 +20,51 @@ use crate::peer::{Lent, Peers, RecordName, Snapshot};
 use crate::platform::{Clock, Timer, blocking, briefly};
 use crate::probe;
 
-/// A snapshot of which no more comes for so long is given up: its sender has tried other connections by then.
-const MORE_WITHIN: Duration = Duration::from_secs(20);
+/// Idle timeout for an incoming snapshot. By then the sender has already retried on other connections.
+const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What the loop asks of the applier, done strictly in order, but for [`Job::Flush`] and [`Job::Shrink`].
+/// A request from the event loop to the applier. Jobs run in order, except for [`Job::Flush`] and [`Job::Shrink`].
 pub enum Job {
-    /// Apply these.
+    /// Apply these committed entries.
     Apply(Vec<Entry>),
-    /// Make the state durable, beside all else.
+    /// Flush the store to disk in the background.
     Flush,
     /// Read a snapshot and send it to a follower.
     Export(Export),
-    /// Write the state into a new file, which has no gaps.
+    /// Defragment by rewriting the store into a new file.
     Defragment(Defragmented),
-    /// Let the state's file shrink in place, beside all else.
+    /// Defragment the state file in place, in the background.
     Shrink(Defragmented),
-    /// Read the state for a member that has lost its own.
+    /// Stream a snapshot to a member that has lost its store.
     Lend(oneshot::Sender<mpsc::Receiver<Bytes>>),
-    /// Read records for a member whose own are damaged.
+    /// Read records for a member whose own copies are corrupt.
     LendRecords(Vec<RecordName>, oneshot::Sender<Lent>),
-    /// Write a peer's snapshot beside the state, while it comes.
+    /// Write an incoming snapshot to a temporary state file.
     Write {
         /// The snapshot.
         snapshot: Snapshot,
-        /// Ends when no more of it is wanted.
+        /// Resolves when the event loop cancels the transfer.
         given_up: oneshot::Receiver<()>,
     },
-    /// Replace the state by a snapshot.
+    /// Replace the store with a fully received snapshot.
     Install(Box<Written>),
-    /// Close a state that nobody wants.
+    /// Close a store that is no longer needed.
     Close(Box<Store>),
-    /// Make the state durable and end.
+    /// Flush the store and exit.
     Stop,
 }
 
-/// A snapshot for a follower.
+/// A request to send a snapshot to a follower.
 pub struct Export {
-    /// To whom.
+    /// The receiving follower.
     pub to: NodeId,
-    /// In which term.
+    /// The leader's current term.
     pub term: Term,
-    /// The way there.
+    /// The peer transport.
     pub peers: Peers,
 }
 
-/// Works until it is stopped or the loop is gone.
+/// Runs jobs until [`Job::Stop`] arrives or the event loop exits.
 ///
 /// # Errors
 /// When storage fails.
@@ -74,8 +74,8 @@ pub(crate) async fn run(
     tasks: Tasks,
 ) -> Result<(), Fatal> {
     let shared = &shared;
-    let mut storing = Storing::new(shared);
-    keep_members(shared).await;
+    let mut storing = StoreScheduler::new(shared);
+    write_members_file(shared).await;
     loop {
         let job = tokio::select! {
             biased;
@@ -87,7 +87,7 @@ pub(crate) async fn run(
         };
         let Some(job) = job else { return Ok(()) };
         if let Job::Defragment(_) | Job::Install(_) | Job::Stop = job {
-            // From then on there is another file, or none.
+            // These jobs replace or close the state file, so background writes must finish first.
             storing.finish().await?;
         }
         match job {
@@ -98,14 +98,14 @@ pub(crate) async fn run(
             Job::Flush => storing.flush(),
             Job::Export(wanted) => export(shared, wanted, &tasks),
             Job::Defragment(reply) => {
-                let is_done = defragment::write_anew(shared).await?;
+                let is_done = defragment::rewrite(shared).await?;
                 let _ = shared.inbox.send(Event::Defragmented).await;
                 let _ = reply.send(Ok(is_done));
             }
             Job::Shrink(reply) => storing.shrink(reply),
             Job::Lend(reply) => lend(shared, reply, &tasks),
             Job::LendRecords(names, reply) => {
-                tasks.spawn("lender of records", mend::lend(Arc::clone(shared), names, reply));
+                tasks.spawn("record sender", mend::lend(Arc::clone(shared), names, reply));
             }
             Job::Write { snapshot, given_up } => write(shared, snapshot, given_up, &tasks),
             Job::Install(written) => install(shared, *written).await?,
@@ -124,7 +124,7 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
     let state = shared.store();
     let (disk, clock) = (&shared.platform.disk, &shared.platform.clock);
     let began = clock.now();
-    let wanted_previous = shared.hub.lock().expect("no holder panics").wants_previous();
+    let wanted_previous = shared.hub.lock().expect("lock poisoned").wants_previous();
     state.want_previous(wanted_previous);
     let outcome = match Batch::brief(&state, &entries)? {
         Some(batch) => briefly(disk, move || batch.apply(&state)).await?,
@@ -132,7 +132,7 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
     };
     shared.metrics.applied_within(clock.now().saturating_duration_since(began));
     {
-        let mut hub = shared.hub.lock().expect("no holder panics");
+        let mut hub = shared.hub.lock().expect("lock poisoned");
         for (revision, events) in outcome.events {
             shared.metrics.changed(&events);
             hub.notify(revision, events);
@@ -141,16 +141,16 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
             shared.hub_work.notify_one();
         }
     }
-    let speaks_of_lives =
+    let changes_incarnation =
         |answer: &Answer| matches!(answer.1, Ok(Applied::Publish(()) | Applied::Rejoin(_)));
-    if outcome.answers.iter().any(speaks_of_lives) {
+    if outcome.answers.iter().any(changes_incarnation) {
         shared.register.publish(shared.store().cluster().lives());
         shared.register.note_proposals(shared.store().latest_proposals());
     }
     for answer in outcome.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()) {
         shared.metrics.answered(answer);
         if let Applied::LeaseGrant(granted) = answer {
-            // A lessor that is not told finds the lease at its next look.
+            // If the channel is full, the lessor finds the lease at its next scan.
             let _ = shared.lessor.try_send(Word::Granted(granted.id));
         }
     }
@@ -158,13 +158,13 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
     let is_changed = outcome.answers.iter().any(changes_members);
     let _ = shared.inbox.send(Event::Applied { index, answers: outcome.answers }).await;
     if is_changed {
-        keep_members(shared).await;
+        write_members_file(shared).await;
     }
     Ok(())
 }
 
-/// If that fails, the next change or the next start does it.
-async fn keep_members(shared: &Shared) {
+/// Updates the `members` file. After a failure, the next membership change or restart retries.
+async fn write_members_file(shared: &Shared) {
     let disk = &*shared.platform.disk;
     let (kept, cluster) = (Kept::read(disk).await.unwrap_or_default(), shared.store().cluster());
     let members: Vec<_> = cluster.members.known.values().cloned().collect();
@@ -173,19 +173,19 @@ async fn keep_members(shared: &Shared) {
         return;
     }
     if let Err(error) = (Kept { members, identity, ..kept }).write(disk).await {
-        tracing::warn!(%error, "the list of members is not written");
+        tracing::warn!(%error, "failed to write the members file");
     }
 }
 
-/// Sends a snapshot beside all other work.
+/// Sends a snapshot to a follower in a background task.
 fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
     let Export { to, term, peers } = wanted;
     let shared = Arc::clone(shared);
-    tasks.spawn("sender of a snapshot", async move {
+    tasks.spawn("snapshot sender", async move {
         let began = shared.platform.clock.now();
         let (mut mark, chunks, read) = snapshot::read(&shared).await?;
         if mark.membership.voters.is_empty() {
-            // The state knows only of changes, and there was none.
+            // The store has no membership until the first change, so use the initial members.
             mark.membership = declared::membership(&shared.members);
         }
         let (ok, read) = tokio::join!(peers.send_snapshot(to, term, mark, chunks), read);
@@ -200,10 +200,10 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
     });
 }
 
-/// Reads the state beside all other work, for whoever takes the chunks.
+/// Exports a snapshot in a background task, and sends its chunk stream to `reply`.
 fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tasks: &Tasks) {
     let shared = Arc::clone(shared);
-    tasks.spawn("lender of the state", async move {
+    tasks.spawn("state sender", async move {
         let (_, chunks, read) = snapshot::read(&shared).await?;
         if reply.send(chunks).is_err() {
             return Ok(());
@@ -213,7 +213,7 @@ fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tas
     });
 }
 
-/// A snapshot that met a damaged record is broken off. Whoever wants it tries again after the repair.
+/// Waits for the repair if a corrupt record aborted a snapshot export. The requester retries afterwards.
 async fn mended(shared: &Shared, read: Result<(), Fatal>) -> Result<(), Fatal> {
     match read {
         Ok(()) => Ok(()),
@@ -221,16 +221,16 @@ async fn mended(shared: &Shared, read: Result<(), Fatal>) -> Result<(), Fatal> {
     }
 }
 
-/// Takes a snapshot beside all other work: until it is whole, the state stays.
+/// Receives a snapshot in a background task. The current store stays in use until the snapshot is complete.
 fn write(shared: &Arc<Shared>, snapshot: Snapshot, given_up: oneshot::Receiver<()>, tasks: &Tasks) {
     let Snapshot { message, chunks, reply } = snapshot;
     let shared = Arc::clone(shared);
-    tasks.spawn("receiver of a snapshot", async move {
+    tasks.spawn("snapshot receiver", async move {
         let Shared { platform, identity, config, .. } = &*shared;
         let limits = config.limits.store;
         let (taker, taken) = mpsc::channel(1);
         let write = snapshot::write(platform, *identity, limits, taken, false);
-        let ((), written) = tokio::join!(pass_on(&*platform.clock, chunks, taker, given_up), write);
+        let ((), written) = tokio::join!(forward(&*platform.clock, chunks, taker, given_up), write);
         let event = match written {
             Err(Fatal::Store(error)) if error.is_of_snapshot() => {
                 probe!("snapshot refused");
@@ -246,8 +246,8 @@ fn write(shared: &Arc<Shared>, snapshot: Snapshot, given_up: oneshot::Receiver<(
     });
 }
 
-/// Passes chunks on until no more come, or no more are wanted.
-async fn pass_on(
+/// Forwards snapshot chunks until the stream ends, times out or is canceled.
+async fn forward(
     clock: &dyn Clock,
     mut chunks: mpsc::Receiver<Bytes>,
     taker: mpsc::Sender<Bytes>,
@@ -258,7 +258,7 @@ async fn pass_on(
         let chunk = tokio::select! {
             biased;
             _ = &mut given_up => return,
-            chunk = timer.limit(MORE_WITHIN, chunks.recv()) => chunk,
+            chunk = timer.limit(SNAPSHOT_IDLE_TIMEOUT, chunks.recv()) => chunk,
         };
         let Ok(Some(chunk)) = chunk else { return };
         if taker.send(chunk).await.is_err() {
@@ -273,14 +273,17 @@ async fn install(shared: &Arc<Shared>, written: Written) -> Result<(), Fatal> {
     if let MessageBody::Snapshot { mark } = &message.body {
         let applied = state.applied();
         let expected = AppliedMark { index: mark.index, term: mark.term };
-        assert_eq!(applied, expected, "the installed state stands where its message says");
+        assert_eq!(
+            applied, expected,
+            "the installed store must match the snapshot's index and term"
+        );
     }
     tracing::info!(index = state.applied().index, "snapshot installed");
     shared.register.publish(state.cluster().lives());
     shared.register.note_proposals(state.latest_proposals());
-    shared.hub.lock().expect("no holder panics").restore(&state);
+    shared.hub.lock().expect("lock poisoned").restore(&state);
     shared.hub_work.notify_one();
     let _ = shared.inbox.send(Event::SnapshotInstalled { message, reply }).await;
-    keep_members(shared).await;
+    write_members_file(shared).await;
     Ok(())
 }

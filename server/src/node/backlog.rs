@@ -1,15 +1,15 @@
-//! What log writer and applier were given and have not done, in bytes.
+//! Backpressure on followers: counts the bytes queued for the WAL writer and the applier.
 //!
-//! The ways to both have no bound of their own, since the loop waits for nobody. A member whose
-//! storage is behind takes no more entries from its leader, who sends them again; a leader's own
-//! proposals are bounded before they become entries ([`intake`](super::intake)).
+//! Both queues are unbounded because the event loop must never block. Instead, a member whose storage lags drops its
+//! leader's appends, and the leader resends them. The leader's own proposals are limited before they become entries
+//! ([`intake`](super::intake)).
 
 use std::collections::VecDeque;
 
 use crate::consensus::types::{AppendToken, Entry, Index, Message, MessageBody};
 use crate::probe;
 
-/// See the head of the file.
+/// The entries queued for the WAL writer and the applier, counted in bytes.
 pub(super) struct Backlog {
     bytes_max: usize,
     bytes: usize,
@@ -18,41 +18,41 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    /// Entries are taken until `bytes_max` wait.
+    /// Creates a backlog that accepts entries until `bytes_max` bytes are queued.
     pub(super) fn new(bytes_max: usize) -> Backlog {
         Backlog { bytes_max, bytes: 0, writing: VecDeque::new(), applying: VecDeque::new() }
     }
 
-    /// Bytes that wait.
+    /// Returns the queued bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether to leave this message out: it has entries, and too many wait already.
-    pub(super) fn leaves_out(&self, message: &Message) -> bool {
+    /// Returns whether to drop `message` because it carries entries and the backlog is full.
+    pub(super) fn should_drop(&self, message: &Message) -> bool {
         let MessageBody::Append { entries, .. } = &message.body else { return false };
-        let leaves_out = self.bytes >= self.bytes_max && !entries.is_empty();
-        if leaves_out {
+        let should_drop = self.bytes >= self.bytes_max && !entries.is_empty();
+        if should_drop {
             probe!("append left out, storage is behind");
         }
-        leaves_out
+        should_drop
     }
 
-    /// The log writer is given a batch.
+    /// Records a batch sent to the WAL writer.
     pub(super) fn writes(&mut self, token: AppendToken, entries: &[Entry]) {
         let bytes = size(entries);
         self.bytes += bytes;
         self.writing.push_back((token, bytes));
     }
 
-    /// Every batch up to this one is durable.
+    /// Releases all batches up to `token`, which are now durable.
     pub(super) fn wrote(&mut self, token: AppendToken) {
         while let Some((_, bytes)) = self.writing.pop_front_if(|(given, _)| *given <= token) {
             self.bytes -= bytes;
         }
     }
 
-    /// The applier is given entries.
+    /// Records entries sent to the applier.
     pub(super) fn applies(&mut self, entries: &[Entry]) {
         let Some(last) = entries.last() else { return };
         let bytes = size(entries);
@@ -60,7 +60,7 @@ impl Backlog {
         self.applying.push_back((last.index, bytes));
     }
 
-    /// Everything up to `index` is applied.
+    /// Releases all entries up to `index`, which are now applied.
     pub(super) fn applied(&mut self, index: Index) {
         while let Some((_, bytes)) = self.applying.pop_front_if(|(last, _)| *last <= index) {
             self.bytes -= bytes;
@@ -90,16 +90,16 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_left_out_until_storage_caught_up() {
+    fn appends_are_dropped_until_storage_catches_up() {
         let mut backlog = Backlog::new(400);
         backlog.writes(AppendToken(1), &entries(1, 2));
         backlog.applies(&entries(1, 1));
-        assert!(!backlog.leaves_out(&append(entries(3, 1))));
+        assert!(!backlog.should_drop(&append(entries(3, 1))));
         backlog.writes(AppendToken(2), &entries(3, 1));
-        assert!(backlog.leaves_out(&append(entries(4, 1))));
-        assert!(!backlog.leaves_out(&append(vec![])), "it says what is committed");
+        assert!(backlog.should_drop(&append(entries(4, 1))));
+        assert!(!backlog.should_drop(&append(vec![])), "an empty append carries the commit index");
         backlog.applied(1);
-        assert!(!backlog.leaves_out(&append(entries(4, 1))));
+        assert!(!backlog.should_drop(&append(entries(4, 1))));
         backlog.wrote(AppendToken(2));
         assert_eq!(backlog.bytes, 0);
     }

@@ -1,4 +1,4 @@
-//! A disk whose writes take the [`Ballast`]'s space when they find no other, and whose reads are retried after EIO.
+//! A [`Disk`] wrapper that retries writes after releasing the [`Ballast`] on ENOSPC, and retries reads after EIO.
 
 use std::io;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use super::ballast::Ballast;
 use super::rereading::Attempts;
 use crate::platform::{BoxFuture, Disk, File, Open, StateFile};
 
-/// See the head of the file.
+/// A disk that releases its ballast and retries when a write runs out of space.
 pub struct Ballasted {
     disk: Arc<dyn Disk>,
     ballast: Arc<Ballast>,
 }
 
 impl Ballasted {
-    /// `disk`, with this ballast on it.
+    /// Wraps `disk`, which holds `ballast`.
     pub fn new(disk: Arc<dyn Disk>, ballast: Arc<Ballast>) -> Ballasted {
         Ballasted { disk, ballast }
     }
@@ -34,7 +34,7 @@ impl Disk for Ballasted {
     fn open<'a>(&'a self, path: &'a str, mode: Open) -> BoxFuture<'a, io::Result<Arc<dyn File>>> {
         Box::pin(async move {
             let mut opened = self.disk.open(path, mode).await;
-            if self.ballast.helps(&opened) {
+            if self.ballast.release_if_full(&opened) {
                 opened = self.disk.open(path, mode).await;
             }
             let (path, ballast) = (path.to_owned(), self.ballast.clone());
@@ -91,13 +91,13 @@ struct BallastedFile {
 }
 
 impl BallastedFile {
-    /// What a write without space left behind is written again, all of it.
-    async fn with_room<'a, T: Send>(
+    /// Runs `write`, and repeats it in full if it ran out of space, overwriting any partial result.
+    async fn retry_on_enospc<'a, T: Send>(
         &'a self,
         write: impl Fn() -> BoxFuture<'a, io::Result<T>> + Send,
     ) -> io::Result<T> {
         let done = write().await;
-        if self.ballast.helps(&done) { write().await } else { done }
+        if self.ballast.release_if_full(&done) { write().await } else { done }
     }
 }
 
@@ -112,7 +112,7 @@ impl File for BallastedFile {
     }
 
     fn write_at(&self, offset: u64, bytes: Bytes) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(self.with_room(move || self.file.write_at(offset, bytes.clone())))
+        Box::pin(self.retry_on_enospc(move || self.file.write_at(offset, bytes.clone())))
     }
 
     fn write_and_sync(
@@ -121,14 +121,16 @@ impl File for BallastedFile {
         bytes: Bytes,
         written: fn(),
     ) -> BoxFuture<'_, io::Result<io::Result<()>>> {
-        Box::pin(self.with_room(move || self.file.write_and_sync(offset, bytes.clone(), written)))
+        Box::pin(
+            self.retry_on_enospc(move || self.file.write_and_sync(offset, bytes.clone(), written)),
+        )
     }
 
     fn set_len(&self, len: u64) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(self.with_room(move || self.file.set_len(len)))
+        Box::pin(self.retry_on_enospc(move || self.file.set_len(len)))
     }
 
-    /// Never tried again: after an error nobody knows what the disk holds.
+    /// Never retries: after a failed fsync the contents on disk are unknown.
     fn sync_data(&self) -> BoxFuture<'_, io::Result<()>> {
         self.file.sync_data()
     }
@@ -164,7 +166,7 @@ impl StateFile for BallastedStateFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let set = self.file.set_len(len);
-        if self.ballast.helps(&set) { self.file.set_len(len) } else { set }
+        if self.ballast.release_if_full(&set) { self.file.set_len(len) } else { set }
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -173,12 +175,20 @@ impl StateFile for BallastedStateFile {
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let written = self.file.write(offset, bytes);
-        if self.ballast.helps(&written) { self.file.write(offset, bytes) } else { written }
+        if self.ballast.release_if_full(&written) {
+            self.file.write(offset, bytes)
+        } else {
+            written
+        }
     }
 
     fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
         let punched = self.file.punch_hole(offset, len);
-        if self.ballast.helps(&punched) { self.file.punch_hole(offset, len) } else { punched }
+        if self.ballast.release_if_full(&punched) {
+            self.file.punch_hole(offset, len)
+        } else {
+            punched
+        }
     }
 
     fn is_on_reserve(&self) -> bool {

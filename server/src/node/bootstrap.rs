@@ -1,13 +1,12 @@
-//! The first start of a member: may it begin with an empty disk, or has the disk been lost?
+//! Decides whether a member with an empty WAL is new and may start, or has lost its disk.
 //!
-//! A member without a log asks its peers before it promises anything. A peer that knows the member says
-//! so, and then the disk was lost: the member does not begin as though it were new. A new cluster begins when a quorum has
-//! empty logs, this member included: then nothing was ever acknowledged. A member that was
-//! declared and comes later begins when so many peers have answered that at least one of them took
-//! part in anything that a quorum with this member in it could have acknowledged.
+//! Such a member queries its peers before it votes or acknowledges entries. If a peer already knows the member, its
+//! disk was lost and it must not start as new. A new cluster starts when a quorum, including this member, has empty
+//! logs, because then nothing was ever committed. An initial member that starts late waits until the peers that have
+//! responded intersect every quorum that includes it.
 //!
-//! One of those peers also knows the member, if the member has ever promised anything. For before its first promise a member
-//! introduces itself, until the peers that have it on their disks are a quorum together with it.
+//! If the member ever voted or acknowledged an entry, one of those peers knows it: a new member first registers with
+//! its peers, until those that have recorded it durably form a quorum together with it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,29 +25,30 @@ use crate::peer::{self, Beginning, Speaker, Standing};
 use crate::platform::Platform;
 use crate::{planted, probe};
 
-/// Pause between two rounds of questions.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// So many rounds pass before the member says again for whom it waits.
-const ROUNDS_BETWEEN_WORDS: u32 = 50;
+/// Delay between two rounds of requests.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Rounds between two log lines that report which peers the member is waiting for.
+const ROUNDS_PER_LOG_LINE: u32 = 50;
 
-/// What the answers come to.
+/// Whether the member may start, given the peers' responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Begin,
     Wait,
-    /// This peer knows the member.
+    /// This peer already knows the member, so the member has lost its disk.
     Known(NodeId),
-    /// The cluster has removed the member, as this peer says.
+    /// This peer reports that the member was removed from the cluster.
     Removed(NodeId),
 }
 
-/// Judges the answers to a member of a cluster of `members`.
+/// Evaluates the peers' responses for a cluster of `members` members.
 pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
     if let Some((&peer, _)) = answers.iter().find(|(_, said)| said.is_removed) {
         return Verdict::Removed(peer);
     }
     let known = answers.iter().find(|(_, said)| said.life.incarnation != 0);
-    if let Some((&peer, _)) = known.filter(|_| !planted!("S2", "S12")) {
+    let known = if planted!("S2", "S12") { None } else { known };
+    if let Some((&peer, _)) = known {
         return Verdict::Known(peer);
     }
     let quorum = witnesses(members) + 1;
@@ -59,10 +59,10 @@ pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Ver
     Verdict::Wait
 }
 
-/// Returns when the member may begin. [`server::run`](crate::server::run) applies the same rule, among others.
+/// Polls the peers until the member may start. [`server::run`](crate::server::run) applies this rule among others.
 ///
 /// # Errors
-/// [`Fatal::DiskLost`] when a peer knows it.
+/// [`Fatal::DiskLost`] if a peer already knows the member.
 pub async fn ask(
     platform: &Platform,
     own: Identity,
@@ -80,7 +80,7 @@ pub async fn ask(
                 return Err(Fatal::DiskLost { peer, life });
             }
             Verdict::Removed(by) => return Err(Fatal::Removed { by }),
-            Verdict::Wait if round % ROUNDS_BETWEEN_WORDS == 1 => {
+            Verdict::Wait if round % ROUNDS_PER_LOG_LINE == 1 => {
                 tracing::info!(
                     answers = answers.len(),
                     silent,
@@ -90,7 +90,7 @@ pub async fn ask(
             Verdict::Wait => {}
         }
         if round > 0 {
-            platform.clock.sleep(ASK_AGAIN_AFTER).await;
+            platform.clock.sleep(RETRY_DELAY).await;
         }
         let asked = peers
             .iter()
@@ -105,28 +105,24 @@ pub async fn ask(
     Ok(())
 }
 
-/// Introduces a newcomer to its peers, until so many have it on their disks that it may promise something.
+/// Registers a new member with its peers, and lets it take part in Raft once enough have recorded it durably.
 pub(crate) async fn introduce(shared: Arc<Shared>, peers: Vec<NodeId>) {
-    let tell = async |to: NodeId| {
+    let register_with = async |to: NodeId| {
         for round in 0u32.. {
             let Err(status) = shared.peers.introduce(to).await else { return };
-            if round % ROUNDS_BETWEEN_WORDS == 1 {
+            if round % ROUNDS_PER_LOG_LINE == 1 {
                 let (to, why) = (format!("{to:x}"), status.message());
-                tracing::info!(
-                    to,
-                    why,
-                    "this member is new: it takes part once peers have noted it"
-                );
+                tracing::info!(to, why, "this member is new: waiting for its peers to register it");
             }
-            shared.platform.clock.sleep(ASK_AGAIN_AFTER).await;
+            shared.platform.clock.sleep(RETRY_DELAY).await;
         }
     };
-    let told: FuturesUnordered<_> = peers.iter().copied().map(tell).collect();
+    let told: FuturesUnordered<_> = peers.iter().copied().map(register_with).collect();
     told.take(witnesses(peers.len() + 1)).count().await;
     shared.register.acquaintances().set_newcomer(false);
 }
 
-/// So many peers are a quorum together with the member itself.
+/// Returns the number of peers that form a quorum together with this member.
 fn witnesses(members: usize) -> usize {
     members / 2
 }
@@ -144,46 +140,46 @@ mod tests {
     };
     const OLD: Standing = Standing { is_empty: false, ..EMPTY };
 
-    fn judged(members: usize, answers: &[Standing]) -> Verdict {
+    fn verdict_for(members: usize, answers: &[Standing]) -> Verdict {
         judge(members, &(2..).zip(answers.iter().copied()).collect())
     }
 
     #[test]
     fn a_cluster_begins_with_a_quorum_of_empty_logs() {
-        assert_eq!(judged(1, &[]), Verdict::Begin);
-        assert_eq!(judged(3, &[]), Verdict::Wait);
-        assert_eq!(judged(3, &[EMPTY]), Verdict::Begin);
-        assert_eq!(judged(5, &[EMPTY]), Verdict::Wait);
-        assert_eq!(judged(5, &[EMPTY, OLD]), Verdict::Wait);
-        assert_eq!(judged(5, &[EMPTY, EMPTY]), Verdict::Begin);
+        assert_eq!(verdict_for(1, &[]), Verdict::Begin);
+        assert_eq!(verdict_for(3, &[]), Verdict::Wait);
+        assert_eq!(verdict_for(3, &[EMPTY]), Verdict::Begin);
+        assert_eq!(verdict_for(5, &[EMPTY]), Verdict::Wait);
+        assert_eq!(verdict_for(5, &[EMPTY, OLD]), Verdict::Wait);
+        assert_eq!(verdict_for(5, &[EMPTY, EMPTY]), Verdict::Begin);
     }
 
     #[test]
-    fn a_late_member_begins_when_somebody_would_have_known_it() {
-        assert_eq!(judged(2, &[OLD]), Verdict::Begin);
-        assert_eq!(judged(3, &[OLD]), Verdict::Wait);
-        assert_eq!(judged(3, &[OLD, OLD]), Verdict::Begin);
-        assert_eq!(judged(5, &[OLD, OLD]), Verdict::Wait);
-        assert_eq!(judged(5, &[OLD, OLD, OLD]), Verdict::Begin);
+    fn a_late_member_starts_once_responses_intersect_its_quorums() {
+        assert_eq!(verdict_for(2, &[OLD]), Verdict::Begin);
+        assert_eq!(verdict_for(3, &[OLD]), Verdict::Wait);
+        assert_eq!(verdict_for(3, &[OLD, OLD]), Verdict::Begin);
+        assert_eq!(verdict_for(5, &[OLD, OLD]), Verdict::Wait);
+        assert_eq!(verdict_for(5, &[OLD, OLD, OLD]), Verdict::Begin);
     }
 
     #[test]
     fn a_late_member_does_not_begin_while_all_its_witnesses_are_silent() {
         for members in 2..=7 {
             let others = vec![OLD; members - 1 - witnesses(members)];
-            assert_eq!(judged(members, &others), Verdict::Wait, "{members} members");
+            assert_eq!(verdict_for(members, &others), Verdict::Wait, "{members} members");
         }
     }
 
     #[test]
     fn a_member_that_was_removed_does_not_begin() {
         let removed = Standing { is_removed: true, ..EMPTY };
-        assert_eq!(judged(3, &[EMPTY, removed]), Verdict::Removed(3));
+        assert_eq!(verdict_for(3, &[EMPTY, removed]), Verdict::Removed(3));
     }
 
     #[test]
     fn a_member_that_is_known_has_lost_its_disk() {
         let knows = Standing { life: Life { incarnation: 7, boot: 1 }, ..OLD };
-        assert_eq!(judged(3, &[EMPTY, knows]), Verdict::Known(3));
+        assert_eq!(verdict_for(3, &[EMPTY, knows]), Verdict::Known(3));
     }
 }

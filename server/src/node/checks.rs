@@ -1,14 +1,14 @@
-//! Checks for corruption that an operator has asked for: at the start, from time to time, and after compactions.
+//! Operator-enabled corruption checks: at startup, periodically, and after compactions.
 //!
-//! The [`audit`](super::audit) compares states while entries come, since only every 64th entry has a digest. A *check* does
-//! not wait for entries. The member fills the log with *fillers*, which change nothing, up to the next entry with a digest.
-//! It then says that digest, and the audit does the rest.
+//! Only every 64th entry has a state digest, so the [`audit`](super::audit) makes progress only under write load. A
+//! check also works on an idle cluster: the member proposes no-op *filler* entries up to the next index with a digest,
+//! then publishes that digest for the audit to compare.
 //!
-//! The first filler goes alone. When that filler is applied, the member has caught up, and the others still remember the
+//! The first filler is proposed alone. Once it is applied the member has caught up, so its peers still remember the
 //! digests that follow.
 //!
 //! # Source
-//! etcd `etcdserver/corrupt.go`: the three occasions, and that the leader makes the last two checks.
+//! etcd `etcdserver/corrupt.go`: the three triggers, and that only the leader runs the last two.
 
 use std::time::Duration;
 
@@ -17,55 +17,55 @@ use crate::consensus::types::Index;
 use crate::limits::CorruptionChecks;
 use crate::mvcc::DIGEST_EVERY;
 
-/// What a member knows at a tick.
+/// The member's status at a tick, as input to the check.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Standing {
+pub(super) struct CheckInput {
     pub(super) leads: bool,
-    /// Somebody leads, and another member can compare.
+    /// Whether there is a leader and at least one other voter to compare with.
     pub(super) can_compare: bool,
     pub(super) applied: Index,
     /// The revision of the last compaction.
     pub(super) compacted: i64,
-    /// The last entry that has a digest, and that digest.
+    /// The latest state digest and its log index.
     pub(super) newest: Option<(Index, u64)>,
 }
 
-/// What a member is to propose for a check.
+/// What the member must propose next for a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// So many fillers.
+    /// This number of no-op filler entries.
     Fill(u64),
-    /// This digest after this entry.
-    Say(Index, u64),
+    /// The state digest at this index.
+    Publish(Index, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Idle,
-    /// The first filler is not applied yet.
+    /// Waiting for the first filler to be applied.
     Begun,
-    /// A digest of this entry, or of a later one, is needed.
+    /// Waiting for a digest at this index or later.
     Filling(Index),
-    /// The digest is said, and not applied yet.
-    Said,
+    /// Waiting for the published digest to be applied.
+    Published,
 }
 
-/// See the head of the file.
+/// Schedules corruption checks and tracks the one in progress.
 pub(super) struct Checks {
     stage: Stage,
-    /// Ticks since the start.
+    /// Ticks since startup.
     ticks: u64,
     periodic_ticks: Option<u64>,
     compaction_ticks: Option<u64>,
-    /// The last compaction for which this member has begun a check.
+    /// The last compaction revision for which this member started a check.
     compacted: i64,
-    /// Proposals may get lost: the step is repeated at this tick.
+    /// The tick at which the current step is retried, since proposals can be lost.
     again_at: u64,
     retry_ticks: u64,
 }
 
 impl Checks {
-    /// A tick takes `heartbeat`. A step that has no effect is repeated after `retry_ticks`.
+    /// Creates the scheduler. One tick lasts `heartbeat`; a step without effect is retried after `retry_ticks`.
     pub(super) fn new(asked: CorruptionChecks, heartbeat: Duration, retry_ticks: u32) -> Checks {
         let ticks = |time: Duration| (time.as_nanos().div_ceil(heartbeat.as_nanos()) as u64).max(1);
         Checks {
@@ -79,38 +79,38 @@ impl Checks {
         }
     }
 
-    /// A heartbeat interval has passed.
-    pub(super) fn tick(&mut self, standing: Standing) -> Option<Step> {
+    /// Advances by one heartbeat interval, and returns what to propose, if anything.
+    pub(super) fn tick(&mut self, input: CheckInput) -> Option<Step> {
         self.ticks += 1;
-        if !standing.can_compare {
+        if !input.can_compare {
             return None;
         }
-        if standing.leads && self.stage == Stage::Idle {
-            self.begin_if_due(standing.compacted);
+        if input.leads && self.stage == Stage::Idle {
+            self.begin_if_due(input.compacted);
         }
         if let Stage::Filling(least) = self.stage
-            && standing.newest.is_some_and(|(index, _)| index >= least)
+            && input.newest.is_some_and(|(index, _)| index >= least)
         {
-            self.enter(Stage::Said);
+            self.enter(Stage::Published);
         }
         if self.ticks < self.again_at {
             return None;
         }
         self.again_at = self.ticks + self.retry_ticks;
-        match (self.stage, standing.newest) {
+        match (self.stage, input.newest) {
             (Stage::Idle, _) => None,
             (Stage::Begun, _) => Some(Step::Fill(1)),
-            (Stage::Said, Some((index, digest))) => Some(Step::Say(index, digest)),
-            // A state that came as a snapshot has no digests.
-            (Stage::Filling(_) | Stage::Said, _) => {
-                Some(Step::Fill(DIGEST_EVERY - standing.applied % DIGEST_EVERY))
+            (Stage::Published, Some((index, digest))) => Some(Step::Publish(index, digest)),
+            // Also in `Published` without a digest: a store installed from a snapshot has none.
+            (Stage::Filling(_) | Stage::Published, _) => {
+                Some(Step::Fill(DIGEST_EVERY - input.applied % DIGEST_EVERY))
             }
         }
     }
 
-    /// A statement of this process was applied, with the entries up to `applied`. True when that ends a check.
-    pub(super) fn hear_own(&mut self, said: Statement, applied: Index) -> bool {
-        let is_done = self.stage == Stage::Said && !said.is_filler();
+    /// Handles this process's own statement, applied in a batch up to `applied`. Returns whether the check is complete.
+    pub(super) fn on_own_statement(&mut self, said: Statement, applied: Index) -> bool {
+        let is_done = self.stage == Stage::Published && !said.is_filler();
         if is_done {
             self.enter(Stage::Idle);
         } else if self.stage == Stage::Begun {
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     const TICK: Duration = Duration::from_millis(100);
-    const LEADER: Standing = Standing {
+    const LEADER: CheckInput = CheckInput {
         leads: true,
         can_compare: true,
         applied: 70,
@@ -147,37 +147,37 @@ mod tests {
         newest: Some((64, 7)),
     };
 
-    /// The ticks, counted from 1, at which something is proposed.
-    fn busy(checks: &mut Checks, standing: Standing, ticks: u64) -> Vec<u64> {
-        (1..=ticks).filter(|_| checks.tick(standing).is_some()).collect()
+    /// Returns the ticks, counted from 1, at which the check proposes something.
+    fn busy(checks: &mut Checks, input: CheckInput, ticks: u64) -> Vec<u64> {
+        (1..=ticks).filter(|_| checks.tick(input).is_some()).collect()
     }
 
     #[test]
-    fn a_check_fills_the_log_and_says_a_new_digest() {
+    fn a_check_fills_the_log_and_publishes_a_new_digest() {
         let asked = CorruptionChecks { at_start: true, ..CorruptionChecks::default() };
         let (mut checks, follower) =
-            (Checks::new(asked, TICK, 10), Standing { leads: false, ..LEADER });
-        assert_eq!(checks.tick(Standing { can_compare: false, ..follower }), None);
+            (Checks::new(asked, TICK, 10), CheckInput { leads: false, ..LEADER });
+        assert_eq!(checks.tick(CheckInput { can_compare: false, ..follower }), None);
         assert_eq!(checks.tick(follower), Some(Step::Fill(1)));
-        assert!(!checks.hear_own(Statement::filler(1), 70));
+        assert!(!checks.on_own_statement(Statement::filler(1), 70));
         assert_eq!(
             checks.tick(follower),
             Some(Step::Fill(58)),
             "the digest of entry 64 is too old"
         );
-        assert_eq!(busy(&mut checks, follower, 25), [10, 20], "fillers may get lost");
-        let filled = Standing { applied: 128, newest: Some((128, 9)), ..follower };
-        assert_eq!(checks.tick(filled), Some(Step::Say(128, 9)));
-        assert!(!checks.hear_own(Statement::filler(1), 129));
-        assert!(checks.hear_own(Statement::after(1, 128, 9), 130));
+        assert_eq!(busy(&mut checks, follower, 25), [10, 20], "lost fillers are retried");
+        let filled = CheckInput { applied: 128, newest: Some((128, 9)), ..follower };
+        assert_eq!(checks.tick(filled), Some(Step::Publish(128, 9)));
+        assert!(!checks.on_own_statement(Statement::filler(1), 129));
+        assert!(checks.on_own_statement(Statement::after(1, 128, 9), 130));
         assert_eq!(busy(&mut checks, filled, 100), [0; 0]);
     }
 
     #[test]
-    fn only_a_leader_checks_from_time_to_time() {
+    fn only_the_leader_runs_periodic_checks() {
         let asked = CorruptionChecks { every: Some(30 * TICK), ..CorruptionChecks::default() };
         let mut checks = Checks::new(asked, TICK, 100);
-        assert_eq!(busy(&mut checks, Standing { leads: false, ..LEADER }, 60), [0; 0]);
+        assert_eq!(busy(&mut checks, CheckInput { leads: false, ..LEADER }, 60), [0; 0]);
         assert_eq!(busy(&mut checks, LEADER, 60), [30]);
     }
 
@@ -188,15 +188,15 @@ mod tests {
         let mut checks = Checks::new(asked, TICK, 100);
         assert_eq!(busy(&mut checks, LEADER, 50), [0; 0]);
         for compacted in [5, 9] {
-            assert_eq!(busy(&mut checks, Standing { compacted, ..LEADER }, 50), [1]);
+            assert_eq!(busy(&mut checks, CheckInput { compacted, ..LEADER }, 50), [1]);
             checks.enter(Stage::Idle);
-            assert_eq!(busy(&mut checks, Standing { compacted, ..LEADER }, 50), [0; 0]);
+            assert_eq!(busy(&mut checks, CheckInput { compacted, ..LEADER }, 50), [0; 0]);
         }
     }
 
     #[test]
     fn without_a_flag_nothing_is_proposed() {
         let mut checks = Checks::new(CorruptionChecks::default(), TICK, 10);
-        assert_eq!(busy(&mut checks, Standing { compacted: 5, ..LEADER }, 1000), [0; 0]);
+        assert_eq!(busy(&mut checks, CheckInput { compacted: 5, ..LEADER }, 1000), [0; 0]);
     }
 }

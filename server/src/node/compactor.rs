@@ -1,7 +1,7 @@
-//! Compaction by itself, while this member leads: history older than a time, or than so many revisions, goes.
+//! Auto-compaction: the leader compacts the key history by age or by number of revisions.
 //!
 //! # Source
-//! etcd `api/v3compactor`: the pauses, and what is remembered of earlier revisions.
+//! etcd `api/v3compactor`: the intervals, and the sampling of past revisions.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use super::{Fatal, Handle};
 use crate::command::CompactRequest;
 use crate::config::Retention;
 
-/// So often history is cut to so many revisions.
-const CUT_AFTER: Duration = Duration::from_mins(5);
-/// Revisions are remembered ten times in this, or in the time that history is kept.
-const LONGEST_ROUND: Duration = Duration::from_hours(1);
+/// Compaction interval in revision mode.
+const REVISION_MODE_INTERVAL: Duration = Duration::from_mins(5);
+/// Maximum compaction interval in periodic mode. The revision is sampled ten times per interval.
+const PERIODIC_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
-/// Works as long as the member.
+/// Runs auto-compaction until the member stops.
 ///
 /// # Errors
 /// None.
@@ -29,48 +29,48 @@ pub(crate) async fn run(node: Handle) -> Result<(), Fatal> {
         if let Some(revision) = history.due(node.store().revision(), leads) {
             let done = node.propose(CompactRequest { revision, physical: false }).await;
             if matches!(done, Ok(Ok(_))) {
-                tracing::info!(revision, "history is compacted");
+                tracing::info!(revision, "completed auto-compaction");
                 history.compacted = revision;
             }
         }
     }
 }
 
-/// What is known of earlier revisions.
+/// Samples of past revisions, from which the compaction revision is chosen.
 struct History {
     retention: Retention,
     pause: Duration,
-    /// The revision at each of the last looks, the oldest first.
+    /// The sampled revisions, oldest first.
     seen: VecDeque<i64>,
-    /// Looks since the last compaction that is due only after a whole round.
-    looks: usize,
+    /// Samples since the last periodic compaction. The next is due after ten.
+    samples: usize,
     compacted: i64,
 }
 
 impl History {
     fn new(retention: Retention) -> History {
         let pause = match retention {
-            Retention::Time(kept) => kept.min(LONGEST_ROUND) / 10,
-            Retention::Revisions(_) => CUT_AFTER,
+            Retention::Time(kept) => kept.min(PERIODIC_INTERVAL_MAX) / 10,
+            Retention::Revisions(_) => REVISION_MODE_INTERVAL,
         };
-        History { retention, pause, seen: VecDeque::new(), looks: 0, compacted: 0 }
+        History { retention, pause, seen: VecDeque::new(), samples: 0, compacted: 0 }
     }
 
-    /// Up to where history is to go now.
+    /// Samples `revision`, and returns the revision to compact to if a compaction is due.
     fn due(&mut self, revision: i64, leads: bool) -> Option<i64> {
         let due = match self.retention {
             Retention::Revisions(kept) => revision - kept,
             Retention::Time(kept) => {
-                let kept_looks = (kept.as_nanos() / self.pause.as_nanos().max(1)) as usize;
+                let kept_samples = (kept.as_nanos() / self.pause.as_nanos().max(1)) as usize;
                 self.seen.push_back(revision);
-                self.looks += 1;
-                if self.seen.len() <= kept_looks || self.looks < 10 {
+                self.samples += 1;
+                if self.seen.len() <= kept_samples || self.samples < 10 {
                     return None;
                 }
-                while self.seen.len() > kept_looks + 1 {
+                while self.seen.len() > kept_samples + 1 {
                     self.seen.pop_front();
                 }
-                self.looks = 0;
+                self.samples = 0;
                 *self.seen.front()?
             }
         };
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn so_many_revisions_are_kept() {
+    fn revision_mode_keeps_the_configured_count() {
         let mut history = History::new(Retention::Revisions(100));
         assert_eq!(history.due(90, true), None);
         assert_eq!(history.due(350, false), None, "another member leads");
@@ -93,10 +93,10 @@ mod tests {
     }
 
     #[test]
-    fn history_of_a_time_is_kept() {
+    fn periodic_mode_keeps_the_configured_duration() {
         let mut history = History::new(Retention::Time(Duration::from_hours(2)));
         assert_eq!(history.pause, Duration::from_mins(6));
-        // One revision at each look; a compaction after each hour, as of two hours before.
+        // One new revision per sample. Every hour, compact to the revision of two hours earlier.
         let due: Vec<(i64, i64)> =
             (1..=45).filter_map(|look| Some((look, history.due(look, true)?))).collect();
         assert_eq!(due, [(21, 1), (31, 11), (41, 21)]);

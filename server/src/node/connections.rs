@@ -1,11 +1,11 @@
-//! Before a member passes on a change of members, it looks at its own connections: enough voters must have been
-//! connected to it for a while.
+//! Strict reconfiguration check: a member forwards a membership change only if enough voters have been connected to it
+//! for a while.
 //!
-//! The leader judges again when the change comes to it, by who answers then (`event_loop/members`).
+//! The leader checks the change again, against the voters that respond at that time (`event_loop/members`).
 //!
 //! # Source
-//! etcd 3.5.30 `etcdserver/server.go`: `mayAddMember`, `mayRemoveMember`. For promotions etcd does not ask who is
-//! connected.
+//! etcd 3.5.30 `etcdserver/server.go`: `mayAddMember`, `mayRemoveMember`. etcd does not check connections for
+//! promotions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use crate::command::{MemberChange, MemberChangeKind, Rejected};
 use crate::consensus::types::NodeId;
 use crate::probe;
 
-/// Every voter, and for how long it has been connected, if it is.
+/// How long each voter has been connected; `None` if it is disconnected.
 type Voters = BTreeMap<NodeId, Option<Duration>>;
 
 impl Shared {
-    /// Refuses a change that etcd refuses before it asks the cluster.
+    /// Rejects the membership changes that etcd rejects before proposing them.
     pub(super) fn check_connections(&self, change: &MemberChange) -> Result<(), Rejected> {
         if !change.is_strict {
             return Ok(());
@@ -45,20 +45,20 @@ impl Shared {
         tracing::warn!(
             missing = missing.join(" "),
             ?needed,
-            "members are not changed: these voters have not been connected for so long; ask again later"
+            "membership change rejected: the listed voters have not been connected for long enough; retry later"
         );
         Err(Rejected::Unhealthy)
     }
 }
 
-/// Whether the voters that have been connected for as long as needed are a quorum after the change.
+/// Returns whether the voters that have been connected for at least `needed` form a quorum after the change.
 fn is_safe(kind: &MemberChangeKind, voters: &Voters, needed: Duration) -> bool {
     let steady = voters.values().filter(|connected| **connected >= Some(needed)).count();
     match kind {
-        MemberChangeKind::Add(_) => carry_another(voters.len(), steady),
+        MemberChangeKind::Add(_) => has_quorum_after_add(voters.len(), steady),
         MemberChangeKind::Remove(id) => match voters.get(id) {
             Some(Some(_)) => steady > 1 + (voters.len() - 1) / 2,
-            // Whoever is down is part of no quorum.
+            // Removing a disconnected voter or a non-voter cannot break the quorum.
             Some(None) | None => true,
         },
         MemberChangeKind::Promote(_)
@@ -67,12 +67,12 @@ fn is_safe(kind: &MemberChangeKind, voters: &Voters, needed: Duration) -> bool {
     }
 }
 
-/// Whether those of the voters who answer are a quorum together with one more voter, who may be silent. A learner
-/// counts too: it comes to be promoted. A cluster of one may always grow.
+/// Returns whether `answering` live voters still form a quorum after adding a voter that may be down. This also applies
+/// to adding a learner, which is expected to be promoted. A single-member cluster may always grow.
 ///
 /// # Source
 /// etcd 3.5.30 `etcdserver/util.go`, `isConnectedToQuorumAfterAddingNewMemberSince`.
-pub(super) fn carry_another(voters: usize, answering: usize) -> bool {
+pub(super) fn has_quorum_after_add(voters: usize, answering: usize) -> bool {
     voters == 1 || answering > usize::midpoint(voters, 1)
 }
 
@@ -81,8 +81,8 @@ mod tests {
     use super::*;
     use crate::command::MemberRecord;
 
-    /// Whether a member may come, and whether the last may go. Voters have been connected for so many seconds.
-    fn judged(connected: &[Option<u64>]) -> [bool; 2] {
+    /// Returns whether a member may be added and whether the last may be removed, given each voter's connected seconds.
+    fn allowed_changes(connected: &[Option<u64>]) -> [bool; 2] {
         let voters: Voters =
             (1..).zip(connected.iter().map(|time| time.map(Duration::from_secs))).collect();
         let added = MemberRecord {
@@ -100,12 +100,20 @@ mod tests {
     #[test]
     fn a_change_needs_a_quorum_that_has_been_connected_for_a_while() {
         let (own, steady, fresh, down) = (Some(u64::MAX), Some(5), Some(4), None);
-        assert_eq!(judged(&[own, steady, steady]), [true, true]);
-        assert_eq!(judged(&[own, fresh, fresh]), [false, false], "the cluster has just started");
-        assert_eq!(judged(&[own, fresh, steady]), [false, false]);
-        assert_eq!(judged(&[own, steady, down]), [false, true], "who is down may go");
-        assert_eq!(judged(&[own]), [true, false], "the last one stays, whoever is connected");
-        assert_eq!(judged(&[own, steady, steady, steady, down]), [true, true]);
-        assert_eq!(judged(&[own, steady, steady, fresh, down]), [false, true]);
+        assert_eq!(allowed_changes(&[own, steady, steady]), [true, true]);
+        assert_eq!(
+            allowed_changes(&[own, fresh, fresh]),
+            [false, false],
+            "the cluster has just started"
+        );
+        assert_eq!(allowed_changes(&[own, fresh, steady]), [false, false]);
+        assert_eq!(
+            allowed_changes(&[own, steady, down]),
+            [false, true],
+            "a voter that is down is removable"
+        );
+        assert_eq!(allowed_changes(&[own]), [true, false], "the only voter is not removable");
+        assert_eq!(allowed_changes(&[own, steady, steady, steady, down]), [true, true]);
+        assert_eq!(allowed_changes(&[own, steady, steady, fresh, down]), [false, true]);
     }
 }

@@ -1,52 +1,52 @@
-//! When the log is cut, and where.
+//! Log truncation policy: when to truncate the Raft log, and up to which index.
 //!
-//! The state is made durable after every `snapshot_count` entries, or 16 MiB of them. Then the log may go, but for
-//! what other members may still want. What one of them is known to lack stays: cut off, it could only come as a
-//! snapshot, and the member could not tell its clients what became of their writes. The last 32 MiB stay in any case:
-//! whoever follows does not know how far the others are, and may lead next. A member that is alone keeps 4 MiB.
+//! The store is flushed every `snapshot_count` entries or 16 MiB of log. The log can then be truncated, except for
+//! entries that a peer is known to lack: that peer would need a snapshot, and could then not return the results of its
+//! clients' writes. The last 32 MiB are always kept, because a follower does not know its peers' match indexes and may
+//! become the next leader. A single-member cluster keeps 4 MiB.
 //!
-//! In all that, the log takes 128 MiB at most: a minute of 5000 writes a second, with values of 256 bytes. A large
-//! snapshot is on its way for longer, and would be followed by another. So from its begin until its receiver has
-//! caught up, the log may take an eighth of what the state takes.
+//! The log is capped at 128 MiB: one minute of 5000 writes a second with 256-byte values. A large snapshot takes longer
+//! to transfer, and its receiver would immediately need another. So from the start of a snapshot until the receiver has
+//! caught up, the log may grow to one eighth of the store's size.
 
 use crate::config::Config;
 use crate::consensus::types::Index;
 use crate::limits::LOG_BYTES_MAX;
 use crate::{planted, probe};
 
-/// The state is made durable when the log has grown by so much.
+/// Log growth, in bytes, that triggers a flush of the store.
 const FLUSH_BYTES: usize = 16 << 20;
-/// Kept whether or not somebody lacks it, at most.
-const SPARED_BYTES_MAX: usize = 32 << 20;
-/// The same where there is nobody.
-const ALONE_BYTES_MAX: usize = 4 << 20;
-/// The log may take this part of the state, for the receiver of a snapshot.
-const STATE_PART: u64 = 8;
+/// Maximum size of the log tail that is kept even if no peer is known to need it, in bytes.
+const RETAINED_BYTES_MAX: usize = 32 << 20;
+/// Replaces `RETAINED_BYTES_MAX` in a single-member cluster.
+const SINGLE_MEMBER_BYTES_MAX: usize = 4 << 20;
+/// While a snapshot's receiver catches up, the log may grow to the store's size divided by this.
+const STORE_SIZE_DIVISOR: u64 = 8;
 
-/// See the head of the file.
-pub(super) struct Cutting {
+/// Decides when to flush the store and where to truncate the log.
+pub(super) struct TruncationPolicy {
     every: u64,
     spared: u64,
-    /// The state was durable up to here when it was last asked for.
+    /// The applied index of the last completed flush.
     durable: Index,
-    /// What the log took after the last cut.
+    /// Log size after the last truncation, in bytes.
     bytes: usize,
-    /// Whether the state is being made durable.
+    /// Whether a flush is in progress.
     flushing: bool,
-    /// A segment of the log is damaged: all that the durable state covers is to go from the disk.
+    /// Whether a WAL segment is corrupt, so that all segments covered by the flushed store must be removed.
     is_damaged: bool,
-    /// Snapshots on their way.
+    /// Number of snapshots being sent.
     snapshots: usize,
-    /// What is kept whether or not somebody lacks it.
+    /// Size of the log tail that is kept even if no peer is known to need it, in bytes.
     spared_bytes: usize,
-    /// What the log may take.
+    /// Current limit on the log size, in bytes.
     bytes_max: usize,
 }
 
-impl Cutting {
-    /// For a state that is durable up to `durable`.
-    pub(super) fn new(config: &Config, durable: Index) -> Cutting {
-        Cutting {
+impl TruncationPolicy {
+    /// Creates the policy for a store that is durable up to index `durable`.
+    pub(super) fn new(config: &Config, durable: Index) -> TruncationPolicy {
+        TruncationPolicy {
             every: config.snapshot_count,
             spared: config.snapshot_catchup_entries,
             durable,
@@ -54,57 +54,57 @@ impl Cutting {
             flushing: false,
             is_damaged: false,
             snapshots: 0,
-            spared_bytes: SPARED_BYTES_MAX,
+            spared_bytes: RETAINED_BYTES_MAX,
             bytes_max: LOG_BYTES_MAX,
         }
     }
 
-    /// Whether to make the state durable, now that it is applied up to here and the log takes so many
-    /// bytes. Says so once, until that is done.
+    /// Returns whether to start a flush, given the applied index and the log size. Returns `false` while one is in
+    /// progress.
     pub(super) fn is_due(&mut self, applied: Index, log_bytes: usize) -> bool {
         let is_long = applied.saturating_sub(self.durable) > self.every;
         (is_long || log_bytes > self.bytes + FLUSH_BYTES) && self.begins_flush()
     }
 
-    /// The state is to become durable. False while an earlier flush is under way.
+    /// Marks a flush as started. Returns `false` if one is already in progress.
     pub(super) fn begins_flush(&mut self) -> bool {
         !std::mem::replace(&mut self.flushing, true)
     }
 
-    /// The state is durable up to here at least.
+    /// Returns an index up to which the store is known to be durable.
     pub(super) fn durable(&self) -> Index {
         self.durable
     }
 
-    /// The cluster has so many members.
-    pub(super) fn among(&mut self, members: usize) {
-        self.spared_bytes = if members > 1 { SPARED_BYTES_MAX } else { ALONE_BYTES_MAX };
+    /// Sets the cluster size, which determines how much of the log is always kept.
+    pub(super) fn set_cluster_size(&mut self, members: usize) {
+        self.spared_bytes = if members > 1 { RETAINED_BYTES_MAX } else { SINGLE_MEMBER_BYTES_MAX };
     }
 
-    /// A snapshot of a state of so many bytes is sent.
+    /// Records the start of a snapshot transfer, and raises the log size limit to suit a store of `state_bytes`.
     pub(super) fn snapshot_begun(&mut self, state_bytes: u64) {
         self.snapshots += 1;
-        self.bytes_max = self.bytes_max.max((state_bytes / STATE_PART) as usize);
+        self.bytes_max = self.bytes_max.max((state_bytes / STORE_SIZE_DIVISOR) as usize);
     }
 
-    /// It has arrived, or was given up.
+    /// Records that a snapshot transfer has completed or failed.
     pub(super) fn snapshot_ended(&mut self) {
         self.snapshots -= 1;
     }
 
-    /// The log on the disk is damaged.
+    /// Records that a WAL segment is corrupt.
     pub(super) fn damaged(&mut self) {
         self.is_damaged = true;
     }
 
-    /// Whether the log on the disk has to go as far as the state is durable. Says so once.
+    /// Returns and clears the flag that the WAL must be truncated up to the flushed index because it is corrupt.
     pub(super) fn takes_damage(&mut self) -> bool {
         std::mem::take(&mut self.is_damaged)
     }
 
-    /// The last entry that may go, now that the state is durable up to `durable`, and all others hold the log up to
-    /// `held`. `place_of_tail` says after which entry the log takes at most so many bytes.
-    pub(super) fn place(
+    /// Returns the last index to truncate after a flush up to `durable`. `held` is the lowest match index of the peers.
+    /// `place_of_tail(n)` returns the index after which the log takes at most `n` bytes.
+    pub(super) fn truncation_index(
         &mut self,
         durable: Index,
         held: Index,
@@ -113,18 +113,18 @@ impl Cutting {
         self.flushing = false;
         self.durable = durable;
         let spared = durable.saturating_sub(self.spared).max(place_of_tail(self.spared_bytes));
-        let usual = if planted!("M33") { 0 } else { spared };
-        if held < usual {
+        let spared = if planted!("M33") { 0 } else { spared };
+        if held < spared {
             probe!("log kept for a follower");
         }
         let needs_more = place_of_tail(self.bytes_max)..place_of_tail(LOG_BYTES_MAX);
         if self.snapshots == 0 && !needs_more.contains(&held) {
             self.bytes_max = LOG_BYTES_MAX;
         }
-        usual.min(held).max(place_of_tail(self.bytes_max)).min(durable)
+        spared.min(held).max(place_of_tail(self.bytes_max)).min(durable)
     }
 
-    /// The log was cut, or left as it is.
+    /// Records the log size after a truncation attempt.
     pub(super) fn done(&mut self, log_bytes: usize) {
         self.bytes = log_bytes;
     }
@@ -138,60 +138,80 @@ mod tests {
     use crate::consensus::types::{Entry, Payload};
     use crate::flags::Flags;
 
-    /// A member that keeps so many entries in any case, and whose state is durable after every ten.
-    fn cutting(spared: u64) -> Cutting {
+    /// Returns a policy that always keeps `spared` entries and flushes every ten entries.
+    fn cutting(spared: u64) -> TruncationPolicy {
         let config = Flags::parse_from(["mettled"]).config().unwrap();
         let config = Config { snapshot_count: 10, snapshot_catchup_entries: spared, ..config };
-        Cutting::new(&config, 4)
+        TruncationPolicy::new(&config, 4)
     }
 
-    /// A log of so many entries of one MiB each.
+    /// Returns `place_of_tail` for a log of `last` entries of 1 MiB each.
     fn mebibytes(last: Index) -> impl Fn(usize) -> Index {
         move |bytes_max| last.saturating_sub((bytes_max >> 20) as Index)
     }
 
     #[test]
-    fn the_log_waits_for_whoever_lacks_it() {
+    fn entries_are_kept_for_a_lagging_peer() {
         let mut cutting = cutting(3);
         let small = |_| 0;
         assert!(!cutting.is_due(14, 0));
         assert!(cutting.is_due(15, 0));
-        assert!(!cutting.is_due(40, 0), "it is under way");
-        assert_eq!(cutting.place(40, Index::MAX, small), 37);
+        assert!(!cutting.is_due(40, 0), "a flush is in progress");
+        assert_eq!(cutting.truncation_index(40, Index::MAX, small), 37);
         assert!(!cutting.is_due(50, 0));
         assert!(cutting.is_due(51, 0));
-        assert_eq!(cutting.place(51, 44, small), 44, "45 is on its way");
-        assert!(!cutting.is_due(61, 0), "a log that is not cut is no reason to ask at each entry");
+        assert_eq!(cutting.truncation_index(51, 44, small), 44, "a peer still needs entry 45");
+        assert!(!cutting.is_due(61, 0), "an untruncated log must not trigger a flush per entry");
         assert!(cutting.is_due(62, 0));
-        assert_eq!(cutting.place(100_000, 44, small), 44, "there is room");
+        assert_eq!(
+            cutting.truncation_index(100_000, 44, small),
+            44,
+            "the log is below its size limit"
+        );
     }
 
     #[test]
     fn a_minute_of_five_thousand_writes_a_second_is_kept() {
         let config = Flags::parse_from(["mettled"]).config().unwrap();
-        let mut cutting = Cutting::new(&config, 0);
-        // A key, a value of 256 bytes, and what a command has beside them.
+        let mut cutting = TruncationPolicy::new(&config, 0);
+        // A key, a 256-byte value and the command overhead.
         let payload = Payload::Command(vec![0; 320].into());
         let bytes = Entry { term: 1, index: 1, payload }.held_bytes();
         let (away, now): (Index, Index) = (1_000, 1_000 + 60 * 5_000);
         let place_of_tail = |bytes_max| now.saturating_sub((bytes_max / bytes) as Index);
-        assert_eq!(cutting.place(now, away, place_of_tail), away);
-        let spared = now - cutting.place(now, Index::MAX, place_of_tail);
-        assert!(spared > 10 * 5_000, "{spared} entries for whoever nobody knows to be away");
+        assert_eq!(cutting.truncation_index(now, away, place_of_tail), away);
+        let spared = now - cutting.truncation_index(now, Index::MAX, place_of_tail);
+        assert!(spared > 10 * 5_000, "only {spared} entries are kept when no peer is known to lag");
     }
 
     #[test]
     fn the_log_outlasts_a_large_snapshot_within_a_part_of_the_state() {
         let mut cutting = cutting(3);
         cutting.snapshot_begun(8 << 30);
-        assert_eq!(cutting.place(20, 10, mebibytes(20)), 10);
-        assert_eq!(cutting.place(900, 10, mebibytes(900)), 10);
+        assert_eq!(cutting.truncation_index(20, 10, mebibytes(20)), 10);
+        assert_eq!(cutting.truncation_index(900, 10, mebibytes(900)), 10);
         cutting.snapshot_ended();
-        assert_eq!(cutting.place(1000, 500, mebibytes(1000)), 500, "it catches up");
-        assert_eq!(cutting.place(1100, 1050, mebibytes(1100)), 1050, "it has caught up");
-        assert_eq!(cutting.place(1500, 1050, mebibytes(1500)), 1372, "128 MiB again");
+        assert_eq!(
+            cutting.truncation_index(1000, 500, mebibytes(1000)),
+            500,
+            "the receiver is catching up"
+        );
+        assert_eq!(
+            cutting.truncation_index(1100, 1050, mebibytes(1100)),
+            1050,
+            "the receiver has caught up"
+        );
+        assert_eq!(
+            cutting.truncation_index(1500, 1050, mebibytes(1500)),
+            1372,
+            "the limit is 128 MiB again"
+        );
         cutting.snapshot_begun(8 << 30);
-        assert_eq!(cutting.place(3000, 1500, mebibytes(3000)), 1976, "a GiB is enough");
+        assert_eq!(
+            cutting.truncation_index(3000, 1500, mebibytes(3000)),
+            1976,
+            "the raised limit is 1 GiB"
+        );
     }
 
     #[test]
@@ -199,14 +219,14 @@ mod tests {
         let mut cutting = cutting(5_000);
         assert!(!cutting.is_due(14, 15 << 20));
         assert!(cutting.is_due(14, 17 << 20));
-        assert_eq!(cutting.place(17, Index::MAX, mebibytes(17)), 0);
+        assert_eq!(cutting.truncation_index(17, Index::MAX, mebibytes(17)), 0);
         cutting.done(17 << 20);
         assert!(!cutting.is_due(27, 30 << 20));
         assert!(cutting.is_due(27, 34 << 20));
-        assert_eq!(cutting.place(100, Index::MAX, mebibytes(100)), 68);
-        assert_eq!(cutting.place(200, 80, mebibytes(200)), 80);
-        assert_eq!(cutting.place(400, 80, mebibytes(400)), 272, "128 MiB are enough");
-        cutting.among(1);
-        assert_eq!(cutting.place(500, Index::MAX, mebibytes(500)), 496);
+        assert_eq!(cutting.truncation_index(100, Index::MAX, mebibytes(100)), 68);
+        assert_eq!(cutting.truncation_index(200, 80, mebibytes(200)), 80);
+        assert_eq!(cutting.truncation_index(400, 80, mebibytes(400)), 272, "the limit is 128 MiB");
+        cutting.set_cluster_size(1);
+        assert_eq!(cutting.truncation_index(500, Index::MAX, mebibytes(500)), 496);
     }
 }

@@ -1,4 +1,4 @@
-//! The members as the flags declare them.
+//! Derives the initial members and their peer addresses from the configuration.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use crate::consensus::types::{Membership, NodeId};
 use crate::peer::reach;
 use crate::platform::Net;
 
-/// The members with which the cluster began, by id.
+/// Returns the members of `--initial-cluster`, sorted by id.
 pub fn founders(config: &Config) -> Vec<MemberRecord> {
     let record = |member: &InitialMember| MemberRecord {
         id: config.member_id(member),
@@ -23,13 +23,13 @@ pub fn founders(config: &Config) -> Vec<MemberRecord> {
     founders
 }
 
-/// The membership of a cluster in which nobody came or went: all of these vote.
+/// Returns the initial Raft membership, in which all of `members` are voters.
 pub fn membership(members: &[MemberRecord]) -> Membership {
     let voters = members.iter().map(|member| member.id).collect();
     Membership { voters, ..Membership::default() }
 }
 
-/// Where these members are reached, but for `own`.
+/// Returns the peer address of every member except `own`.
 pub fn others<'a>(
     net: &dyn Net,
     members: impl IntoIterator<Item = &'a MemberRecord>,

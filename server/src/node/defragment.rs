@@ -1,7 +1,7 @@
-//! A defragmentation: the state's file is to take no more space than it needs.
+//! Defragmentation: returns the unused space in the state file to the file system.
 //!
-//! Segments shrink in place, step by step beside the applier. A state in redb is written into a new file, and so is one
-//! that is to move there; nothing is applied meanwhile.
+//! The segment backend shrinks in place, in steps that run concurrently with the applier. A redb store, or a store that
+//! is migrating to redb, is rewritten into a new file, and no entries are applied meanwhile.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use super::{Fatal, snapshot};
 use crate::mvcc::Shrinking;
 use crate::probe;
 
-/// How things stood when a defragmentation began.
+/// The time and the file size at the start of a defragmentation.
 struct Begun {
     at: Instant,
     size: u64,
@@ -24,21 +24,21 @@ impl Begun {
         Begun { at: shared.platform.clock.now(), size: shared.store().size() }
     }
 
-    /// Says what was done.
+    /// Logs the result and records the duration.
     fn end(&self, shared: &Shared, how: &str) {
         shared.metrics.defragmentations.took(shared.platform.clock.now() - self.at);
         probe!("state defragmented");
         let (before, after) = (self.size, shared.store().size());
-        tracing::info!(before, after, how, "the state is defragmented");
+        tracing::info!(before, after, how, "defragmented the state file");
     }
 }
 
 fn give_up(error: &str) {
     probe!("state not defragmented");
-    tracing::warn!(error, "the state is not defragmented");
+    tracing::warn!(error, "failed to defragment the state file");
 }
 
-/// One in place, and who waits for it.
+/// An in-place defragmentation in progress, and its caller.
 pub(super) struct InPlace {
     pub(super) shrinking: Shrinking,
     begun: Begun,
@@ -50,11 +50,12 @@ impl InPlace {
         InPlace { shrinking: shared.store().shrinking(), begun: Begun::now(shared), reply }
     }
 
-    /// A step has come so far. Answers if that is the end. Readers are not waited for longer than the caller waits.
+    /// Records the progress of a step. Replies and returns `None` when done. Stops waiting for readers once the caller
+    /// has disconnected.
     pub(super) fn after(self, shared: &Shared, shrinking: Shrinking) -> Option<InPlace> {
         if shrinking.waits() && self.reply.is_closed() {
             give_up(
-                "a long read keeps the space, and the caller is gone: ask again after that read",
+                "a long-running read pins the space and the caller has disconnected: retry after the read",
             );
             return None;
         }
@@ -64,18 +65,18 @@ impl InPlace {
         if had_room {
             self.begun.end(shared, "in place");
         } else {
-            give_up("the disk has no room for a copy of a segment: free some space on it");
+            give_up("not enough disk space to copy a segment: free some space");
         }
         let _ = self.reply.send(Ok(had_room));
         None
     }
 }
 
-/// Writes the state into a new file. False when the disk has no space for it.
+/// Rewrites the store into a new file. Returns `false` if the disk lacks the space.
 ///
 /// # Errors
 /// When storage fails.
-pub(super) async fn write_anew(shared: &Arc<Shared>) -> Result<bool, Fatal> {
+pub(super) async fn rewrite(shared: &Arc<Shared>) -> Result<bool, Fatal> {
     let Shared { platform, identity, config, .. } = &**shared;
     remove_compacted(shared).await?;
     let begun = Begun::now(shared);

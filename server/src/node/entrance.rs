@@ -1,9 +1,9 @@
-//! The bytes of proposals and entries that wait in the inbox of the event loop.
+//! Limits the bytes of proposals and entries queued in the event loop's inbox.
 //!
-//! The bounds behind the inbox count only what the loop has taken. So a client's proposal and a leader's entries take a
-//! share before the inbox, and keep the share until the loop has handled the event. Nobody waits for a share: a client is
-//! refused, and a leader sends the entries again. Each kind has an allowance, so that clients cannot crowd the leader out.
-//! A proposal of a peer brings its share of the log along.
+//! The limits inside the loop count only events that it has dequeued. So client proposals and the leader's appends
+//! acquire a permit (`Share`) before they enter the inbox, and hold it until the loop has handled them. Acquiring never
+//! blocks: a proposal is rejected, and an append is dropped for the leader to resend. The two have separate budgets, so
+//! clients cannot starve replication. A proposal forwarded by a peer already holds a permit from the log's budget.
 
 use tokio::sync::mpsc;
 
@@ -11,13 +11,13 @@ use super::event::{Event, NodeError, Proposal};
 use crate::consensus::types::{Entry, Message, MessageBody};
 use crate::peer::{Allowance, Closed, Inbox, Received};
 
-/// The event of a client's proposal, unless too many bytes of proposals are on their way to the loop.
+/// Wraps a client's proposal in an event, or rejects it if the inbox's budget for proposals is exhausted.
 pub(super) fn proposed(allowance: &Allowance, proposal: Proposal) -> Result<Event, NodeError> {
     let share = allowance.take(proposal.draft.size()).ok_or(NodeError::TooManyRequests)?;
     Ok(Event::Propose(proposal, share))
 }
 
-/// The way into the inbox for what peers send.
+/// Delivers peer messages to the event loop's inbox, dropping appends that exceed the byte budget.
 #[derive(Clone)]
 pub(crate) struct Entrance {
     inbox: mpsc::Sender<Event>,
@@ -25,7 +25,7 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// Lets entries into `inbox` while no more than `bytes_max` of them wait.
+    /// Wraps `inbox` with a budget of `bytes_max` for queued entries.
     pub(crate) fn new(inbox: mpsc::Sender<Event>, bytes_max: usize) -> Entrance {
         Entrance { inbox, entries: Allowance::new(bytes_max) }
     }
@@ -64,7 +64,7 @@ mod tests {
         Proposal { draft: Draft::new(Header::of(ProposalId::default()), &body), reply }
     }
 
-    /// An append with an entry of each size.
+    /// Returns an append with one entry of each size.
     fn append(sizes: &[usize]) -> Received {
         let entry = |(index, bytes): (u64, &usize)| Entry {
             term: 1,
@@ -86,18 +86,18 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_left_out_until_the_loop_has_taken_those_before() {
+    fn appends_are_dropped_until_earlier_ones_are_handled() {
         let (sender, mut inbox) = mpsc::channel(8);
         let entrance = Entrance::new(sender, 1000);
         let give = |sizes: &[usize]| {
             assert_eq!(entrance.give(append(sizes)).now_or_never(), Some(Ok(())));
         };
         give(&[600, 600]);
-        assert_eq!(inbox.len(), 1, "more than all waits alone");
+        assert_eq!(inbox.len(), 1, "an append larger than the budget is admitted alone");
         give(&[1]);
         assert_eq!(inbox.len(), 1);
         give(&[]);
-        assert_eq!(inbox.len(), 2, "it says what is committed");
+        assert_eq!(inbox.len(), 2, "an empty append carries the commit index");
         assert!(inbox.try_recv().is_ok());
         give(&[1]);
         assert_eq!(inbox.len(), 2);

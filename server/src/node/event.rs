@@ -1,4 +1,4 @@
-//! The events of the loop, and its answers to callers that wait.
+//! The events that the event loop handles, and the errors that it returns to callers.
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -9,138 +9,138 @@ use crate::consensus::types::{AppendToken, Index, Message, NodeId};
 use crate::mvcc::Store;
 use crate::peer::{Closed, Inbox, Received, Share};
 
-/// Why the node gave no answer. For a proposal the outcome is unknown, but for `NoLeader` and `TooManyRequests`.
+/// Why a request to the node failed. A proposal's outcome is unknown, except after `NoLeader` and `TooManyRequests`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// Nobody leads, so nothing was proposed.
+    /// There is no leader, so nothing was proposed.
     #[error("no leader")]
     NoLeader,
-    /// Another member leads, and only a leader can hand that over.
+    /// Only the leader can transfer leadership, and this member is not the leader.
     #[error("not the leader")]
     NotLeader,
-    /// The member to hand over to is no voter.
-    #[error("no voter to hand over to")]
+    /// The target of a leadership transfer is not a voter.
+    #[error("the leadership transfer target is not a voter")]
     BadTransferee,
-    /// The other member did not take leadership in time.
-    #[error("leadership was not taken over in time")]
+    /// The target of a leadership transfer did not become the leader in time.
+    #[error("leadership transfer timed out")]
     TransferTimeout,
-    /// No answer in time.
+    /// The request did not complete in time.
     #[error("request timed out")]
     Timeout,
     /// The member is stopping.
     #[error("server stopped")]
     Stopped,
-    /// More is waiting than the member takes; nothing was proposed.
+    /// A queue limit was reached, so nothing was proposed.
     #[error("too many requests")]
     TooManyRequests,
 }
 
-/// Who waits for a proposal.
+/// Reply channel for a proposal.
 pub type ProposalWaiter = oneshot::Sender<Result<Result<Applied, Rejected>, NodeError>>;
 
-/// Who waits for a read index.
+/// Reply channel for a `ReadIndex` request.
 pub type ReadWaiter = oneshot::Sender<Result<(), NodeError>>;
 
-/// Who waits until the state is defragmented; false when the disk has no space for that.
+/// Reply channel for a defragmentation. Receives `false` if the disk lacks the space.
 pub type Defragmented = oneshot::Sender<Result<bool, NodeError>>;
 
-/// A change that a client wants.
+/// A command to propose, with its reply channel.
 pub struct Proposal {
-    /// What the log will carry.
+    /// The encoded command, still without a proposal id.
     pub draft: Draft,
-    /// Who waits.
+    /// Receives the result of applying the command.
     pub reply: ProposalWaiter,
 }
 
-/// A snapshot that lies beside the state.
+/// A received snapshot that is durable in a temporary file, but not installed yet.
 pub struct Written {
-    /// The message it belongs to.
+    /// The Raft message that carried the snapshot.
     pub message: Message,
-    /// What it holds.
+    /// The store opened on the temporary file.
     pub store: Store,
-    /// Told whether the snapshot was installed.
+    /// Receives whether the snapshot was installed.
     pub reply: oneshot::Sender<bool>,
 }
 
-/// Everything the loop reacts to, beside its tick.
+/// An input to the event loop, other than its tick.
 pub enum Event {
-    /// A peer said something, or sent its state. Entries come with their share of the inbox.
+    /// A message, request or snapshot from a peer. An append with entries holds a permit from the inbox's byte budget.
     Peer(Received, Option<Share>),
-    /// A client wants a change, which has its share of the inbox.
+    /// A client's proposal, with its permit from the inbox's byte budget.
     Propose(Proposal, Share),
-    /// A client wants to read what is committed.
+    /// A linearizable read needs a read index.
     Read {
-        /// Who waits.
+        /// Notified once the read index is applied.
         reply: ReadWaiter,
     },
-    /// Leadership is to be handed over.
+    /// A request to transfer leadership.
     Transfer {
-        /// To whom.
+        /// The target member.
         to: NodeId,
-        /// Told whether that begins.
+        /// Receives whether the transfer has started.
         reply: oneshot::Sender<Result<(), TransferError>>,
     },
-    /// The log is durable up to this append.
+    /// The WAL is durable up to this append.
     Persisted(AppendToken),
     /// Entries were applied.
     Applied {
-        /// Up to here.
+        /// The new applied index.
         index: Index,
-        /// What this member's proposals among them answered.
+        /// The results of the applied proposals.
         answers: Vec<(ProposalId, Result<Applied, Rejected>)>,
     },
-    /// The state is durable up to here.
+    /// The store is durable up to this index.
     Flushed(Index),
-    /// A peer's snapshot was written beside the state, and is durable.
+    /// A peer's snapshot is durable in the temporary state file.
     SnapshotWritten(Box<Written>),
     /// A peer's snapshot is installed.
     SnapshotInstalled {
-        /// The message it belongs to.
+        /// The Raft message that carried the snapshot.
         message: Message,
-        /// Told so.
+        /// Reports the success to the sender.
         reply: oneshot::Sender<bool>,
     },
-    /// A peer's snapshot is damaged, or of a format that this program does not know: the state stays.
+    /// A peer's snapshot is corrupt or has an unknown format. The current store is kept.
     SnapshotRefused {
-        /// Told so.
+        /// Reports the failure to the sender.
         reply: oneshot::Sender<bool>,
     },
-    /// A snapshot for a follower was sent, or was not.
+    /// A snapshot transfer to a follower has ended.
     SnapshotSent {
-        /// To whom.
+        /// The receiving follower.
         to: NodeId,
-        /// Whether it arrived.
+        /// Whether the transfer succeeded.
         ok: bool,
     },
-    /// The state's file is to take no more space than it needs.
+    /// A request to defragment the state file.
     Defragment {
-        /// Told when that is done, or why it is not.
+        /// Receives the result.
         reply: Defragmented,
     },
-    /// The state's new file is in place, or is not made.
+    /// A defragmentation into a new file has completed or failed.
     Defragmented,
-    /// The state's file is damaged, and what it held is in memory.
+    /// The scrubber found corruption in a part of the state file that can be rewritten from memory.
     StateDamaged,
-    /// A segment of the log is damaged, though nobody has read it yet.
+    /// The scrubber found a corrupt WAL segment.
     LogDamaged,
-    /// The log is durably cut behind the state, and its old segments are gone.
+    /// The WAL is durably truncated up to the flushed index, and its old segments are removed.
     LogMended,
-    /// The log writes the earlier format.
+    /// The WAL now writes the previous release's format.
     LogDowngraded {
-        /// The setting that asked for it.
+        /// The downgrade setting that requested this.
         downgrade: Downgrade,
-        /// Whether no segment of the newer format is left.
+        /// Whether all segments in the newer format are gone.
         is_done: bool,
     },
-    /// The member is asked to stop.
+    /// A request for a graceful shutdown.
     Stop,
-    /// The applier has flushed the state and is gone.
+    /// The applier has flushed the store and exited.
     Stopped,
-    /// Storage cannot be trusted.
+    /// A fatal error that stops the member.
     Fatal(Fatal),
 }
 
-/// The ways to the peers speak to the loop as everybody else does: by its one inbox. They bring no entries.
+/// Lets outbound peer connections post events to the inbox. They carry no entries, so they need no permit.
 impl Inbox for mpsc::Sender<Event> {
     async fn give(&self, received: Received) -> Result<(), Closed> {
         self.send(Event::Peer(received, None)).await.map_err(|_| Closed)

@@ -1,4 +1,4 @@
-//! The event loop: an event comes in, the core steps, and what it wants done is handed out.
+//! The event loop: feeds events to the Raft core and dispatches the resulting `Ready` to the other tasks.
 
 mod applied;
 mod comparing;
@@ -22,10 +22,10 @@ use super::admissions::Admissions;
 use super::audit::Audit;
 use super::backlog::Backlog;
 use super::checks::Checks;
-use super::cutting::Cutting;
+use super::cutting::TruncationPolicy;
 use super::event::Event;
 use super::handle::Shared;
-use super::held::Held;
+use super::held::DeferredProposals;
 use super::intake::Intake;
 use super::promoter::Promoter;
 use super::proposals::Proposals;
@@ -43,11 +43,11 @@ use downgrading::Downgrading;
 use lineage::Markers;
 use members::Changes;
 use refused::Quorum;
-use snapshots::Beside;
+use snapshots::TempStateFile;
 
 pub(crate) use lineage::markers_in;
 
-/// The loop's own state.
+/// The task that owns and drives the Raft core.
 pub struct EventLoop {
     core: Core,
     shared: Arc<Shared>,
@@ -59,29 +59,29 @@ pub struct EventLoop {
     intake: Intake,
     admissions: Admissions,
     audit: Audit,
-    /// Until a leader says again what its state adds up to.
+    /// Ticks until the leader publishes its state digest again.
     ticks_to_audit: u32,
     checks: Checks,
     backlog: Backlog,
-    /// The leader's log, or the way to it, has no room for a proposal: the next try is at the next
-    /// tick, or when something was applied.
-    is_way_full: bool,
-    /// Why the member must end.
+    /// Whether the leader's log, or the connection to the leader, is too full to accept a proposal. Cleared at the next
+    /// tick or when entries are applied.
+    is_blocked: bool,
+    /// The error with which the loop exits at the end of the current batch of events.
     ending: Option<Fatal>,
     applied: Index,
-    cutting: Cutting,
+    cutting: TruncationPolicy,
     downgrading: Downgrading,
-    beside: Beside,
-    /// Proposals of peers that wait for the end of a handover, or for their turn to change members.
-    held: Held,
+    temp_file: TempStateFile,
+    /// Forwarded proposals that wait for a leadership transfer or an earlier membership change to finish.
+    held: DeferredProposals,
     stopping: Stopping,
     changes: Changes,
     promoter: Promoter,
     markers: Markers,
     quorum: Quorum,
-    /// Why the member stops, though nobody asked it to.
+    /// The error to return after a graceful shutdown that the member started itself because it was removed.
     leaving: Option<Fatal>,
-    /// The repair with which the process began, and the entry that is to be applied for its end.
+    /// The repair in progress at startup, and the index that must be applied to complete it.
     first_repair: Option<(Means, Index)>,
 }
 
@@ -103,7 +103,7 @@ impl EventLoop {
         let first = ProposalId { member, boot, sequence: shared.register.own().process };
         let proposals = Proposals::new(limits.waiting_proposals, first);
         let reads = Reads::new(shared.identity.member_id, start, retry_ticks, limits.waiting_reads);
-        let cutting = Cutting::new(&shared.config, applied);
+        let cutting = TruncationPolicy::new(&shared.config, applied);
         let audit = Audit::new(shared.identity.member_id);
         let checks = Checks::new(limits.checks, shared.config.heartbeat_interval, 2 * retry_ticks);
         let commit = core.status().commit;
@@ -123,13 +123,13 @@ impl EventLoop {
             ticks_to_audit: AUDIT_TICKS,
             checks,
             backlog,
-            is_way_full: false,
+            is_blocked: false,
             ending: None,
             applied,
             cutting,
             downgrading: Downgrading::default(),
-            beside: Beside::default(),
-            held: Held::default(),
+            temp_file: TempStateFile::default(),
+            held: DeferredProposals::default(),
             stopping: Stopping::default(),
             changes: Changes::default(),
             promoter: Promoter::default(),
@@ -140,17 +140,17 @@ impl EventLoop {
         }
     }
 
-    /// Runs until the member stops or cannot go on.
+    /// Runs until the member is stopped or hits a fatal error.
     pub async fn run(mut self, mut inbox: mpsc::Receiver<Event>) -> Result<(), Fatal> {
         let clock = self.shared.platform.clock.clone();
         let interval = self.shared.config.heartbeat_interval;
         let mut tick_at = clock.now() + interval;
         let mut tick = clock.sleep_until(tick_at);
-        // What was taken from the inbox is handled in the same turn, all of it.
+        // Every event taken from the inbox is handled in the same iteration.
         let turn_events = self.shared.config.limits.turn_events;
         let mut turn = Vec::with_capacity(turn_events);
         if self.core.membership().voters == [self.shared.identity.member_id] {
-            // Nobody else could lead.
+            // The only voter need not wait for an election timeout.
             self.core.campaign();
         }
         self.mark_term();
@@ -162,7 +162,7 @@ impl EventLoop {
                 biased;
                 () = &mut tick => {
                     self.tick(clock.now().saturating_duration_since(tick_at));
-                    // A member that slept through ticks does not run them all at once.
+                    // Skip ticks that were missed during a pause instead of running them in a burst.
                     tick_at = (tick_at + interval).max(clock.now());
                     tick.as_mut().reset(tick_at);
                     1
@@ -176,7 +176,9 @@ impl EventLoop {
                     }
                     if taken == turn_events {
                         probe!("event loop took a full turn");
-                        turn.truncate(turn_events - usize::from(planted!("S3")));
+                        if planted!("S3") {
+                        turn.truncate(turn_events - 1);
+                        }
                     }
                     for event in turn.drain(..) {
                         match event {
@@ -207,9 +209,9 @@ impl EventLoop {
         self.reads.tick();
         self.proposals.tick();
         self.intake.tick();
-        self.is_way_full = false;
+        self.is_blocked = false;
         self.admissions.tick(self.core.role() == Role::Leader);
-        self.tell_health();
+        self.publish_health();
         self.promote_learner();
         self.compare_states();
         self.follow_downgrade();
@@ -229,13 +231,7 @@ impl EventLoop {
             Event::Flushed(index) => self.on_flushed(index),
             Event::SnapshotWritten(written) => self.on_written(written),
             Event::SnapshotInstalled { message, reply } => self.on_installed(message, reply),
-            Event::SnapshotRefused { reply } => {
-                self.shared.metrics.snapshots_refused.add(1);
-                let _ = reply.send(false);
-                if !planted!("M62") {
-                    self.free_file();
-                }
-            }
+            Event::SnapshotRefused { reply } => self.on_snapshot_refused(reply),
             Event::SnapshotSent { to, ok } => {
                 self.cutting.snapshot_ended();
                 self.core.snapshot_sent(to, ok);
@@ -244,7 +240,7 @@ impl EventLoop {
             Event::Defragmented => self.free_file(),
             Event::StateDamaged => self.on_damaged(Means::StateFromMemory),
             Event::LogDamaged => self.on_damaged(Means::LogCut),
-            Event::LogMended => self.tell_whole(Means::LogCut),
+            Event::LogMended => self.report_repaired(Means::LogCut),
             Event::LogDowngraded { downgrade, is_done } => {
                 self.on_log_downgraded(downgrade, is_done);
             }
@@ -252,15 +248,15 @@ impl EventLoop {
                 let _ = reply.send(self.core.transfer(to));
             }
             Event::Stop => {
-                let patience_ticks = self.patience_ticks();
-                self.stopping.begin(&mut self.core, patience_ticks);
+                let timeout_ticks = self.liveness_timeout_ticks();
+                self.stopping.begin(&mut self.core, timeout_ticks);
             }
-            Event::Stopped | Event::Fatal(_) => unreachable!("the loop ends on these"),
+            Event::Stopped | Event::Fatal(_) => unreachable!("`run` handles these events"),
         }
     }
 }
 
-/// Ticks of a heartbeat interval in an election timeout.
+/// Returns the election timeout in ticks of one heartbeat interval; at least 2.
 pub fn election_ticks(config: &crate::config::Config) -> u32 {
     let ticks = config.election_timeout.as_nanos() / config.heartbeat_interval.as_nanos().max(1);
     u32::try_from(ticks).unwrap_or(u32::MAX).max(2)

@@ -1,4 +1,4 @@
-//! Why a member stops by itself, and whether the others can give back what it has lost.
+//! Fatal errors that stop a member, and which of them can be repaired from its peers.
 
 use crate::consensus::types::Broken;
 use crate::identity::Life;
@@ -6,98 +6,98 @@ use crate::mvcc::StoreError;
 use crate::platform::Unreadable;
 use crate::wal::{self, WalError};
 
-/// Why a member stops by itself.
+/// An error that stops the member.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
-    /// The configuration cannot be run.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] crate::config::ConfigError),
-    /// The log cannot be trusted.
+    /// The WAL failed or is corrupt.
     #[error(transparent)]
     Wal(#[from] WalError),
-    /// The state cannot be trusted.
+    /// The store failed or is corrupt.
     #[error("state: {0}")]
     Store(#[from] StoreError),
-    /// The operating system refused something else.
+    /// Any other I/O error.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// Why it failed.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// Entries between state and log are gone: the state file is older than the log says it may be.
+    /// There is a gap between the store's applied index and the start of the WAL.
     #[error(
-        "the state stands at index {applied}, but the log begins after {start}: the state file was \
-         lost or replaced by an older one"
+        "the state file is at applied index {applied}, but the WAL starts after index {start}: the state file was \
+         lost or replaced by an older copy"
     )]
     StateBehindLog {
-        /// Where the state stands.
+        /// The store's applied index.
         applied: u64,
-        /// After which the log begins.
+        /// The index after which the WAL starts.
         start: u64,
     },
-    /// The log has lost entries from which the state grew, and with them what this member voted.
+    /// The WAL lacks entries that the store has applied, so it may also have lost votes.
     #[error(
-        "the log ends at index {last}, but the state has applied {applied}: the log was lost, cut \
-         or replaced, and writes and votes with it"
+        "the WAL ends at index {last}, but the state file is at applied index {applied}: the WAL was lost, \
+         truncated or replaced, so acknowledged writes and votes may be missing"
     )]
     LogBehindState {
-        /// Where the state stands.
+        /// The store's applied index.
         applied: u64,
-        /// Where the log ends.
+        /// The last index in the WAL.
         last: u64,
     },
-    /// The log is new, and a peer knows this member: its disk was lost.
+    /// The WAL is empty, but a peer already knows this member, so its disk was lost.
     #[error(
-        "the data directory is empty, but member {peer:x} knows this member ({life}): what it had \
-         promised is gone with its disk"
+        "the data directory is empty, but member {peer:x} already knows this member ({life}): its disk was lost, \
+         along with its votes and acknowledged entries"
     )]
     DiskLost {
-        /// Who knows it.
+        /// The peer that knows this member.
         peer: u64,
-        /// As what.
+        /// The incarnation and boot count that the peer has on record.
         life: Life,
     },
-    /// The state remembers a later life of this member than its log.
+    /// The store records a later boot of this member than the WAL does.
     #[error(
-        "the state knows this member's {state}, but the log says {log}: the log was replaced by an \
+        "the state file records {state} for this member, but the WAL records {log}: the WAL was replaced by an \
          older copy"
     )]
     LogOfAnotherLife {
-        /// What the member published last.
+        /// The incarnation and boot count that the member last published.
         state: Life,
-        /// What the log says.
+        /// The incarnation and boot count in the WAL.
         log: Life,
     },
-    /// A peer takes this member's disk for another one.
-    #[error("member {by:x} does not listen to this member: {why}")]
+    /// A peer rejects this member because its disk is not the one that the peer has on record.
+    #[error("member {by:x} rejects this member: {why}")]
     Disowned {
         /// The peer.
         by: u64,
-        /// What it said.
+        /// The peer's reason.
         why: String,
     },
-    /// The cluster has taken this member in anew, with another disk than this one.
+    /// This member has rejoined the cluster with a different disk.
     ///
-    /// The server never returns it; it remains for programs that match on it.
+    /// The server never returns this variant. It is kept for callers that match on it.
     #[error(
-        "member {by:x} knows this member with another disk, which has taken the place of this one: {why}"
+        "member {by:x} reports that this member has rejoined with a different disk, which replaces this one: {why}"
     )]
     Replaced {
         /// The peer.
         by: u64,
-        /// What it said.
+        /// The peer's reason.
         why: String,
     },
     /// The member was removed.
     #[error(
-        "the member has been permanently removed from the cluster, as member {by:x} says. If that was by \
-         --force-new-cluster, this data directory may hold writes that the cluster lacks, so keep it. To use this \
-         machine again, move the directory away, add a new member, and start it with --initial-cluster-state existing"
+        "the member has been permanently removed from the cluster, according to member {by:x}. If it was removed by \
+         --force-new-cluster, keep this data directory: it may hold writes that the cluster lacks. To reuse this \
+         machine, move the directory away, add a new member, and start it with --initial-cluster-state existing"
     )]
     Removed {
-        /// Who said so.
+        /// The member that reported the removal.
         by: u64,
     },
     /// No member of the running cluster has this member's peer URLs.
@@ -109,77 +109,79 @@ pub enum Fatal {
         /// This member's peer URLs.
         urls: String,
     },
-    /// Peers of another history leave this member no quorum.
-    #[error("too many voters belong to another history of this cluster")]
+    /// So many voters have a diverged cluster history that this member cannot reach a quorum.
+    #[error(
+        "cannot form a quorum: too many voters have a cluster history that diverges from this member's"
+    )]
     Forked,
-    /// This member is alone, and another cluster lists it.
-    #[error("this member serves alone, but the cluster of member {by:x} lists it")]
+    /// This member runs as a single-member cluster, but another cluster lists it as a member.
+    #[error(
+        "this member runs as a single-member cluster, but the cluster of member {by:x} lists it as a member"
+    )]
     Superseded {
         /// A member of that cluster.
         by: u64,
     },
-    /// `--force-new-cluster` cannot act.
-    #[error("--force-new-cluster is refused: {0}")]
+    /// `--force-new-cluster` cannot be applied, for the given reason.
+    #[error("cannot apply --force-new-cluster: {0}")]
     NotForced(&'static str),
-    /// The members disagree on the state, and this one is alone with its own.
-    #[error("after entry {index} the state of a quorum is another than this member's")]
+    /// This member's state digest differs from the one that a quorum agrees on.
+    #[error("state digest at index {index} differs from the quorum's")]
     Differs {
-        /// After this entry.
+        /// The log index of the digest.
         index: u64,
     },
-    /// The state cannot be had from anywhere.
+    /// The store is corrupt and can be rebuilt neither from the WAL nor from a peer.
     #[error(
-        "the state is damaged, the log begins after entry {start}, and there is no other member to take \
-         the state from: restore a backup, or save what is intact with `mettled snapshot save --salvage`"
+        "the state file is damaged, the WAL starts after index {start}, and there is no other member to copy the \
+         state from: restore a backup, or save the intact data with `mettled snapshot save --salvage`"
     )]
     StateLost {
-        /// After which the log begins.
+        /// The index after which the WAL starts.
         start: u64,
     },
-    /// The log is lost, and no other member is known.
+    /// The WAL is lost, and no other member is known.
     ///
-    /// The server never returns it; it remains for programs that match on it.
+    /// The server never returns this variant. It is kept for callers that match on it.
     #[error(
-        "the log is lost, and this member knows no other that could take it in anew: put the right \
-         files back"
+        "the WAL is lost, and no other member is known that could readmit this one: restore the original files"
     )]
     LogLost,
-    /// The log is lost, and the other members are no quorum that could take this one in anew.
+    /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(
-        "{0}; the other members are no quorum and cannot help: put the right files back, or save what is \
-         intact with `mettled snapshot save --salvage`"
+        "{0}; the other members are no quorum without this one, so they cannot readmit it: restore the original \
+         files, or save the intact data with `mettled snapshot save --salvage`"
     )]
     BeyondHelp(Box<Fatal>),
-    /// A finding that the next process handles: it repairs, rejoins or waits.
-    #[error("{0}; the member starts again, and asks its peers how to go on")]
+    /// An error that is handled by restarting: the next boot repairs, rejoins or waits.
+    #[error("{0}; restarting to recover with the help of the peers")]
     StartsAnew(Box<Fatal>),
-    /// A task of the member has panicked, or has returned though it must go on: without it the member would vote and not answer.
+    /// A task panicked or exited early. Without it, the member would keep voting but not serve requests.
     #[error(
-        "the {task} is gone: it panicked or ended early; the member stops, please report what stands above"
+        "the {task} task panicked or exited early, so the member is stopping; please report this with the log above"
     )]
     TaskLost {
-        /// Which task.
+        /// The task's name.
         task: &'static str,
     },
-    /// The member was asked to stop and could not.
+    /// A graceful shutdown timed out.
     #[error(
-        "not stopped within {0:?}: the disk does not answer, or a task hangs; what was acknowledged \
-         is in the log"
+        "shutdown timed out after {0:?}: the disk or a task is hanging; all acknowledged writes are in the WAL"
     )]
     NotStopped(std::time::Duration),
-    /// A promise of consensus was broken, by a disk or by a bug.
+    /// A Raft invariant was violated, by a faulty disk or by a bug.
     #[error("consensus: {0}")]
     Broken(#[from] Broken),
 }
 
 impl Fatal {
-    /// Wraps an error of the operating system.
+    /// Returns a function that wraps an I/O error from the operation `what`.
     pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Fatal {
         let what = what.into();
         move |source| Fatal::Io { what, source }
     }
 
-    /// Whether starting again cannot help: what is on the disk is not to be trusted.
+    /// Returns whether the data on disk cannot be trusted, so that a plain restart would not help.
     pub fn is_corruption(&self) -> bool {
         match self {
             Fatal::Wal(error) => !matches!(error, WalError::Io { .. } | WalError::Poisoned),
@@ -208,7 +210,7 @@ impl Fatal {
         }
     }
 
-    /// Whether a read kept failing with EIO. That is damage, but not corruption: the device may recover.
+    /// Returns whether a read kept failing with EIO. This does not count as corruption, since the device may recover.
     pub fn is_unreadable(&self) -> bool {
         match self {
             Fatal::Wal(WalError::Io { source, .. }) | Fatal::Io { source, .. } => {
@@ -220,7 +222,7 @@ impl Fatal {
         }
     }
 
-    /// What the member has lost, if the others can give it back.
+    /// Returns which part of the storage is lost, if it can be recovered from the peers.
     pub fn loss(&self) -> Option<Loss> {
         match self {
             Fatal::Wal(WalError::Corrupt { .. })
@@ -245,12 +247,12 @@ impl Fatal {
     }
 }
 
-/// What a member has lost.
+/// The part of a member's storage that is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// The log, and with it what the member promised.
+    /// The WAL, including the member's votes and acknowledged entries.
     Log,
-    /// The state alone, which grows from the log.
+    /// Only the store, which is derived from the log.
     State,
 }
 

@@ -1,7 +1,7 @@
-//! A reader that meets a damaged record tells the scrubber, and waits until the record is mended.
+//! Lets a reader report a corrupt record to the scrubber and wait for its repair.
 //!
-//! Only the scrubber mends, so two repairs never cross. Whoever changes the state does not come here: its error has left
-//! the store failed.
+//! Only the scrubber repairs records, so repairs never overlap. Writers cannot use this path: an error during a write
+//! leaves the store in a failed state.
 
 use std::sync::Mutex;
 
@@ -12,13 +12,13 @@ use super::handle::Shared;
 use crate::mvcc::{Revision, StoreError};
 use crate::probe;
 
-/// So many findings wait for the scrubber, each of 24 bytes. Further readers wait for a place.
+/// Capacity of the report queue, at 24 bytes per report. When it is full, readers wait.
 const FINDINGS_MAX: usize = 64;
 
-/// A damaged record, and who waits until it is whole.
+/// The revision of a corrupt record, and the channel that is notified after its repair.
 pub(super) type Finding = (Revision, oneshot::Sender<()>);
 
-/// The way from the readers to the scrubber.
+/// The queue of corrupt records from the readers to the scrubber.
 pub(crate) struct Findings {
     told: mpsc::Sender<Finding>,
     heard: Mutex<Option<mpsc::Receiver<Finding>>>,
@@ -32,27 +32,27 @@ impl Default for Findings {
 }
 
 impl Findings {
-    /// The scrubber's end of the way. Nobody waits any longer once that is dropped.
+    /// Takes the scrubber's end of the queue. Dropping it wakes all waiting readers.
     pub(super) fn listen(&self) -> mpsc::Receiver<Finding> {
-        self.heard.lock().expect("no holder panics").take().expect("a member has one scrubber")
+        self.heard.lock().expect("lock poisoned").take().expect("a member has one scrubber")
     }
 
-    /// False if the scrubber has ended.
-    async fn is_mended(&self, revision: Revision) -> bool {
+    /// Reports a corrupt record and waits for its repair. Returns `false` if the scrubber has exited.
+    async fn await_repair(&self, revision: Revision) -> bool {
         let (reply, mended) = oneshot::channel();
         self.told.send((revision, reply)).await.is_ok() && mended.await.is_ok()
     }
 }
 
 impl Shared {
-    /// Waits until what a reader has met is mended. The reader then begins anew, with the current state.
+    /// Waits for the repair if `met` reports a corrupt record. The caller then retries its read on the current store.
     ///
     /// # Errors
-    /// The same error, if it is not mended. It is to end the member.
+    /// `met` itself if it cannot be repaired. The caller must treat it as fatal.
     pub(crate) async fn mended(&self, met: Fatal) -> Result<(), Fatal> {
         let Fatal::Store(StoreError::Record { revision, .. }) = met else { return Err(met) };
         let may_mend = self.store().has_parts();
-        if !may_mend || !self.findings.is_mended(revision).await {
+        if !may_mend || !self.findings.await_repair(revision).await {
             return Err(met);
         }
         probe!("damaged record mended for a reader");
@@ -72,8 +72,8 @@ mod tests {
     fn a_reader_waits_for_the_repair_or_for_the_end_of_the_scrubber() {
         let (findings, revision) = (Findings::default(), Revision { main: 7, sub: 0 });
         let mut heard = findings.listen();
-        let mut first = pin!(findings.is_mended(revision));
-        let mut second = pin!(findings.is_mended(revision));
+        let mut first = pin!(findings.await_repair(revision));
+        let mut second = pin!(findings.await_repair(revision));
         assert_eq!(first.as_mut().now_or_never(), None);
         assert_eq!(second.as_mut().now_or_never(), None);
         let (found, reply) = heard.try_recv().unwrap();

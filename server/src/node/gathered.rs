@@ -1,24 +1,24 @@
-//! Appends that are written to the log as one.
+//! Merges queued appends into one WAL batch.
 //!
-//! A leader gets its entries one by one, a follower many with a message. Each batch of the log may
-//! begin a segment, which costs syncs of its own: what waits together is therefore written together.
+//! A leader's appends have one entry each, whereas a follower receives many per message. Any WAL batch may start a new
+//! segment, which costs extra fsyncs, so appends that are queued together are written together.
 
 use crate::consensus::types::{AppendBatch, Entry};
 
-/// What is gathered so far. The whole takes the last token, and is durable with it.
-pub(super) struct Gathered {
+/// The batch merged so far. It carries the token of its last append.
+pub(super) struct BatchMerger {
     bytes_max: usize,
     batch: Option<AppendBatch>,
     bytes: usize,
 }
 
-impl Gathered {
-    /// A batch grows until it holds `bytes_max` of entries.
-    pub(super) fn new(bytes_max: usize) -> Gathered {
-        Gathered { bytes_max, batch: None, bytes: 0 }
+impl BatchMerger {
+    /// Creates a merger whose batches hold up to `bytes_max` bytes of entries.
+    pub(super) fn new(bytes_max: usize) -> BatchMerger {
+        BatchMerger { bytes_max, batch: None, bytes: 0 }
     }
 
-    /// Adds a batch. Answers what was gathered before if both cannot be one.
+    /// Adds `next`. If it cannot be merged, returns the previous batch and starts a new one.
     pub(super) fn add(&mut self, next: AppendBatch) -> Option<AppendBatch> {
         let bytes: usize = next.entries.iter().map(Entry::size).sum();
         match &mut self.batch {
@@ -36,13 +36,13 @@ impl Gathered {
         }
     }
 
-    /// The rest.
+    /// Takes the batch merged so far.
     pub(super) fn take(&mut self) -> Option<AppendBatch> {
         self.batch.take()
     }
 }
 
-/// Whether the entries of `next` only add to those of `batch`.
+/// Returns whether `next` extends `batch` without overwriting entries or installing a snapshot.
 fn follows(batch: &AppendBatch, next: &AppendBatch) -> bool {
     next.snapshot.is_none()
         && match (batch.entries.last(), next.entries.first()) {
@@ -67,8 +67,8 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_is_one_batch_with_the_last_token_and_state() {
-        let mut gathered = Gathered::new(1000);
+    fn consecutive_appends_merge_and_keep_the_last_token_and_hard_state() {
+        let mut gathered = BatchMerger::new(1000);
         assert_eq!(gathered.add(batch(1, 1..3, Some(0))), None);
         assert_eq!(gathered.add(batch(2, 3..4, Some(2))), None);
         assert_eq!(gathered.add(batch(3, 4..5, None)), None);
@@ -77,14 +77,14 @@ mod tests {
     }
 
     #[test]
-    fn what_overwrites_restarts_or_is_too_much_begins_a_batch() {
-        let mut gathered = Gathered::new(300);
+    fn overwrite_snapshot_or_size_limit_starts_a_new_batch() {
+        let mut gathered = BatchMerger::new(300);
         assert_eq!(gathered.add(batch(1, 1..3, None)), None);
         assert_eq!(gathered.add(batch(2, 2..3, None)), Some(batch(1, 1..3, None)), "overwrites");
         let restart = SnapshotMark { index: 9, ..SnapshotMark::default() };
         let installed = AppendBatch { snapshot: Some(restart), ..batch(3, 10..11, None) };
-        assert_eq!(gathered.add(installed.clone()), Some(batch(2, 2..3, None)), "restarts");
-        assert_eq!(gathered.add(batch(4, 11..14, None)), Some(installed), "too much");
+        assert_eq!(gathered.add(installed.clone()), Some(batch(2, 2..3, None)), "has a snapshot");
+        assert_eq!(gathered.add(batch(4, 11..14, None)), Some(installed), "exceeds the size limit");
         assert_eq!(gathered.take(), Some(batch(4, 11..14, None)));
     }
 }

@@ -1,4 +1,4 @@
-//! What the services hold of the node: propose, wait for a read index, look at state and status.
+//! The API services' interface to the node: proposals, `ReadIndex`, and access to the store and the Raft status.
 
 mod lease_time;
 mod members;
@@ -30,26 +30,26 @@ pub(crate) use shared::Shared;
 #[derive(Clone)]
 pub struct Handle(Arc<Shared>);
 
-/// Where this member stands.
+/// This member's Raft status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Who leads; 0 when unknown.
+    /// The leader's id; 0 if unknown.
     pub leader: NodeId,
     /// The current term.
     pub term: Term,
-    /// The term with which the member would start again.
+    /// The term in the durable hard state, which a restart would recover.
     pub durable_term: Term,
     /// Highest index known committed.
     pub commit_index: Index,
     /// Highest index applied.
     pub applied_index: Index,
-    /// Whether the earlier program can read this member's storage.
+    /// Whether the previous release can read this member's storage.
     pub is_downgraded: bool,
 }
 
 impl NodeStatus {
-    /// The term that clients are told, and who leads it, 0 when unknown. A term that the disk does not hold
-    /// yet is told to nobody.
+    /// Returns the term and the leader (0 if unknown) to report to clients. A term is not reported until it is
+    /// durable.
     pub fn told(&self) -> (Term, NodeId) {
         let is_durable = self.term == self.durable_term;
         (self.durable_term, if is_durable { self.leader } else { 0 })
@@ -65,62 +65,62 @@ impl Handle {
         &self.0
     }
 
-    /// This cluster and this member.
+    /// Returns the cluster id and this member's id.
     pub fn identity(&self) -> Identity {
         self.0.identity
     }
 
-    /// What the member counts of itself.
+    /// Returns the member's metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
     }
 
-    /// Counts of the messages to and from each peer.
+    /// Returns the counters of messages to and from each peer.
     pub fn traffic(&self) -> &Traffic {
         &self.0.traffic
     }
 
-    /// How the member was set up.
+    /// Returns the member's configuration.
     pub fn config(&self) -> &Config {
         &self.0.config
     }
 
-    /// The member's world.
+    /// Returns the clock, disk, network and entropy source, which are real or simulated.
     pub fn platform(&self) -> &Platform {
         &self.0.platform
     }
 
-    /// The current state; a snapshot from the leader replaces it, so do not keep it across awaits.
+    /// Returns the current store. Do not hold it across an await: installing a snapshot replaces it.
     pub fn store(&self) -> Arc<Store> {
         self.0.store()
     }
 
-    /// Where this member stands.
+    /// Returns this member's Raft status.
     pub fn status(&self) -> NodeStatus {
-        *self.0.status.read().expect("no holder panics")
+        *self.0.status.read().expect("lock poisoned")
     }
 
-    /// Whether this member can serve now, and from now on.
+    /// Subscribes to the member's health: whether it can serve requests.
     pub fn serves(&self) -> watch::Receiver<bool> {
         self.0.serves.subscribe()
     }
 
-    /// The watch hub. Hold the lock briefly and never across an await.
+    /// Returns the watch hub. Hold the lock briefly and never across an await.
     pub fn hub(&self) -> &Arc<Mutex<Hub>> {
         &self.0.hub
     }
 
-    /// Tells the hub's pump that there is work (a new watcher, room in an outbox).
+    /// Wakes the watch sync task, for example for a new watcher or after an outbox has drained.
     pub fn wake_hub(&self) {
         self.0.hub_work.notify_one();
     }
 
-    /// Of which answers to ranges take their share, until clients have taken them.
+    /// Returns the byte budget for range responses that clients have not read yet.
     pub fn answers(&self) -> &Allowance {
         &self.0.answers
     }
 
-    /// Proposes a change and waits until it is applied here.
+    /// Proposes a command and waits until this member has applied it.
     pub async fn propose<R: Proposable>(
         &self,
         request: R,
@@ -131,10 +131,8 @@ impl Handle {
         }
         if request.grows() && self.is_over_quota() {
             let alarm = Alarm { member: self.identity().member_id, is_raised: true };
-            tracing::warn!(
-                "the state is larger than --quota-backend-bytes: the alarm NOSPACE is raised"
-            );
-            // It is raised by the next one that finds it missing, if it got lost.
+            tracing::warn!("the store exceeds --quota-backend-bytes: raising the NOSPACE alarm");
+            // If this proposal is lost, the next write over the quota raises the alarm.
             let _ = Box::pin(self.propose(alarm)).await;
             return Ok(Err(Rejected::NoSpace));
         }
@@ -151,9 +149,9 @@ impl Handle {
         let answer = answer
             .and_then(|answer| answer)
             .inspect_err(|_| self.0.metrics.proposals_failed.add(1))?;
-        // The waiter is found by the proposal's name, which no other proposal has.
+        // Proposal ids are unique, so the result always has this request's type.
         Ok(answer.map(|applied| {
-            R::answer(applied).expect("a proposal is answered by what was applied for its name")
+            R::answer(applied).expect("the applied result must match the proposal's type")
         }))
     }
 
@@ -164,7 +162,7 @@ impl Handle {
         read.inspect_err(|error| self.0.metrics.read_failed(*error))
     }
 
-    /// Hands leadership to another member, and waits until that one leads.
+    /// Transfers leadership to `to`, and waits until `to` is the leader.
     ///
     /// # Source
     /// etcd `server.go` `moveLeader`.
@@ -184,17 +182,17 @@ impl Handle {
         timeout(&**clock, limit, taken_over).await.map_err(|_| NodeError::TransferTimeout)
     }
 
-    /// Removes whatever is left of what was compacted from this member's storage, between its other work.
+    /// Physically removes all compacted revisions from this member's storage, interleaved with its other work.
     pub async fn remove_compacted(&self) -> Result<(), NodeError> {
-        // The applier meets the same error, and ends the member.
+        // The applier hits the same error and stops the member.
         storing::remove_compacted(&self.0).await.map_err(|_| NodeError::Stopped)
     }
 
-    /// Lets the state's file take no more space than it needs. Segments shrink while the member works. With redb the
-    /// member applies nothing meanwhile, so a leader hands over first. False when the disk has no space for the copies.
+    /// Defragments the state file. The segment backend shrinks online. With redb no entries are applied meanwhile, so a
+    /// leader first transfers leadership. Returns `false` if the disk lacks space for the copied data.
     ///
     /// # Errors
-    /// [`NodeError::TooManyRequests`] while the state is being defragmented, or redb's file is replaced by a peer's state.
+    /// [`NodeError::TooManyRequests`] during another defragmentation or, with redb, while a snapshot is being received.
     pub async fn defragment(&self) -> Result<bool, NodeError> {
         let (reply, done) = oneshot::channel();
         let asked = self.0.inbox.send(Event::Defragment { reply }).await;
@@ -213,7 +211,7 @@ impl Handle {
             .unwrap_or(Err(NodeError::Timeout))
     }
 
-    /// How long a request may take that brings no deadline of its own.
+    /// Returns the timeout for a request that has no deadline of its own.
     ///
     /// # Source
     /// etcd `ReqTimeout`: 5 s for the disk and the queue, and two elections.
@@ -221,24 +219,24 @@ impl Handle {
         Duration::from_secs(5) + 2 * self.0.config.election_timeout
     }
 
-    /// Whether this member takes writes: no member has raised the alarm, and the disk is not full.
+    /// Returns whether this member has space for writes: there is no NOSPACE alarm, and the disk is not full.
     pub fn has_space(&self) -> bool {
         self.store().cluster().alarms.is_empty() && self.0.ballast.is_held()
     }
 
-    /// By the records that can be read, and not by the file: compaction makes room at once, and an empty
-    /// state has no size.
+    /// Compares the quota with the live data, not the file size. So a compaction frees quota immediately, and an empty
+    /// store counts as zero.
     fn is_over_quota(&self) -> bool {
         let quota = self.0.config.quota_backend_bytes;
         quota != 0 && self.store().size_in_use() > quota
     }
 
-    /// The members that are said to have a damaged state.
+    /// Returns the members with a CORRUPT alarm.
     pub fn corrupt_members(&self) -> BTreeSet<u64> {
         self.store().cluster().corrupt.clone()
     }
 
-    /// The members that have no space.
+    /// Returns the members with a NOSPACE alarm, plus this member if its disk is full.
     pub fn alarms(&self) -> BTreeSet<u64> {
         let own = (!self.0.ballast.is_held()).then_some(self.0.identity.member_id);
         self.store().cluster().alarms.iter().copied().chain(own).collect()

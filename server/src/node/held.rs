@@ -1,38 +1,40 @@
-//! Proposals of peers that have come to the leader and cannot go into its log yet.
+//! Forwarded proposals that the leader cannot append yet.
 //!
-//! A change of members may wait for two election timeouts, while other proposals pass. So a change waits without its
-//! share of the allowance. A large proposal may need the whole allowance, and shares are given in order: a few bytes
-//! held here would stop every write. The log takes one change at a time, so changes need no share there either.
+//! A membership change may wait for two election timeouts while other proposals go ahead, so it releases its permit
+//! from the log's byte budget. Permits are granted in order and a large proposal may need the whole budget, so holding
+//! even a few bytes here could block all writes. The log has one change at a time, so it needs no permit there either.
 
 use crate::consensus::types::Message;
 use crate::limits::CHANGES_BYTES_MAX;
 use crate::peer::Share;
 use crate::planted;
 
-/// See the head of the file.
+/// A queue of deferred proposals, each with its permit from the log's byte budget.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct DeferredProposals {
     proposals: Vec<(Message, Share)>,
-    /// Bytes of the changes of members among the proposals.
+    /// Total size of the queued membership changes, in bytes.
     changes_bytes: usize,
 }
 
-impl Held {
-    /// Holds a proposal with its share. That is for a handover, in which the log takes nothing anyhow.
+impl DeferredProposals {
+    /// Queues a proposal and keeps its permit. Used during a leadership transfer, when the log accepts nothing anyway.
     pub(super) fn push(&mut self, message: Message, share: Share) {
         self.proposals.push((message, share));
     }
 
-    /// Holds a change of members of so many bytes.
+    /// Queues a membership change of size `bytes`, and releases its permit unless too many changes are queued.
     pub(super) fn push_change(&mut self, message: Message, mut share: Share, bytes: usize) {
         self.changes_bytes += bytes;
-        if self.changes_bytes <= CHANGES_BYTES_MAX && !planted!("S37") {
+        let is_exempt = self.changes_bytes <= CHANGES_BYTES_MAX;
+        let is_exempt = if planted!("S37") { false } else { is_exempt };
+        if is_exempt {
             share.shrink_to(0);
         }
         self.push(message, share);
     }
 
-    /// Everything that is held, oldest first.
+    /// Removes and returns all queued proposals, oldest first.
     pub(super) fn take(&mut self) -> Vec<(Message, Share)> {
         std::mem::take(self).proposals
     }
@@ -53,22 +55,23 @@ mod tests {
 
     #[test]
     fn a_change_that_waits_leaves_the_whole_allowance_to_a_large_proposal() {
-        let (allowance, mut held) = (Allowance::new(1000), Held::default());
-        held.push_change(proposal(), allowance.take(244).expect("there is enough"), 244);
+        let (allowance, mut held) = (Allowance::new(1000), DeferredProposals::default());
+        held.push_change(proposal(), allowance.take(244).expect("the budget suffices"), 244);
         assert!(allowance.wait(5000).now_or_never().is_some());
         assert_eq!(held.take().len(), 1);
     }
 
     #[test]
-    fn what_waits_without_a_share_is_bounded() {
-        let (allowance, mut held) = (Allowance::new(4 * CHANGES_BYTES_MAX), Held::default());
-        let share = |bytes| allowance.take(bytes).expect("there is enough");
+    fn changes_without_a_permit_are_limited() {
+        let (allowance, mut held) =
+            (Allowance::new(4 * CHANGES_BYTES_MAX), DeferredProposals::default());
+        let share = |bytes| allowance.take(bytes).expect("the budget suffices");
         held.push(proposal(), share(3));
         held.push_change(proposal(), share(CHANGES_BYTES_MAX), CHANGES_BYTES_MAX);
         held.push_change(proposal(), share(5), 5);
         assert_eq!(allowance.taken_bytes(), 3 + 5);
         assert_eq!(held.take().len(), 3);
         held.push_change(proposal(), share(5), 5);
-        assert_eq!(allowance.taken_bytes(), 0, "the earlier changes are gone");
+        assert_eq!(allowance.taken_bytes(), 0, "`take` resets the size of the queued changes");
     }
 }

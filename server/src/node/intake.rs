@@ -1,11 +1,10 @@
-//! What a leader's log took of proposals and has not applied yet: each once, in a bounded number of bytes.
+//! Admission control on the leader: limits and deduplicates the proposals that are appended but not yet applied.
 //!
-//! A log that is behind takes no more than it can work off in a moment: what waits before the log can still be
-//! given up when its caller leaves, and what is in the log cannot.
+//! When applying lags, the log accepts only as much as it can drain in a few ticks. A proposal that waits outside the
+//! log can still be dropped when its caller gives up; one in the log cannot.
 //!
-//! A member passes its proposals on again whenever the way to the leader broke. On a way that comes and
-//! goes the log would fill with copies; the state machine refuses them, but only when they are
-//! committed.
+//! A follower forwards its proposals again whenever its connection to the leader breaks, so a flapping connection would
+//! fill the log with duplicates. The state machine rejects those, but only after they are committed.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -14,31 +13,31 @@ use crate::consensus::types::{Index, Term};
 use crate::peer::{Allowance, Share};
 use crate::{planted, probe};
 
-/// The log is behind while a proposal is in it for so many ticks.
+/// The log counts as lagging while a proposal has stayed unapplied for this many ticks.
 const BEHIND_TICKS: u64 = 4;
-/// A log that is behind still takes so many bytes: a disk that comes back finds something to do.
+/// Bytes that a lagging log still accepts, so that a disk that recovers has work queued.
 const WINDOW_MIN: usize = 64 << 10;
 
-/// See the head of the file.
+/// The leader's unapplied proposals, and the byte budget that limits them.
 pub(super) struct Intake {
     allowance: Allowance,
-    /// The term in which this member leads; 0 when it does not.
+    /// The term in which this member is the leader, or 0.
     term: Term,
     taken: VecDeque<Taken>,
     names: BTreeSet<ProposalId>,
     ticks: u64,
-    /// Bytes that were applied in each of the last ticks.
-    worked_off: [usize; BEHIND_TICKS as usize],
-    /// The log was behind, and more is waiting than it can take.
+    /// Bytes applied in each of the last `BEHIND_TICKS` ticks.
+    applied_bytes: [usize; BEHIND_TICKS as usize],
+    /// Whether proposals are throttled: the log has lagged, and demand is still high.
     is_limited: bool,
-    /// What the log does not get of the allowance meanwhile.
+    /// The part of the budget that is withheld while proposals are throttled.
     withheld: Share,
 }
 
 struct Taken {
     index: Index,
     id: Option<ProposalId>,
-    /// When it came.
+    /// The tick at which the proposal was appended.
     tick: u64,
     share: Share,
 }
@@ -52,13 +51,13 @@ impl Intake {
             taken: VecDeque::new(),
             names: BTreeSet::new(),
             ticks: 0,
-            worked_off: [0; BEHIND_TICKS as usize],
+            applied_bytes: [0; BEHIND_TICKS as usize],
             is_limited: false,
             withheld,
         }
     }
 
-    /// This member leads in this term, or does not (0). What another term's log took may be lost.
+    /// Sets the term that this member leads, or 0. A change forgets all tracked proposals, which may now be lost.
     pub(super) fn leads_in(&mut self, term: Term) {
         if self.term != term {
             self.term = term;
@@ -69,7 +68,7 @@ impl Intake {
         }
     }
 
-    /// A tick passed.
+    /// Adjusts the throttle; called on every tick.
     pub(super) fn tick(&mut self) {
         if self.is_behind() {
             probe!("log is behind, proposals wait before it");
@@ -86,13 +85,13 @@ impl Intake {
             self.withheld.fill_from(rest, withheld);
         }
         self.ticks += 1;
-        self.worked_off[(self.ticks % BEHIND_TICKS) as usize] = 0;
+        self.applied_bytes[(self.ticks % BEHIND_TICKS) as usize] = 0;
     }
 
-    /// The bytes that the log works off while a proposal is not yet old, twice.
+    /// Returns the throttled budget: twice the bytes applied in the last `BEHIND_TICKS` ticks.
     fn window(&self) -> usize {
-        let worked_off: usize = self.worked_off.iter().sum();
-        (2 * worked_off).max(WINDOW_MIN)
+        let applied_bytes: usize = self.applied_bytes.iter().sum();
+        (2 * applied_bytes).max(WINDOW_MIN)
     }
 
     fn to_withhold(&self) -> usize {
@@ -101,16 +100,19 @@ impl Intake {
     }
 
     fn is_behind(&self) -> bool {
+        if planted!("S7") {
+            return false;
+        }
         let is_old = |oldest: &Taken| oldest.tick + BEHIND_TICKS <= self.ticks;
-        self.taken.front().is_some_and(is_old) && !planted!("S7")
+        self.taken.front().is_some_and(is_old)
     }
 
-    /// Bytes of the allowance that are taken, by this log or on the way to it.
+    /// Returns the bytes of the budget in use, by proposals in the log or about to be appended.
     pub(super) fn taken_bytes(&self) -> usize {
         self.allowance.taken_bytes()
     }
 
-    /// The share of a proposal of this member's own clients, unless the log has taken enough.
+    /// Acquires a permit for a local proposal of size `bytes`. Returns `None` if the budget is exhausted.
     pub(super) fn share(&self, bytes: usize) -> Option<Share> {
         let share = self.allowance.take(bytes);
         if share.is_none() {
@@ -119,7 +121,7 @@ impl Intake {
         share
     }
 
-    /// Whether the log has this proposal already.
+    /// Returns whether proposal `id` is already in the log and not yet applied.
     pub(super) fn has(&self, id: Option<ProposalId>) -> bool {
         let has = id.is_some_and(|id| self.names.contains(&id));
         if has {
@@ -128,19 +130,19 @@ impl Intake {
         has
     }
 
-    /// The log took a proposal at `index`.
+    /// Records a proposal appended at `index`.
     pub(super) fn took(&mut self, index: Index, id: Option<ProposalId>, share: Share) {
         self.names.extend(id);
         self.taken.push_back(Taken { index, id, tick: self.ticks, share });
     }
 
-    /// Everything up to `index` is applied.
+    /// Releases the proposals up to `index`, which are now applied.
     pub(super) fn applied(&mut self, index: Index) {
         while let Some(taken) = self.taken.pop_front_if(|taken| taken.index <= index) {
             if let Some(id) = taken.id {
                 self.names.remove(&id);
             }
-            self.worked_off[(self.ticks % BEHIND_TICKS) as usize] += taken.share.bytes();
+            self.applied_bytes[(self.ticks % BEHIND_TICKS) as usize] += taken.share.bytes();
             self.withheld.fill_from(taken.share, self.to_withhold());
         }
     }
@@ -150,7 +152,7 @@ impl Intake {
 mod tests {
     use super::*;
 
-    #[allow(clippy::unnecessary_wraps, reason = "entries of the core itself have no id")]
+    #[allow(clippy::unnecessary_wraps, reason = "`Intake` takes optional ids")]
     fn id(sequence: u64) -> Option<ProposalId> {
         Some(ProposalId { member: 1, boot: 1, sequence })
     }
@@ -160,7 +162,7 @@ mod tests {
         let mut intake = Intake::new(Allowance::new(10));
         intake.leads_in(3);
         for (index, sequence) in [(5, 1), (6, 2)] {
-            let share = intake.share(5).expect("there is enough");
+            let share = intake.share(5).expect("the budget suffices");
             intake.took(index, id(sequence), share);
         }
         assert!(intake.share(1).is_none());
@@ -170,9 +172,9 @@ mod tests {
         assert!(intake.share(5).is_some() && intake.share(6).is_none());
     }
 
-    /// A log that works off a megabyte each tick gets four times as much all the time.
+    /// The log applies 1 MiB per tick under sustained overload.
     #[test]
-    fn a_log_that_is_behind_takes_what_it_can_work_off() {
+    fn a_lagging_log_accepts_only_what_it_can_drain() {
         const MIB: usize = 1 << 20;
         let mut intake = Intake::new(Allowance::new(64 * MIB));
         intake.leads_in(3);
@@ -189,32 +191,35 @@ mod tests {
             intake.applied(done);
             intake.tick();
         }
-        assert!((4..=10).contains(&most), "{most} in the log at a time");
-        // Nothing more comes: the log may fill again.
+        assert!((4..=10).contains(&most), "up to {most} unapplied proposals in the log");
+        // Once the load stops, the full budget is available again.
         intake.applied(last);
         (0..2 * BEHIND_TICKS).for_each(|_| intake.tick());
         assert!(intake.share(64 * MIB).is_some());
     }
 
     #[test]
-    fn a_log_that_hangs_takes_little_until_another_leads() {
+    fn a_stalled_log_is_throttled_until_leadership_changes() {
         let allowance = Allowance::new(10 * WINDOW_MIN);
         let mut intake = Intake::new(allowance.clone());
         intake.leads_in(3);
-        intake.took(1, id(1), intake.share(WINDOW_MIN).expect("there is enough"));
+        intake.took(1, id(1), intake.share(WINDOW_MIN).expect("the budget suffices"));
         (0..=BEHIND_TICKS).for_each(|_| intake.tick());
-        assert!(intake.share(1).is_none() && allowance.take(1).is_none(), "nor from a peer");
+        assert!(
+            intake.share(1).is_none() && allowance.take(1).is_none(),
+            "peers are throttled too"
+        );
         intake.leads_in(0);
         assert!(intake.share(10 * WINDOW_MIN).is_some());
     }
 
     #[test]
-    fn another_term_forgets_what_may_be_lost() {
+    fn a_term_change_forgets_tracked_proposals() {
         let mut intake = Intake::new(Allowance::new(10));
         for term in [3, 0, 4] {
             intake.leads_in(term);
             assert!(!intake.has(id(1)), "in term {term}");
-            let share = intake.share(10).expect("all of it is left");
+            let share = intake.share(10).expect("the whole budget is free");
             intake.took(5, id(1), share);
             intake.leads_in(term);
             assert!(intake.has(id(1)), "in term {term}");

@@ -1,18 +1,17 @@
-//! The lessor: keeps the time that leases have left, while this member leads, and has the log end those that
-//! ran out.
+//! The lessor: tracks lease deadlines on the leader, and proposes to expire the leases that are due.
 //!
-//! A new leader does not know when leases were renewed last. Each gets all of its time anew, or what was noted
-//! of it, and an election timeout on top. A renewal counts only after a quorum has confirmed the leader, and the
-//! end of a lease names the leader's term: a leader that was replaced can neither renew nor end one.
+//! A new leader does not know when leases were last renewed. It gives each lease its full TTL, or the remaining TTL of
+//! its last checkpoint (`LeaseNote`), plus one election timeout. A renewal is acknowledged only after a quorum has
+//! confirmed the leader, and an expiry carries the leader's term, so a deposed leader can neither renew nor expire.
 //!
-//! What the log is to do may take long while writes do. Renewals go on meanwhile: they need no write, but for those
-//! of leases whose end or whose note is under way, and would outlive the renewal.
+//! Proposals can be slow under write load, but renewals need none. The exception is a lease with an expiry or a
+//! checkpoint that would still take effect after the renewal.
 //!
-//! A renewal is answered from the state. While nothing is applied, as while redb is written anew, nobody can renew, and
-//! such a time does not count: every lease ends later by it.
+//! Renewals are served from the store. While the applier is stalled, as when redb is defragmented, no lease can be
+//! renewed, so all deadlines are extended by the length of the stall.
 //!
 //! # Source
-//! etcd `lease/lessor.go`: the extension at promotion, the looks twice a second, the notes every five minutes.
+//! etcd `lease/lessor.go`: the extension on promotion, the scan twice a second, the checkpoints every five minutes.
 
 mod ends;
 mod questions;
@@ -32,60 +31,60 @@ use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
 use crate::{planted, probe};
-use ends::Ends;
+use ends::Deadlines;
 
-/// Between two looks for leases that ran out.
-const LOOK_AFTER: Duration = Duration::from_millis(500);
-/// Most ends of leases that are under way at a time.
-const ENDED_MAX: usize = 500;
-/// Most leases of one note: an entry of some 200 KB.
-const NOTED_MAX: usize = 10_000;
-/// Most words that are heard together.
-const HEARD_MAX: usize = 1024;
+/// Interval between scans for expired leases.
+const SCAN_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of expiry proposals in flight.
+const EXPIRIES_MAX: usize = 500;
+/// Maximum number of leases per checkpoint, which makes an entry of about 200 KB.
+const CHECKPOINT_LEASES_MAX: usize = 10_000;
+/// Maximum number of lessor messages handled in one batch.
+const BATCH_MAX: usize = 1024;
 
-/// What the lessor is told.
+/// A message to the lessor.
 #[derive(Debug)]
 pub enum Word {
-    /// A lease was granted just now: its time begins.
+    /// The lease with this id was just granted, so its TTL starts now.
     Granted(i64),
-    /// Somebody asks about one.
+    /// A keep-alive or time-to-live request.
     Asked(Ask),
 }
 
-/// A question about a lease. Without a reply this member does not lead.
+/// A keep-alive or time-to-live request. It is dropped without a reply if this member is not the leader.
 #[derive(Debug)]
 pub struct Ask {
-    /// Which lease.
+    /// The lease id.
     pub id: i64,
-    /// Whether all of its time begins anew.
+    /// Whether to reset the lease to its full TTL.
     pub renews: bool,
-    /// Told what the lease has left; nothing when there is none.
+    /// Receives the lease's TTL, or `None` if the lease does not exist.
     pub reply: oneshot::Sender<Option<LeaseTime>>,
 }
 
-/// Works as long as the member.
+/// Runs the lessor and the forwarding of lease requests until the member stops.
 ///
 /// # Errors
 /// None.
 pub(crate) async fn run(
     node: Handle,
-    words: mpsc::Receiver<Word>,
+    messages: mpsc::Receiver<Word>,
     for_the_leader: mpsc::Receiver<Ask>,
 ) -> Result<(), Fatal> {
     tokio::select! {
         biased;
-        () = keep_times(node.clone(), words) => Ok(()),
+        () = track_deadlines(node.clone(), messages) => Ok(()),
         () = relay::run(node, for_the_leader) => Ok(()),
     }
 }
 
-async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
+async fn track_deadlines(node: Handle, mut messages: mpsc::Receiver<Word>) {
     let clock = node.platform().clock.clone();
     let mut lessor = Lessor {
         noted_at: clock.now(),
         node,
         term: 0,
-        ends: Ends::default(),
+        deadlines: Deadlines::default(),
         ending: BTreeMap::new(),
         unsure: BTreeMap::new(),
         proposals: 0,
@@ -95,7 +94,7 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
         inherited: 0,
         looked_up: BTreeMap::new(),
         last_round: (clock.now(), false),
-        looked: Looked {
+        progress: ApplierProgress {
             applied: 0,
             is_behind: false,
             moved_at: clock.now(),
@@ -103,15 +102,15 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
         },
     };
     let mut heard = Vec::new();
-    let mut look = clock.sleep(LOOK_AFTER);
+    let mut scan = clock.sleep(SCAN_INTERVAL);
     loop {
         if lessor.confirmed.is_empty() {
             lessor.renewed.clear();
-            lessor.hear(std::mem::take(&mut heard));
+            lessor.handle_messages(std::mem::take(&mut heard));
         }
         tokio::select! {
             biased;
-            Some(done) = lessor.proposed.next() => lessor.learn(done),
+            Some(done) = lessor.proposed.next() => lessor.on_outcome(done),
             Some((is_confirmed, asks)) = lessor.confirmed.next() => {
                 lessor.last_round.1 = is_confirmed;
                 if is_confirmed {
@@ -120,20 +119,20 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
                     probe!("lessor is not confirmed as the leader");
                 }
             }
-            () = &mut look => {
-                // Who has asked by now has asked in time.
-                while heard.len() < HEARD_MAX && let Ok(word) = words.try_recv() {
-                    heard.push(word);
+            () = &mut scan => {
+                // Drain the queue first: a renewal that has already arrived must prevent the expiry.
+                while heard.len() < BATCH_MAX && let Ok(message) = messages.try_recv() {
+                    heard.push(message);
                 }
-                lessor.look();
-                if !lessor.stands_still() {
-                    lessor.end_what_ran_out(&heard);
+                lessor.scan();
+                if !lessor.is_stalled() {
+                    lessor.expire_due(&heard);
                 }
-                lessor.note();
-                look.as_mut().reset(clock.now() + LOOK_AFTER);
+                lessor.checkpoint();
+                scan.as_mut().reset(clock.now() + SCAN_INTERVAL);
             }
-            // Meanwhile more come, and are confirmed together.
-            taken = words.recv_many(&mut heard, HEARD_MAX), if lessor.confirmed.is_empty() => {
+            // Requests that arrive during a `ReadIndex` round are batched into the next one.
+            taken = messages.recv_many(&mut heard, BATCH_MAX), if lessor.confirmed.is_empty() => {
                 if taken == 0 {
                     return;
                 }
@@ -144,82 +143,83 @@ async fn keep_times(node: Handle, mut words: mpsc::Receiver<Word>) {
 
 struct Lessor {
     node: Handle,
-    /// The term for which `ends` holds; 0 while another member leads.
+    /// The term for which `deadlines` is valid; 0 if this member is not the leader.
     term: Term,
-    ends: Ends,
-    /// Leases whose end is under way, each with the number of that proposal.
+    deadlines: Deadlines,
+    /// Leases with an expiry in flight, each with that proposal's number.
     ending: BTreeMap<i64, u64>,
-    /// Leases whose end or whose note was proposed, and nobody knows yet, or ever, what became of that. Each with the
-    /// number of the last such proposal.
+    /// Leases with a proposed expiry or checkpoint whose outcome is unknown, each with the number of the last such
+    /// proposal.
     unsure: BTreeMap<i64, u64>,
     noted_at: Instant,
-    /// How many proposals were made.
+    /// Number of proposals made so far.
     proposals: u64,
     proposed: FuturesUnordered<BoxFuture<'static, Done>>,
-    /// Questions that wait until a quorum has confirmed the leader, and whether it did.
+    /// Requests waiting for a `ReadIndex` round. Each future yields whether a quorum confirmed the leader.
     confirmed: FuturesUnordered<BoxFuture<'static, (bool, Vec<Ask>)>>,
-    /// Leases in `confirmed`, and perhaps some that were.
+    /// Leases with a renewal in `confirmed`. May also contain some whose renewal has completed.
     renewed: BTreeSet<i64>,
-    /// Only for the planted bug X4: leases up to this entry are older than the office.
+    /// Only for planted bug X4: the applied index when this member became the leader.
     inherited: u64,
-    /// Only for the planted bug X6: leases as they were before their renewals began to wait.
+    /// Only for planted bug X6: each lease as it was before its renewal started to wait for the log.
     looked_up: BTreeMap<i64, Lease>,
-    /// Only for the planted bug M69: when the last round began, and whether a quorum has answered.
+    /// Only for planted bug M69: when the last `ReadIndex` round started, and whether it succeeded.
     last_round: (Instant, bool),
-    looked: Looked,
+    progress: ApplierProgress,
 }
 
-/// The last look at the applier.
-struct Looked {
+/// The applier's progress at the last scan.
+struct ApplierProgress {
     applied: u64,
-    /// More was committed.
+    /// Whether the commit index was ahead of the applied index.
     is_behind: bool,
-    /// The last look that saw more applied than the one before, or nothing to apply.
+    /// Time of the last scan at which the applier had progressed or was idle.
     moved_at: Instant,
-    /// Up to here leases have got back the time in which nobody could renew them.
+    /// The time up to which deadlines have already been extended for applier stalls.
     given_until: Instant,
 }
 
-/// What became of a proposal about some leases.
+/// The outcome of an expiry or checkpoint proposal.
 struct Done {
     number: u64,
     ids: Vec<i64>,
-    /// False when there was no answer: it may still happen.
+    /// `false` if the proposal failed without a result, so it may still be applied.
     is_known: bool,
-    /// Renewals that waited for it.
+    /// Renewals that were waiting for the proposal.
     asks: Vec<Ask>,
 }
 
 impl Lessor {
-    /// One that could not be ended is due at the next look.
-    fn end_what_ran_out(&mut self, heard: &[Word]) {
+    /// Proposes to expire the leases that are due. A failed expiry is retried at the next scan.
+    fn expire_due(&mut self, heard: &[Word]) {
         let (now, term, store) = (self.node.platform().clock.now(), self.term, self.node.store());
         if planted!("X9") && store.installed() > 0 {
             return;
         }
-        let due = self.ends.due(now);
-        let asks = heard.iter().filter_map(|word| match word {
+        let due = self.deadlines.due(now);
+        let asks = heard.iter().filter_map(|message| match message {
             Word::Asked(ask) if ask.renews => Some(ask.id),
             Word::Asked(_) | Word::Granted(_) => None,
         });
         let asked: BTreeSet<i64> = asks.collect();
         let is_asked = |id: &i64| asked.contains(id) || self.renewed.contains(id);
         let due = due.filter(|(id, _)| !self.ending.contains_key(id) && !is_asked(id));
-        // The id may have been granted again meanwhile.
+        // The id may have been reused by a new grant.
         let as_known = |id: i64, known: u64| store.lease(id).filter(|lease| lease.granted == known);
         let seen = due.filter_map(|(id, end)| Some((id, as_known(id, end.granted)?.mark())));
-        let seen: Vec<_> = seen.take(ENDED_MAX.saturating_sub(self.ending.len())).collect();
-        let last = seen.last().copied().filter(|_| planted!("X10"));
-        for (id, seen) in seen {
+        let seen: Vec<_> = seen.take(EXPIRIES_MAX.saturating_sub(self.ending.len())).collect();
+        for &(id, mark) in &seen {
             probe!("lease ran out");
-            let (named, seen) = last.unwrap_or((id, seen));
-            self.propose(LeaseExpire { id: named, seen, term }, vec![id], Vec::new());
+            let expired = (id, mark);
+            let expired = if planted!("X10") { seen[seen.len() - 1] } else { expired };
+            let expire = LeaseExpire { id: expired.0, seen: expired.1, term };
+            self.propose(expire, vec![id], Vec::new());
             self.ending.insert(id, self.proposals);
         }
     }
 
-    /// Has the log note what long leases have left. Without a note the next leader begins anew, which is safe.
-    fn note(&mut self) {
+    /// Checkpoints the remaining TTL of long leases. Otherwise the next leader uses the full TTL, which is safe.
+    fn checkpoint(&mut self) {
         let now = self.node.platform().clock.now();
         let note_after = self.node.config().limits.note_after;
         if self.term == 0 || now < self.noted_at + note_after {
@@ -227,25 +227,26 @@ impl Lessor {
         }
         self.noted_at = now;
         let (term, store) = (self.term, self.node.store());
-        let left = self
-            .ends
-            .all()
-            .map(|(id, end)| (id, end.granted, end.at.saturating_duration_since(now)));
-        let long = left.filter(|(.., left)| *left > note_after);
-        let long = long.filter(|(_, known, _)| !planted!("X4") || *known > self.inherited);
-        let noted = |(id, known, left): (i64, u64, Duration)| {
-            let lease = store.lease(id).filter(|lease| lease.granted == known)?;
-            // Rounded up: what the next leader gives on top may be less than a second.
-            Some((id, lease.mark(), left.as_nanos().div_ceil(1_000_000_000) as i64))
-        };
-        let remaining: Vec<(i64, LeaseMark, i64)> = long.filter_map(noted).collect();
-        for remaining in remaining.chunks(NOTED_MAX).map(<[_]>::to_vec) {
+        let mut remaining: Vec<(i64, LeaseMark, i64)> = Vec::new();
+        for (id, end) in self.deadlines.all() {
+            if planted!("X4") && end.granted <= self.inherited {
+                continue;
+            }
+            let left = end.at.saturating_duration_since(now);
+            if left > note_after
+                && let Some(lease) = store.lease(id).filter(|lease| lease.granted == end.granted)
+            {
+                // Round up: the next leader's extension may be less than a second.
+                remaining.push((id, lease.mark(), left.as_nanos().div_ceil(1_000_000_000) as i64));
+            }
+        }
+        for remaining in remaining.chunks(CHECKPOINT_LEASES_MAX).map(<[_]>::to_vec) {
             let ids = remaining.iter().map(|(id, ..)| *id).collect();
             self.propose(LeaseNote { remaining, term }, ids, Vec::new());
         }
     }
 
-    /// Has the log do something about leases, while the lessor goes on. Renewals may wait for it.
+    /// Proposes a command about the leases `ids` in the background. The renewals in `asks` wait for its outcome.
     fn propose<R: Proposable + Send + 'static>(&mut self, what: R, ids: Vec<i64>, asks: Vec<Ask>) {
         self.proposals += 1;
         let (node, number) = (self.node.clone(), self.proposals);
@@ -258,12 +259,15 @@ impl Lessor {
         }));
     }
 
-    /// Each proposal names the mark that a lease had. So what was proposed before one that was answered has happened,
-    /// or never will.
-    fn learn(&mut self, Done { number, ids, is_known, asks }: Done) {
-        let asks_again = is_known || !planted!("X7");
+    /// Handles a proposal's outcome. Each proposal is conditional on the lease's version (`LeaseMark`), so once one is
+    /// applied, every earlier one either has been applied or will have no effect.
+    fn on_outcome(&mut self, Done { number, ids, is_known, asks }: Done) {
+        // Bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
+        if planted!("X7") && !is_known {
+            return;
+        }
         for id in &ids {
-            if asks_again && self.ending.get(id) == Some(&number) {
+            if self.ending.get(id) == Some(&number) {
                 self.ending.remove(id);
             }
             if is_known && self.unsure.get(id).is_some_and(|last| *last <= number) {

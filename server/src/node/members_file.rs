@@ -1,10 +1,10 @@
-//! What a member keeps of its cluster, in a file of its own: who it is, with whom it began, and who belongs to it now.
+//! The `members` file: this member's identity, the initial members, and the current members.
 //!
-//! The flags say all that at the first start, and count no more after it. And a member that has lost its log or its
-//! state knows itself and finds the others by this file.
+//! The flags supply this at the first start and are ignored afterwards. The file also lets a member that has lost its
+//! WAL or its store identify itself and find its peers.
 //!
 //! # Source
-//! etcd `server/etcdserver/bootstrap.go`: the flags `--initial-…` are passed over where there is a log.
+//! etcd `server/etcdserver/bootstrap.go`: the `--initial-…` flags are ignored once a WAL exists.
 
 use std::io;
 
@@ -18,24 +18,24 @@ use crate::platform::Disk;
 
 pub(crate) const FILE: &str = "members";
 
-/// See the head of the file.
+/// The contents of the `members` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Kept {
-    /// With whom the cluster was declared; nobody for a member that joined a running one.
+    /// The initial members; empty if this member joined a running cluster.
     pub(crate) founders: Vec<MemberRecord>,
-    /// Who belongs to it.
+    /// The current members.
     pub(crate) members: Vec<MemberRecord>,
-    /// Whose file it is; files of before 2026-12-22 do not say it.
+    /// The member that owns the file; `None` in files written by earlier releases.
     pub(crate) identity: Option<Identity>,
 }
 
 impl Kept {
-    /// Of a cluster in which nobody came or went yet.
+    /// Returns the contents for a cluster that still has its initial members.
     pub(crate) fn of_founders(identity: Identity, founders: Vec<MemberRecord>) -> Kept {
         Kept { members: founders.clone(), founders, identity: Some(identity) }
     }
 
-    /// What was written last; none when the file is missing, or cannot be read.
+    /// Reads the file. Returns `None` if it is missing or unreadable.
     pub(crate) async fn read(disk: &dyn Disk) -> Option<Kept> {
         let sealed = whole_file::read(disk, FILE).await.ok()?;
         record::open(FILE.as_bytes(), &sealed).ok().or_else(|| {
@@ -44,8 +44,8 @@ impl Kept {
         })
     }
 
-    /// Whether the other members are a quorum without this one. Nobody came or went where the file is missing: then
-    /// there are as many voters as were `declared`.
+    /// Returns whether the other voters form a quorum without this member. If the file was missing, the membership is
+    /// taken to be unchanged, with `declared` voters.
     pub(crate) fn others_decide(&self, declared: usize) -> bool {
         let voters = self.members.iter().filter(|member| !member.is_learner);
         let is_own = |member: &&MemberRecord| {
@@ -57,7 +57,7 @@ impl Kept {
         voters - own > voters / 2
     }
 
-    /// Writes it, whole or not at all.
+    /// Replaces the file atomically.
     pub(crate) async fn write(&self, disk: &dyn Disk) -> io::Result<()> {
         whole_file::write(disk, FILE, record::seal(FILE.as_bytes(), self)).await
     }
@@ -81,17 +81,20 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_needs_all_voters_less_than_a_voter_does() {
+    fn the_quorum_of_others_depends_on_whether_this_member_votes() {
         assert!(kept(3, 0, 1).others_decide(9));
-        assert!(!kept(2, 0, 1).others_decide(9), "two cannot commit without one of them");
+        assert!(!kept(2, 0, 1).others_decide(9), "a quorum of two voters needs both");
         assert!(kept(1, 1, 2).others_decide(9) && kept(2, 1, 3).others_decide(9));
         assert!(Kept::default().others_decide(3) && !Kept::default().others_decide(2));
         let before = Kept { identity: None, ..kept(2, 1, 3) };
-        assert!(!before.others_decide(9), "who does not know itself takes itself for a voter");
+        assert!(
+            !before.others_decide(9),
+            "a member without a stored identity assumes it is a voter"
+        );
     }
 
     #[test]
-    fn a_file_of_before_is_read() {
+    fn a_file_in_the_earlier_format_is_readable() {
         let Kept { founders, members, .. } = kept(3, 0, 1);
         let sealed = record::seal(FILE.as_bytes(), &(&founders, &members));
         assert!(record::open::<Kept>(FILE.as_bytes(), &sealed).is_err());

@@ -1,7 +1,7 @@
-//! Mends the damaged records of one segment with those of the other members, while the member runs.
+//! Online repair of the corrupt records in one store segment, using copies from peers.
 //!
-//! Lending waits for no repair, and a lender only leaves out a record that is damaged there too. So a question never
-//! blocks or ends a damaged lender. The lender's own scrubber finds that record.
+//! A peer that serves records never waits for a repair, and omits any record that is corrupt there too. So a request
+//! can neither block nor stop a damaged peer, whose own scrubber finds that record later.
 
 use std::sync::Arc;
 
@@ -20,16 +20,16 @@ use crate::peer::{Lent, RECORDS_MAX, RecordName};
 use crate::platform::{reading, storing};
 use crate::probe;
 
-/// An answer ends with the record that brings it to so many bytes.
-const LENT_BYTES: usize = 1 << 20;
+/// Soft limit on the size of a response, in bytes. The record that reaches it is the last one included.
+const RESPONSE_BYTES: usize = 1 << 20;
 
-/// Mends the first segment with damage within so many bytes after a record. Returns the last mended record; none if the
-/// damage stays.
+/// Repairs the first corrupt segment within `bytes` bytes after revision `after`. Returns the last repaired revision,
+/// or `None` if nothing was repaired.
 ///
-/// Damage up to the record `mended` stays: the disk has not kept what the last repair wrote.
+/// Corruption at or before revision `mended` is not repaired again: the disk has lost what the last repair wrote.
 ///
 /// # Errors
-/// When storage fails, or more is damaged than records.
+/// When storage fails, or the corruption is not confined to records.
 pub(super) async fn segment(
     shared: &Shared,
     after: Option<Revision>,
@@ -40,7 +40,7 @@ pub(super) async fn segment(
     let (disk, clock) = (&platform.disk, &platform.clock);
     let members = shared.known_members().unwrap_or_default().into_iter().map(|member| member.id);
     let peers: Vec<NodeId> = members.filter(|id| *id != identity.member_id).collect();
-    // The repair stays with this store, though a snapshot may take its place.
+    // Use this store for the whole repair, even if a snapshot replaces it meanwhile.
     let store = shared.store();
     if peers.is_empty() || !store.has_parts() {
         return Ok(None);
@@ -57,37 +57,37 @@ pub(super) async fn segment(
     if !storing(disk, move || store.mend(&damage)).await? {
         tracing::warn!(
             lacking,
-            "the records are not mended: no peer has them, or the disk is full"
+            "failed to repair corrupt records: no peer has them, or the disk is full"
         );
         return Ok(None);
     }
     probe!("damaged records mended");
-    tell_whole(shared, Some((first, last)));
+    report_repaired(shared, Some((first, last)));
     Ok(Some(last))
 }
 
-/// Ends the repair of records, if one is under way. `mended` are the first and the last record that peers have sent; none if
-/// the damaged records were removed meanwhile.
-pub(super) fn tell_whole(shared: &Shared, mended: Option<(Revision, Revision)>) {
+/// Records and logs the completion of a record repair, if one is in progress. `mended` holds the first and last
+/// repaired revisions; it is `None` if the corrupt records were removed in the meantime.
+pub(super) fn report_repaired(shared: &Shared, mended: Option<(Revision, Revision)>) {
     let (repairs, clock) = (&shared.metrics.repairs, &shared.platform.clock);
     if let Some(took) = repairs.whole(Means::RecordsFromPeer, clock.now(), clock.wall()) {
         let (what, by) = Means::RecordsFromPeer.words();
         let (first, last) = mended.map(|(first, last)| (display(first), display(last))).unzip();
-        tracing::warn!(what, by, ?took, first, last, "the member is whole again");
+        tracing::warn!(what, by, ?took, first, last, "storage repair completed");
     }
 }
 
-/// Asks the peers for the damaged records, until all have come or no peer has another one.
+/// Fetches the corrupt records from `peers`, until all have arrived or no peer can supply more.
 ///
-/// `ask` asks one peer for records that have so many bytes together. All peers are asked at once: a reader may wait, and a
-/// silent peer is not to hold it up.
+/// `ask` requests the named records, of the given total size, from one peer. All peers are queried concurrently, so
+/// that an unresponsive one does not delay a waiting reader.
 pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
     damage: &mut Damage,
     peers: &[NodeId],
     ask: &impl Fn(NodeId, Vec<RecordName>, usize) -> Asked,
 ) {
     let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
-    tracing::warn!(records, %first, %last, "records of the state are damaged: peers are asked for them");
+    tracing::warn!(records, %first, %last, "found corrupt records in the state file: fetching them from peers");
     let mut has_taken = true;
     while has_taken && !damage.has_all() {
         let (mut names, mut bytes) = (Vec::new(), 0);
@@ -104,7 +104,7 @@ pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
         while !has_taken && let Some((peer, lent)) = answers.next().await {
             let lent = lent.unwrap_or_else(|status| {
                 let (from, why) = (format!("{peer:x}"), status.message());
-                tracing::warn!(from, why, "no records came");
+                tracing::warn!(from, why, "failed to fetch records from a peer");
                 Vec::new()
             });
             for ((main, sub), sealed) in lent {
@@ -114,10 +114,10 @@ pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
     }
 }
 
-/// Reads records for another member.
+/// Reads the records that a peer requested for its repair.
 ///
 /// # Errors
-/// When the state cannot be read.
+/// When the store cannot be read.
 pub(super) async fn lend(
     shared: Arc<Shared>,
     names: Vec<RecordName>,
@@ -128,9 +128,9 @@ pub(super) async fn lend(
     Ok(())
 }
 
-/// Those of the named records that are intact.
+/// Returns those of the named records that are intact.
 pub(crate) fn read_for_peer(store: &Store, names: Vec<RecordName>) -> Result<Lent, StoreError> {
     let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
-    let lent = store.lend(&wanted, LENT_BYTES)?;
+    let lent = store.lend(&wanted, RESPONSE_BYTES)?;
     Ok(lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed)).collect())
 }

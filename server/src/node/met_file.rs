@@ -1,4 +1,4 @@
-//! The file that says which peers a member has ever met. By it the member knows a peer that comes without its disk.
+//! The known-peers file (`met`), which lets a member recognize a peer that returns after losing its disk.
 
 use std::io;
 use std::sync::Arc;
@@ -13,29 +13,36 @@ use crate::platform::{Disk, Platform};
 
 pub(crate) const FILE: &str = "met";
 
-/// Pause before a write that failed is tried again.
-const WRITE_AGAIN_AFTER: Duration = Duration::from_millis(500);
+/// Delay before a failed write is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The checksum covers the owner, so the file of another member counts as damaged.
+/// Returns the checksum salt. It includes the owner, so another member's file is treated as corrupt.
 fn salt(owner: Identity) -> Vec<u8> {
     [FILE.as_bytes(), &owner.cluster_id.to_le_bytes(), &owner.member_id.to_le_bytes()].concat()
 }
 
-/// What was written last; nobody when the file is missing, or cannot be read. The peers that run are met again at once.
+/// Reads the known peers. A missing or unreadable file gives an empty list, which refills as running peers connect.
 pub(crate) async fn read(disk: &dyn Disk, owner: Identity) -> FirstLives {
-    let read = match whole_file::read(disk, FILE).await {
-        _ if planted!("S47") => return FirstLives::new(),
+    let sealed = whole_file::read(disk, FILE).await;
+    if planted!("S47") {
+        return FirstLives::new();
+    }
+    let read = match sealed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return FirstLives::new(),
         Err(error) => Err(error.to_string()),
         Ok(sealed) => record::open(&salt(owner), &sealed),
     };
     read.unwrap_or_else(|why| {
-        tracing::warn!(file = FILE, why, "the list of peers that were met is lost: it begins anew");
+        tracing::warn!(
+            file = FILE,
+            why,
+            "cannot read the known-peers file: starting with an empty list"
+        );
         FirstLives::new()
     })
 }
 
-/// Writes the file whenever another peer is met. Never returns.
+/// Rewrites the file whenever a new peer becomes known. Never returns.
 pub(crate) async fn keep(platform: Platform, owner: Identity, register: Arc<Register>) {
     let acquaintances = register.acquaintances();
     let mut has_warned = false;
@@ -48,9 +55,9 @@ pub(crate) async fn keep(platform: Platform, owner: Identity, register: Arc<Regi
             }
             Err(error) => {
                 if !std::mem::replace(&mut has_warned, true) {
-                    tracing::warn!(file = FILE, %error, "the list of peers that were met is not written yet");
+                    tracing::warn!(file = FILE, %error, "failed to write the known-peers file: retrying");
                 }
-                platform.clock.sleep(WRITE_AGAIN_AFTER).await;
+                platform.clock.sleep(RETRY_DELAY).await;
             }
         }
     }

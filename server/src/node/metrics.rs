@@ -1,4 +1,4 @@
-//! What a member counts of itself, since it started.
+//! The node's counters and latency histograms, accumulated since the process started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,91 +9,91 @@ use crate::command::{Applied, ResponseOp, TxnResponse};
 use crate::mvcc::{Event, EventKind};
 use crate::times::Times;
 
-/// Entries that take longer to apply are slow.
+/// Threshold above which applying a batch counts as slow.
 ///
 /// # Source
 /// etcd `embed/config.go`, `DefaultWarningApplyDuration`.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// How often something happened.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Count(AtomicU64);
 
 impl Count {
-    /// It happened so many times more.
+    /// Increments the counter by `times`.
     pub fn add(&self, times: u64) {
         self.0.fetch_add(times, Ordering::Relaxed);
     }
 
-    /// How often so far.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// See the head of the file.
+/// The node's metrics.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Another member led.
+    /// Leader changes seen.
     pub leader_changes: Count,
-    /// A heartbeat of this leader was more than an interval late.
+    /// Heartbeats that this member, as leader, sent more than one interval late.
     pub late_heartbeats: Count,
-    /// A proposal got no answer from the log.
+    /// Proposals that failed without a result, such as by timeout.
     pub proposals_failed: Count,
-    /// Committed entries that came together were slow to apply.
+    /// Batches of committed entries that were slow to apply.
     pub slow_applies: Count,
-    /// No quorum confirmed a read in time.
+    /// `ReadIndex` requests that timed out.
     pub slow_reads: Count,
-    /// A read was given up for another reason.
+    /// `ReadIndex` requests that failed other than by timeout.
     pub failed_reads: Count,
-    /// A key was put.
+    /// Keys put.
     pub puts: Count,
-    /// A key was deleted.
+    /// Keys deleted.
     pub deletes: Count,
-    /// A range was read.
+    /// Range reads.
     pub ranges: Count,
-    /// A transaction did more than one thing.
+    /// Transactions with more than one operation.
     pub txns: Count,
-    /// A lease was granted.
+    /// Leases granted.
     pub leases_granted: Count,
-    /// This member, as leader, renewed a lease.
+    /// Lease renewals served by this member as leader.
     pub leases_renewed: Count,
-    /// A lease was revoked, or ran out.
+    /// Leases revoked or expired.
     pub leases_revoked: Count,
-    /// `/health` said yes.
+    /// Successful `/health` checks.
     pub healthy: Count,
-    /// It said no.
+    /// Failed `/health` checks.
     pub unhealthy: Count,
-    /// A leader's snapshot was not whole, or of an unknown format.
+    /// Incoming snapshots rejected as incomplete, corrupt or of an unknown format.
     pub snapshots_refused: Count,
-    /// Another member's state added up to something else after the same entry.
+    /// Published state digests that differed from this member's at the same index.
     pub digests_differed: Count,
-    /// Damage to log and state, and how it was mended.
+    /// Repairs of the WAL and the store, by method.
     pub repairs: Repairs,
-    /// How long the log took to make a group of entries durable.
+    /// WAL fsync latency.
     pub log_syncs: Times,
-    /// How long the state took to become durable.
+    /// Store flush latency.
     pub state_syncs: Times,
-    /// How long defragmentations took.
+    /// Defragmentation duration.
     pub defragmentations: Times,
-    /// How long it took to send the whole state to a client or a peer.
+    /// Time to send a snapshot to a client or a peer.
     pub snapshots: Times,
 }
 
 impl Metrics {
-    /// Keys were put or deleted.
+    /// Counts the puts and deletes in `changes`.
     pub(super) fn changed(&self, changes: &[Event]) {
         let puts = changes.iter().filter(|change| change.kind == EventKind::Put).count();
         self.puts.add(puts as u64);
         self.deletes.add((changes.len() - puts) as u64);
     }
 
-    /// Committed entries were applied in so much time.
+    /// Counts a slow apply if a batch took longer than `SLOW`.
     pub(super) fn applied_within(&self, time: Duration) {
         self.slow_applies.add(u64::from(time > SLOW));
     }
 
-    /// A command was applied, with this answer.
+    /// Updates the counters for the result of an applied command.
     pub(super) fn answered(&self, answer: &Applied) {
         match answer {
             Applied::Txn(done) => self.transacted(done),
@@ -103,21 +103,21 @@ impl Metrics {
         }
     }
 
-    /// A transaction was done. What it compared does not count.
+    /// Counts a transaction's operations, excluding its comparisons.
     pub(crate) fn transacted(&self, done: &TxnResponse) {
         let (ranges, changes) = parts(done);
         self.ranges.add(ranges);
         self.txns.add(u64::from(ranges + changes > 1));
     }
 
-    /// A read was not confirmed.
+    /// Counts a failed `ReadIndex` request.
     pub(super) fn read_failed(&self, error: NodeError) {
         let reads = if error == NodeError::Timeout { &self.slow_reads } else { &self.failed_reads };
         reads.add(1);
     }
 }
 
-/// How many ranges a transaction read, and how many operations of it were others.
+/// Returns the numbers of reads and of writes in a transaction, including nested ones.
 fn parts(done: &TxnResponse) -> (u64, u64) {
     done.responses.iter().fold((0, 0), |(ranges, changes), part| match part {
         ResponseOp::Range(_) => (ranges + 1, changes),
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_slow_and_what_fails_is_counted_apart() {
+    fn slow_and_failed_reads_are_counted_separately() {
         let metrics = Metrics::default();
         for millis in [1, 100, 101] {
             metrics.applied_within(Duration::from_millis(millis));

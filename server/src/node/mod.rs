@@ -1,30 +1,26 @@
-//! The event loop around the pure core: it steps the core, and does what the core wants done.
+//! Drives the pure Raft core: an event loop steps it and carries out the I/O that it requests.
 //!
-//! # The way of a request
+//! # Write path
 //!
-//! `api` calls [`Handle::propose`]; the command goes as an [`Event`](event::Event) to the loop
-//! ([`event_loop`]), and the loop gives the command to the core. The core answers with a `Ready`:
+//! `api` calls [`Handle::propose`], which sends the command as an [`Event`](event::Event) to the [`event_loop`]. The
+//! loop proposes it to the core, and the core returns a `Ready`:
 //!
-//! 1. Messages that may leave go to `peer`. Its outboxes are bounded and drop when full; the core
-//!    copes with loss.
-//! 2. An append goes to the log writer ([`writer`]), a task of its own, so that the loop never waits
-//!    for the disk. When the append is durable, an event brings its token back, and the core
-//!    releases the messages that waited for the append.
-//! 3. Committed entries go to the applier ([`applier`]), a task of its own too. The answers come back
-//!    as an event and find their callers among the [`proposals`].
+//! 1. Outgoing messages go to `peer`. Its outboxes are bounded and drop messages when full; Raft tolerates the loss.
+//! 2. New entries go to the WAL [`writer`], a separate task, so that the loop never waits for the disk. Once they are
+//!    durable, an event returns their token, and the core releases the messages that depended on them.
+//! 3. Committed entries go to the [`applier`], also a separate task. Its results come back as an event, and
+//!    [`proposals`] routes them to the waiting callers.
 //!
-//! # Reads
+//! # Read path
 //!
-//! [`Handle::read_index`] joins the next round of ReadIndex ([`reads`]). A round starts after the read
-//! arrived. A round that gets no answer asks again, each time with a context never used before (etcd's
-//! bug R17 was a context used twice).
+//! [`Handle::read_index`] joins the next `ReadIndex` round ([`reads`]), which starts after the read has arrived. A
+//! round that gets no response is retried, each time with a new context (planted bug R17, taken from etcd, reuses one).
 //!
 //! # Invariants
-//! - The loop awaits nothing but its inbox and its tick.
-//! - The log is never cut above the applied index of the last durable commit of the state.
-//! - A member stops on what it cannot trust: every error of storage is [`Fatal`], but for a damaged record that is
-//!   mended ([`findings`]).
-//! - A member stops when one of its tasks is gone ([`Tasks`]): no part of it lives alone.
+//! - The loop awaits only its inbox and its tick.
+//! - The log is never truncated past the applied index of the last durable commit of the state file.
+//! - Every storage error is [`Fatal`], except for a corrupt record that is repaired online ([`findings`]).
+//! - The member stops when any of its tasks dies ([`Tasks`]), so it never runs partially.
 
 mod admissions;
 mod audit;

@@ -1,9 +1,8 @@
-//! Learners that have caught up become voters by themselves, where the operator wants that
-//! (`--promote-learners`).
+//! Automatically promotes learners that have caught up (`--promote-learners`).
 //!
-//! A leader looks at the end of every round, which is as long as an election timeout. A learner has caught up when
-//! the leader has heard it in that round, and it holds all that was committed when the round began: whatever is
-//! written meanwhile, it keeps pace.
+//! The leader checks at the end of each round, which lasts one election timeout. A learner has caught up if it
+//! responded during the round and its match index has reached the commit index from the start of the round. That shows
+//! it keeps pace with the write load.
 //!
 //! # Source
 //! Ongaro, "Consensus: Bridging Theory and Practice", 4.2.1: a new server catches up in rounds, and the last one is
@@ -18,24 +17,24 @@ use crate::consensus::types::Index;
 
 type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
 
-/// After a promotion that the log refused, so many rounds pass before the next try.
-const RESTING_ROUNDS: u32 = 10;
+/// Rounds to wait before retrying a rejected promotion.
+const BACKOFF_ROUNDS: u32 = 10;
 
-/// See the head of the file.
+/// The leader's timing of automatic learner promotions.
 #[derive(Default)]
 pub(super) struct Promoter {
-    /// Ticks of the round that goes on.
+    /// Ticks elapsed in the current round.
     ticks: u32,
-    /// What was committed when it began; nothing before the first round of a leadership.
+    /// The commit index at the start of the round; `None` before a leader's first round.
     committed: Option<Index>,
-    /// Rounds without a look.
+    /// Rounds to skip before the next check.
     rests: u32,
-    /// The promotion that is on its way.
+    /// The promotion proposal in flight.
     proposed: Option<Answer>,
 }
 
 impl Promoter {
-    /// Counts a tick. At the end of a round: what a learner must hold to have caught up.
+    /// Counts a tick. At the end of a round, returns the match index that a learner needs for promotion.
     pub(super) fn tick(&mut self, leads: bool, round_ticks: u32, commit: Index) -> Option<Index> {
         if !leads {
             *self = Promoter::default();
@@ -56,12 +55,12 @@ impl Promoter {
         matches!(answer, Some(Err(TryRecvError::Empty)))
     }
 
-    /// The proposal that promotes a learner.
+    /// Builds the promotion proposal and tracks it as in flight.
     pub(super) fn propose(&mut self, change: MemberChange) -> Proposal {
         let draft = Draft::new(Header::of(ProposalId::default()), &Body::Member(change));
         let (reply, answer) = oneshot::channel();
         self.proposed = Some(answer);
-        self.rests = RESTING_ROUNDS;
+        self.rests = BACKOFF_ROUNDS;
         Proposal { draft, reply }
     }
 }
@@ -71,7 +70,7 @@ mod tests {
     use super::*;
     use crate::command::MemberChangeKind;
 
-    /// What each tick of a leader asks for, with these commit indexes.
+    /// Ticks a leader once per commit index, and returns the required match indexes.
     fn asked(promoter: &mut Promoter, commits: impl IntoIterator<Item = Index>) -> Vec<Index> {
         commits.into_iter().filter_map(|commit| promoter.tick(true, 3, commit)).collect()
     }
@@ -81,18 +80,21 @@ mod tests {
         let mut promoter = Promoter::default();
         assert_eq!(asked(&mut promoter, [10, 11, 12, 13, 14, 15, 16, 17]), [10, 13]);
         assert_eq!(promoter.tick(false, 3, 18), None);
-        assert!(asked(&mut promoter, [30, 31, 32]).is_empty(), "another leadership, another round");
+        assert!(
+            asked(&mut promoter, [30, 31, 32]).is_empty(),
+            "a new leadership restarts the round"
+        );
         assert_eq!(asked(&mut promoter, [33]), [30]);
     }
 
     #[test]
-    fn a_promotion_is_asked_for_once_and_again_after_a_rest() {
+    fn a_promotion_is_proposed_once_and_retried_after_backoff() {
         let mut promoter = Promoter::default();
         assert_eq!(asked(&mut promoter, [1; 4]), [1]);
         let kind = MemberChangeKind::Promote(7);
         let change = MemberChange { kind, founders: vec![], is_strict: true, learners_max: 1 };
         let proposal = promoter.propose(change);
-        assert!(asked(&mut promoter, [2; 60]).is_empty(), "it is on its way");
+        assert!(asked(&mut promoter, [2; 60]).is_empty(), "the promotion is still in flight");
         let _ = proposal.reply.send(Ok(Err(Rejected::LearnerNotReady)));
         assert!(!asked(&mut promoter, [3; 3]).is_empty());
     }

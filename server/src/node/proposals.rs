@@ -1,15 +1,14 @@
-//! The proposals of this member's clients: who waits for which, and which must be handed out (again).
+//! Tracks local clients' pending proposals, and decides which must be submitted or resubmitted.
 //!
-//! Plain bookkeeping without I/O. A proposal is handed to the core as soon as somebody leads: to this
-//! member's own log, or to the link to the leader. It may be lost with either: a leader that lost its
-//! office may lose the end of its log, and a link that broke may lose what was on it. The member that
-//! holds the proposal knows of both, and hands it out again; the state machine applies the
-//! first copy only (`mvcc`, proposals). So a client waits for one election, and not for its timeout.
+//! This module does no I/O. As soon as there is a leader, a proposal is submitted: appended to the local log, or
+//! forwarded. It can be lost either way, since a deposed leader may lose its log tail and a broken connection loses
+//! messages in flight. The proposing member notices both and resubmits; the state machine applies only the first copy
+//! (`mvcc::proposals`). So a client waits for one election instead of for its timeout.
 //!
 //! # Invariants
-//! - Together the proposals take at most [`PROPOSALS_BYTES_MAX`], and their names span less than the window
-//!   in which the state machine knows copies.
-//! - What is refused has no name: the state machine remembers a range of names for each gap.
+//! - Pending proposals total at most [`PROPOSALS_BYTES_MAX`], and their sequence numbers span less than the state
+//!   machine's deduplication window.
+//! - A rejected proposal uses no sequence number, because each gap costs the state machine another stored range.
 
 use std::collections::BTreeMap;
 
@@ -22,28 +21,28 @@ use crate::limits::PROPOSALS_BYTES_MAX;
 use crate::mvcc::WINDOW;
 use crate::{planted, probe};
 
-/// Who leads, and since which election.
+/// A term and its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Office {
     /// The term.
     pub term: Term,
-    /// Who leads in it; 0 for nobody.
+    /// The leader's id; 0 if there is none.
     pub leader: NodeId,
 }
 
-/// See the head of the file.
+/// The pending proposals of this member's clients.
 pub struct Proposals {
-    /// The name of the next proposal.
+    /// The id of the next proposal.
     next: ProposalId,
     waiting: BTreeMap<u64, Waiting>,
     bytes: usize,
-    /// To whom proposals were handed last.
+    /// The term and leader to which proposals were last submitted.
     office: Office,
-    /// How many are not handed out.
+    /// Number of proposals waiting to be submitted.
     idle: usize,
-    /// Nobody led when it was asked last.
+    /// Whether there was no leader at the last call to `take`.
     is_leaderless: bool,
-    /// Most proposals that wait for a leader; more are refused at once.
+    /// Maximum number of proposals that may wait for a leader. Further ones are rejected immediately.
     waiting_max: usize,
 }
 
@@ -51,13 +50,13 @@ struct Waiting {
     id: ProposalId,
     command: Bytes,
     reply: ProposalWaiter,
-    is_handed_out: bool,
-    /// Nobody led when it came.
+    is_submitted: bool,
+    /// Whether the proposal had to wait for a leader.
     waited: bool,
 }
 
 impl Proposals {
-    /// At most `waiting_max` proposals wait for a leader; the next one is named `first`.
+    /// Creates an empty set whose ids start at `first`. At most `waiting_max` proposals may wait for a leader.
     pub fn new(waiting_max: usize, first: ProposalId) -> Proposals {
         Proposals {
             next: first,
@@ -70,12 +69,12 @@ impl Proposals {
         }
     }
 
-    /// The name of the next proposal.
+    /// Returns the id that the next proposal will get.
     pub fn next_id(&self) -> ProposalId {
         self.next
     }
 
-    /// Takes a proposal, or refuses it when too much waits.
+    /// Assigns an id to `proposal` and queues it, or rejects it if a limit is reached.
     pub fn join(&mut self, proposal: Proposal) {
         let Proposal { draft, reply } = proposal;
         let id = self.next;
@@ -92,20 +91,22 @@ impl Proposals {
         let command = draft.named(id);
         self.bytes += command.len();
         self.idle += 1;
-        let waiting = Waiting { id, command, reply, is_handed_out: false, waited: false };
+        let waiting = Waiting { id, command, reply, is_submitted: false, waited: false };
         let before = self.waiting.insert(id.sequence, waiting);
-        assert!(before.is_none(), "two proposals are named {id:?}");
+        assert!(before.is_none(), "duplicate proposal id {id:?}");
     }
 
-    /// What is to be handed out, now that `office` holds, oldest first.
+    /// Returns the proposals to submit, oldest first. A new term or leader in `office` resubmits all pending ones.
     pub fn take(&mut self, office: Office) -> Vec<(ProposalId, Bytes)> {
         self.is_leaderless = office.leader == 0;
         if self.is_leaderless {
-            self.waiting.values_mut().for_each(|waiting| waiting.waited |= !waiting.is_handed_out);
+            self.waiting.values_mut().for_each(|waiting| waiting.waited |= !waiting.is_submitted);
             return vec![];
         }
-        let is_same_leader = planted!("M57") && office.leader == self.office.leader;
-        if office != self.office && !is_same_leader {
+        let has_changed = office != self.office;
+        let has_changed =
+            if planted!("M57") { office.leader != self.office.leader } else { has_changed };
+        if has_changed {
             self.office = office;
             self.recall();
         }
@@ -113,9 +114,9 @@ impl Proposals {
             return vec![];
         }
         self.idle = 0;
-        let idle = self.waiting.values_mut().filter(|waiting| !waiting.is_handed_out);
+        let idle = self.waiting.values_mut().filter(|waiting| !waiting.is_submitted);
         idle.map(|waiting| {
-            waiting.is_handed_out = true;
+            waiting.is_submitted = true;
             if std::mem::take(&mut waiting.waited) {
                 probe!("proposal waited for a leader");
             }
@@ -124,18 +125,21 @@ impl Proposals {
         .collect()
     }
 
-    /// The link to `to` broke: what was on it may be lost.
+    /// Handles a broken connection to `to`. If `to` is the leader, all proposals in flight are resubmitted.
     pub fn link_broke(&mut self, to: NodeId) {
-        if self.office.leader == to && !planted!("M27") {
+        if planted!("M27") {
+            return;
+        }
+        if self.office.leader == to {
             probe!("link to the leader broke");
             self.recall();
         }
     }
 
-    /// A proposal did not leave: it is handed out another time.
+    /// Requeues a proposal that could not be appended or forwarded.
     pub fn refused(&mut self, id: ProposalId) {
         if let Some(waiting) = self.waiting.get_mut(&id.sequence)
-            && std::mem::take(&mut waiting.is_handed_out)
+            && std::mem::take(&mut waiting.is_submitted)
         {
             self.idle += 1;
         }
@@ -143,22 +147,22 @@ impl Proposals {
 
     fn recall(&mut self) {
         for waiting in self.waiting.values_mut() {
-            if std::mem::take(&mut waiting.is_handed_out) {
+            if std::mem::take(&mut waiting.is_submitted) {
                 probe!("proposal handed out again");
                 self.idle += 1;
             }
         }
     }
 
-    /// A proposal was applied here.
+    /// Completes proposal `id` with the result of applying it.
     pub fn answer(&mut self, id: ProposalId, answer: Result<Applied, Rejected>) {
         if let Some(waiting) = self.remove(id.sequence) {
             let _ = waiting.reply.send(Ok(answer));
         }
     }
 
-    /// Another member says that the member `own` was removed. The log of a removed member may never say so: clients that
-    /// asked for the removal are answered now. Returns whether there are any.
+    /// Completes pending requests to remove member `own`, after a peer has reported that removal: a removed member may
+    /// never receive the entry itself. Returns whether there were any.
     pub fn removed(&mut self, own: NodeId) -> bool {
         let is_it = |waiting: &&Waiting| {
             let change = Command::member_change(&waiting.command);
@@ -172,8 +176,8 @@ impl Proposals {
         !asked.is_empty()
     }
 
-    /// The state came as a snapshot: what `is_past` in it was applied elsewhere, and its answer is not
-    /// known.
+    /// Fails the proposals that an installed snapshot already covers (`is_past`) with a timeout, because their results
+    /// are unknown here.
     pub fn jumped(&mut self, is_past: impl Fn(ProposalId) -> bool) {
         let past: Vec<u64> = self
             .waiting
@@ -189,7 +193,7 @@ impl Proposals {
         }
     }
 
-    /// A tick passed: those whose callers left are forgotten.
+    /// Drops the proposals whose callers have given up; called on every tick.
     pub fn tick(&mut self) {
         let left = self.waiting.values().filter(|waiting| waiting.reply.is_closed());
         let left: Vec<u64> = left.map(|waiting| waiting.id.sequence).collect();
@@ -203,20 +207,23 @@ impl Proposals {
     fn remove(&mut self, sequence: u64) -> Option<Waiting> {
         let waiting = self.waiting.remove(&sequence)?;
         self.bytes -= waiting.command.len();
-        self.idle -= usize::from(!waiting.is_handed_out);
+        self.idle -= usize::from(!waiting.is_submitted);
         Some(waiting)
     }
 
-    /// Asserts the invariants at the head of the file, and that the counts count.
+    /// Asserts the module's invariants, and that the cached counters are correct.
     pub fn check_invariants(&self) {
         let bytes: usize = self.waiting.values().map(|waiting| waiting.command.len()).sum();
-        assert_eq!(bytes, self.bytes, "bytes of the proposals that wait");
-        assert!(bytes <= PROPOSALS_BYTES_MAX, "{bytes} bytes of proposals wait");
-        let idle = self.waiting.values().filter(|waiting| !waiting.is_handed_out).count();
-        assert_eq!(idle, self.idle, "proposals that are not handed out");
+        assert_eq!(bytes, self.bytes, "wrong cached size of pending proposals");
+        assert!(bytes <= PROPOSALS_BYTES_MAX, "pending proposals exceed the limit: {bytes} bytes");
+        let idle = self.waiting.values().filter(|waiting| !waiting.is_submitted).count();
+        assert_eq!(idle, self.idle, "wrong cached count of unsubmitted proposals");
         let first = self.waiting.first_key_value().map_or(0, |(first, _)| *first);
         let last = self.waiting.last_key_value().map_or(0, |(last, _)| *last);
-        assert!(last - first < WINDOW, "proposals {first} to {last} wait");
+        assert!(
+            last - first < WINDOW,
+            "proposals {first} to {last} exceed the deduplication window"
+        );
     }
 }
 

@@ -1,10 +1,9 @@
-//! The rounds of ReadIndex: who waits for which, and when a round asks again.
+//! Batches linearizable reads into `ReadIndex` rounds, and retries rounds that get no response.
 //!
-//! Plain bookkeeping without I/O. A read joins the round that starts *after* it arrived; one round is
-//! under way at a time. A round that gets no answer asks again, each time with a context never used
-//! before, by this process or (the random start) by one before it. An answer to any of its
-//! contexts is good, since all of them were asked after its reads arrived; asking again, each time after a
-//! longer wait, therefore never makes a slow answer worthless.
+//! This module does no I/O. One round is in flight at a time, and a read joins the round that starts *after* it
+//! arrived. Each retry uses a new context, which the random start value makes unique across restarts. A response to any
+//! of a round's contexts completes it, since all were sent after its reads arrived. So retrying, with exponential
+//! backoff, never invalidates a slow response.
 
 use bytes::Bytes;
 
@@ -13,37 +12,37 @@ use crate::consensus::types::{Index, NodeId};
 use crate::probe::{Talk, talk};
 use crate::{planted, probe};
 
-/// Reads waiting for a round, in a round, or for the applier.
+/// The pending linearizable reads: waiting for the next round, in the current round, or waiting for the applier.
 pub struct Reads {
     member: NodeId,
     attempt: u64,
     next: Vec<ReadWaiter>,
     round: Option<Round>,
     confirmed: Vec<(Index, Vec<ReadWaiter>)>,
-    /// How many reads wait, in all three places.
+    /// Total number of reads in `next`, `round` and `confirmed`.
     waiting: usize,
     waiting_max: usize,
     retry_ticks: u32,
-    /// Who led when the core dropped a context: nobody is asked under the same leader before the next tick.
+    /// The leader when the core last dropped a request. Retries wait for the next tick or a different leader.
     held: Option<NodeId>,
 }
 
 struct Round {
-    /// Contexts asked with and not dropped, the latest last.
+    /// The contexts of the requests still in flight, oldest first.
     contexts: Vec<Bytes>,
     waiters: Vec<ReadWaiter>,
-    /// Ticks until the round asks again.
+    /// Ticks until the next retry.
     retry_in_ticks: u32,
-    /// Ticks that the round waited the last time; doubles with each question.
+    /// The current backoff in ticks; doubles with each request.
     last_retry_ticks: u32,
 }
 
-/// A round asks again at the latest after this many times its first wait.
-const RETRY_GROWS_MAX: u32 = 16;
+/// Maximum backoff, as a multiple of the initial retry delay.
+const BACKOFF_FACTOR_MAX: u32 = 16;
 
 impl Reads {
-    /// `start` must be random; a round without an answer first asks again after `retry_ticks`. At most `waiting_max`
-    /// reads wait.
+    /// Creates an empty set. `start` seeds the contexts and must be random. `retry_ticks` is the initial retry delay,
+    /// and `waiting_max` the maximum number of pending reads.
     pub fn new(member: NodeId, start: u64, retry_ticks: u32, waiting_max: usize) -> Reads {
         Reads {
             member,
@@ -58,20 +57,23 @@ impl Reads {
         }
     }
 
-    /// A caller arrives, and is refused when too many wait.
+    /// Queues a read for the next round, or rejects it if too many are pending.
     pub fn join(&mut self, waiter: ReadWaiter) {
         if self.waiting >= self.waiting_max {
             let _ = waiter.send(Err(NodeError::TooManyRequests));
             return;
         }
         self.waiting += 1;
-        match &mut self.round {
-            Some(round) if planted!("M11") => round.waiters.push(waiter),
-            _ => self.next.push(waiter),
+        if planted!("M11")
+            && let Some(round) = &mut self.round
+        {
+            round.waiters.push(waiter);
+            return;
         }
+        self.next.push(waiter);
     }
 
-    /// The context to ask the core with, when a round starts or asks again under this leader (0: nobody leads).
+    /// Returns the context for a `ReadIndex` request if a new round or a retry is due. `leader` is 0 if there is none.
     pub fn start(&mut self, leader: NodeId) -> Option<Bytes> {
         if self.held == Some(leader) {
             return None;
@@ -93,7 +95,7 @@ impl Reads {
             retry_in_ticks: 0,
             last_retry_ticks: first.div_ceil(2),
         });
-        let doubled = (round.last_retry_ticks * 2).min(first * RETRY_GROWS_MAX);
+        let doubled = (round.last_retry_ticks * 2).min(first * BACKOFF_FACTOR_MAX);
         round.retry_in_ticks = doubled;
         round.last_retry_ticks = doubled;
         if planted!("S10") {
@@ -104,7 +106,7 @@ impl Reads {
         Some(context)
     }
 
-    /// The core confirmed a context; other contexts than the current round's are of rounds long ended.
+    /// Completes the current round with read index `index`. Contexts of earlier rounds are ignored.
     pub fn confirm(&mut self, context: &Bytes, index: Index) {
         if let Some(round) = self.round.take_if(|round| round.contexts.contains(context)) {
             if round.contexts.last() != Some(context) {
@@ -115,23 +117,24 @@ impl Reads {
         }
     }
 
-    /// The core will not answer this context, which it dropped under this leader; a round with no other one asks
-    /// again when another leads, or after a tick.
+    /// Handles a request that the core dropped under `leader`. If the round has no other request in flight, it retries
+    /// at the next tick or when the leader changes.
     pub fn dropped(&mut self, context: &Bytes, leader: NodeId) {
         let Some(round) = &mut self.round else { return };
         round.contexts.retain(|asked| asked != context);
         if round.contexts.is_empty() {
             self.held = Some(leader);
-            if !planted!("M64") {
-                round.retry_in_ticks = 0;
-                round.last_retry_ticks = self.retry_ticks.div_ceil(2);
+            if planted!("M64") {
+                return;
             }
+            round.retry_in_ticks = 0;
+            round.last_retry_ticks = self.retry_ticks.div_ceil(2);
         }
     }
 
-    /// Everything up to `applied` is applied: those who waited for it are answered.
+    /// Completes the reads whose read index is at most `applied`.
     pub fn release(&mut self, applied: Index) {
-        let applied = applied + u64::from(planted!("M12"));
+        let applied = if planted!("M12") { applied + 1 } else { applied };
         let done = self.confirmed.extract_if(.., |(index, _)| *index <= applied);
         for waiter in done.flat_map(|(_, waiters)| waiters) {
             self.waiting -= 1;
@@ -139,7 +142,7 @@ impl Reads {
         }
     }
 
-    /// A tick passed. Callers that stopped waiting need no further round.
+    /// Advances the retry timer by one tick, and drops the reads whose callers have given up.
     pub fn tick(&mut self) {
         self.held = None;
         self.next.retain(|waiter| !waiter.is_closed());

@@ -1,30 +1,30 @@
-//! What a process has found damaged, by which means it mends the damage, and when the member was whole again.
+//! Repair metrics: how often this process found storage corruption, how it was repaired, and how long that took.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
-/// How a log or a state is mended.
+/// A method of repairing the WAL or the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Means {
-    /// The log is applied again from its first entry.
+    /// The store is rebuilt by replaying the WAL from its first entry.
     StateFromLog,
-    /// Another member has sent its state.
+    /// The store is replaced by a peer's snapshot.
     StateFromPeer,
-    /// The member's own state was whole at a second look.
+    /// The store is kept, because a second check found it intact.
     StateKept,
-    /// The state's file is written anew while the member runs.
+    /// The corrupt part of the state file is rewritten from memory while the member runs.
     StateFromMemory,
-    /// Other members have sent single records.
+    /// Individual records are fetched from peers.
     RecordsFromPeer,
-    /// The cluster has taken the member in anew, and a new log begins behind the state of a peer.
+    /// The member rejoins the cluster, and starts a new WAL after a peer's snapshot.
     LogFromPeer,
-    /// The log is cut behind the durable state while the member runs.
+    /// The WAL is truncated up to the flushed index while the member runs.
     LogCut,
 }
 
 impl Means {
-    /// Every means, in the order of the metrics.
+    /// All methods, in the order in which metrics list them.
     pub const ALL: [Means; 7] = [
         Means::StateFromLog,
         Means::StateFromPeer,
@@ -35,7 +35,7 @@ impl Means {
         Means::LogCut,
     ];
 
-    /// The damaged part and the means, as metrics and log lines name them.
+    /// Returns the labels for the damaged component and for the repair method, as used in metrics and log lines.
     pub fn words(self) -> (&'static str, &'static str) {
         match self {
             Means::StateFromLog => ("state", "log"),
@@ -49,29 +49,29 @@ impl Means {
     }
 }
 
-/// The repairs by one means.
+/// Statistics for one repair method.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
-    /// How many have begun.
+    /// Number of repairs started.
     pub found: u64,
-    /// How many have ended.
+    /// Number of repairs completed.
     pub mended: u64,
-    /// How long the last repair took.
+    /// Duration of the last completed repair.
     pub took: Duration,
-    /// When the last repair ended, since 1970.
+    /// Completion time of the last repair, since the Unix epoch.
     pub whole_at: Duration,
-    /// When the repair began that is under way.
+    /// Start time of the repair in progress.
     since: Option<Instant>,
 }
 
-/// See the head of the file.
+/// Repair statistics by method.
 #[derive(Debug, Default)]
 pub struct Repairs(Mutex<BTreeMap<Means, Tally>>);
 
 impl Repairs {
-    /// A repair began at `since`. Damage that is found again before the end belongs to the same repair.
+    /// Records that a repair started at `since`. Corruption found before it completes counts as the same repair.
     pub(crate) fn found(&self, means: Means, since: Instant) {
-        let mut tallies = self.0.lock().expect("no holder panics");
+        let mut tallies = self.0.lock().expect("lock poisoned");
         let tally = tallies.entry(means).or_default();
         if tally.since.is_none() {
             tally.since = Some(since);
@@ -79,14 +79,14 @@ impl Repairs {
         }
     }
 
-    /// The means of a repair that has not ended.
+    /// Returns the method of a repair in progress, if any.
     pub(super) fn under_way(&self) -> Option<Means> {
         Means::ALL.into_iter().find(|means| self.tally(*means).since.is_some())
     }
 
-    /// Ends the repair by this means, if one is under way, and says how long the repair took.
+    /// Completes the repair of kind `means`, if one is in progress, and returns its duration.
     pub(super) fn whole(&self, means: Means, now: Instant, wall: SystemTime) -> Option<Duration> {
-        let mut tallies = self.0.lock().expect("no holder panics");
+        let mut tallies = self.0.lock().expect("lock poisoned");
         let tally = tallies.get_mut(&means)?;
         tally.took = now.saturating_duration_since(tally.since.take()?);
         tally.whole_at = wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -94,9 +94,9 @@ impl Repairs {
         Some(tally.took)
     }
 
-    /// The repairs by this means so far.
+    /// Returns the statistics for the repair method `means`.
     pub fn tally(&self, means: Means) -> Tally {
-        self.0.lock().expect("no holder panics").get(&means).copied().unwrap_or_default()
+        self.0.lock().expect("lock poisoned").get(&means).copied().unwrap_or_default()
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+    #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary start time")]
     fn a_repair_lasts_from_the_first_finding_and_ends_once() {
         let (repairs, start) = (Repairs::default(), Instant::now());
         let secs = Duration::from_secs;

@@ -5,13 +5,13 @@ use std::io;
 use crate::platform::{BoxFuture, Unreadable};
 use crate::probe;
 
-/// How often a read is attempted. There is no backoff: the kernel and the device have already retried for seconds.
+/// Maximum attempts per read. There is no backoff: the kernel and the device have already retried for seconds.
 const ATTEMPTS: u32 = 3;
 
-/// The same number on Linux, macOS and the BSDs.
+/// The errno value of EIO, which is the same on Linux, macOS and the BSDs.
 const EIO: i32 = 5;
 
-/// The attempts at one read.
+/// The retry state of one read.
 pub(super) struct Attempts<'a> {
     path: &'a str,
     offset: u64,
@@ -20,7 +20,7 @@ pub(super) struct Attempts<'a> {
 }
 
 impl<'a> Attempts<'a> {
-    /// For a read of `len` bytes at `offset`.
+    /// Creates the retry state for a read of `len` bytes at `offset`.
     pub(super) fn new(path: &'a str, offset: u64, len: usize) -> Attempts<'a> {
         Attempts { path, offset, len, failed: 0 }
     }
@@ -48,7 +48,7 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// The final result, or `None` if the read is to be retried.
+    /// Returns the final result, or `None` if the read must be retried.
     fn settle<T>(&mut self, result: io::Result<T>) -> Option<io::Result<T>> {
         if !result.as_ref().is_err_and(|error| error.raw_os_error() == Some(EIO)) {
             return Some(result);
@@ -57,7 +57,7 @@ impl<'a> Attempts<'a> {
         let (path, offset, len) = (self.path, self.offset, self.len);
         if self.failed < ATTEMPTS {
             probe!("read retried after EIO");
-            tracing::warn!(path, offset, len, "a read failed with EIO and is retried");
+            tracing::warn!(path, offset, len, "read failed with EIO: retrying");
             return None;
         }
         Some(Err(Unreadable { path: path.to_owned(), offset, len }.into()))
@@ -70,7 +70,7 @@ mod tests {
 
     use super::*;
 
-    /// The result of a read whose first `failures` attempts fail, and the number of attempts.
+    /// Returns the result of a read whose first `failures` attempts fail, and the number of attempts made.
     fn read(failures: u32, errno: i32) -> (io::Result<()>, u32) {
         let mut attempts = 0;
         let result = Attempts::new("state.redb", 512, 8).run(|| {

@@ -1,9 +1,11 @@
-//! The scrubber: reads state and log from the medium, slowly, so that rot is found while others can still help. After a
-//! start it reads the state at once. In every pause it looks after the damaged records that readers have met.
+//! The scrubber: slowly reads the store and the WAL from disk, to find corruption while peers can still repair it.
 //!
-//! Damaged records are fetched from the other members ([`mend`]). Where that fails the member ends, and then takes another
-//! member's state. What only a start reads of the state is written anew if it is damaged. A damaged or unreadable log
-//! segment is left behind: the state is made durable, and the log begins after it. Only segments that are written to no more are read.
+//! The first pass over the store runs right after startup. Between steps, the scrubber repairs the corrupt records that
+//! readers report. Repairs depend on what is corrupt:
+//! - Records are fetched from peers ([`mend`]). If that fails, the member restarts and copies a peer's whole store.
+//! - Parts of the state file that only startup reads are rewritten from memory.
+//! - A corrupt or unreadable WAL segment is dropped, by flushing the store and truncating the WAL up to that index. The
+//!   active segment is not scrubbed.
 
 use std::io;
 use std::sync::Arc;
@@ -21,28 +23,28 @@ use crate::platform::{Disk, Open, Unreadable, reading};
 use crate::probe;
 use crate::wal::{damage_in, segment_paths};
 
-/// Bytes that are read at a time.
+/// Bytes read per step.
 const STEP_BYTES: usize = 1 << 20;
-/// Pause between two steps.
+/// Delay between two steps.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The same in the pass after a start.
+/// Delay between two steps of the first pass after startup.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
-/// Works as long as the member.
+/// Runs scrub passes until the member stops.
 ///
 /// # Errors
-/// When the state is damaged, or cannot be read.
+/// When the store is unreadable, or corrupt beyond online repair.
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     let Shared { platform, config, .. } = &*shared;
     let findings = &mut shared.findings.listen();
     if shared.store().has_parts() {
-        // The start has read no value, and the system has none in its cache.
+        // Startup read no values, so none have been verified yet and none are in the page cache.
         state(&shared, findings, FIRST_PAUSE).await?;
     }
     loop {
-        rest(&shared, findings, config.limits.scrub_after).await?;
+        sleep_and_repair(&shared, findings, config.limits.scrub_after).await?;
         if !shared.store().has_parts() {
-            let cannot = || Fatal::io(format!("read {STATE_FILE} anew"));
+            let cannot = || Fatal::io(format!("drop the cached pages of {STATE_FILE}"));
             let file = platform.disk.open(STATE_FILE, Open::Existing).await.map_err(cannot())?;
             file.forget_cached().await.map_err(cannot())?;
         }
@@ -51,8 +53,8 @@ pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), Fatal> {
     }
 }
 
-/// Pauses, and mends meanwhile what readers meet.
-async fn rest(
+/// Sleeps for `pause`, and meanwhile repairs the corrupt records that readers report.
+async fn sleep_and_repair(
     shared: &Shared,
     findings: &mut mpsc::Receiver<Finding>,
     pause: Duration,
@@ -66,7 +68,7 @@ async fn rest(
             () = timer => return Ok(()),
             Some(finding) = findings.recv() => finding,
         };
-        // One record is read. It may have been mended for another reader, or removed.
+        // Scrub only this record. It may already have been repaired for another reader, or removed.
         step(shared, Some(revision.before()), 1).await?;
         let _ = reply.send(());
     }
@@ -85,25 +87,29 @@ async fn state(
         if !reading(disk, move || store.is_file_whole(last, upto)).await? {
             probe!("damaged part of the state written anew");
             let after = last.map(tracing::field::display);
-            tracing::warn!(after, "what a start reads of the state is damaged: it is written anew");
+            tracing::warn!(
+                after,
+                "state file metadata needed at startup is corrupt: rewriting it from memory"
+            );
             let _ = shared.inbox.send(Event::StateDamaged).await;
         }
         if upto.is_none() {
             return Ok(());
         }
         last = upto;
-        rest(shared, findings, pause).await?;
+        sleep_and_repair(shared, findings, pause).await?;
     }
 }
 
-/// Reads so many bytes of records after one, and reads them again after each repair. Returns the last one; none at the end.
+/// Verifies about `bytes` bytes of records after revision `last`, and rereads them after each repair. Returns the last
+/// revision read, or `None` at the end of the store.
 async fn step(
     shared: &Shared,
     last: Option<Revision>,
     bytes: usize,
 ) -> Result<Option<Revision>, Fatal> {
     let read = || {
-        // A snapshot may have taken its place since.
+        // Fetch the store for each read, because a snapshot may have replaced it.
         let store = shared.store();
         reading(&shared.platform.disk, move || store.scrub(last, bytes))
     };
@@ -115,15 +121,15 @@ async fn step(
         };
         mended = mend::segment(shared, last, bytes, mended).await?;
         if mended.is_none() {
-            // A compaction or a snapshot may have taken the damaged record away meanwhile.
+            // A compaction or a snapshot may have removed the corrupt record in the meantime.
             let upto = read().await.map_err(|_| error)?;
-            mend::tell_whole(shared, None);
+            mend::report_repaired(shared, None);
             return Ok(upto);
         }
     }
 }
 
-/// Reads a segment in pieces: the log's own writes take turns with them.
+/// Reads a WAL segment in chunks, so that WAL writes can interleave with the reads.
 async fn read_slowly(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(path, Open::Existing).await?;
     file.forget_cached().await?;
@@ -151,7 +157,7 @@ async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<
     paths.pop();
     for path in paths {
         let damage = match read_slowly(&**disk, &path).await {
-            // The log was cut meanwhile.
+            // The segment was removed by a truncation in the meantime.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Err(error) => match Unreadable::of(&error).map(|read| read.offset as usize) {
                 None => return Err(Fatal::io(format!("read {path}"))(error)),
@@ -161,15 +167,19 @@ async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<
         };
         if let Some(offset) = damage {
             if shared.config.limits.wal_spare_segments > 0 && is_gone(&**disk, &path).await {
-                // The log was cut meanwhile, and a new segment may have been written over what was read.
+                // The segment was truncated away and may have been recycled while it was being read.
                 continue;
             }
             probe!("damaged segment left behind");
-            tracing::warn!(path, offset, "the log is damaged: it begins anew behind the state");
+            tracing::warn!(
+                path,
+                offset,
+                "a WAL segment is corrupt: flushing the store and truncating the WAL"
+            );
             let _ = shared.inbox.send(Event::LogDamaged).await;
             return Ok(());
         }
-        rest(shared, findings, PAUSE).await?;
+        sleep_and_repair(shared, findings, PAUSE).await?;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Snapshots between disk and peers, and the state's file: a crash at any moment leaves the old state or the
-//! new.
+//! Opens the state file, and exports, imports and installs snapshots. A crash at any point leaves either the old store
+//! or the new one.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use crate::mvcc::{Contents, Import, Opened, Portion, Reader, Store, StoreError};
 use crate::platform::{Disk, File, Open, Platform, blocking, reading};
 use crate::{planted, probe};
 
-/// The state's file.
+/// Name of the state file, whichever backend is used.
 pub const STATE_FILE: &str = "state.redb";
-/// A state that is being made, empty or from a snapshot; whatever is there at boot is worth nothing.
+/// Name of the temporary state file for a new or imported store. Startup deletes any leftover.
 pub const STATE_FILE_NEW: &str = "state.new";
 
-/// Chunks of a snapshot that are read before the peer takes them.
+/// Number of snapshot chunks to read ahead of the consumer.
 const CHUNKS_AHEAD: usize = 4;
 
-/// Opens the state at boot, or makes an empty one.
+/// Opens the store at startup, or creates an empty one.
 ///
-/// A new file takes several writes, and is no state before the last. So it gets the state's name only after them.
+/// Creation takes several writes, so it uses the temporary name and renames the file only when it is complete.
 pub async fn open_state(
     platform: &Platform,
     identity: Identity,
@@ -36,26 +36,19 @@ pub async fn open_state(
     let disk = &platform.disk;
     remove_if_there(disk, STATE_FILE_NEW).await?;
     let name = match disk.open(STATE_FILE, Open::Existing).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            if planted!("S41") {
-                STATE_FILE
-            } else {
-                STATE_FILE_NEW
-            }
-        }
+        Err(error) if error.kind() == ErrorKind::NotFound => STATE_FILE_NEW,
         opened => {
             let file = opened.map_err(Fatal::io(format!("open {STATE_FILE}")))?;
-            if !planted!("S11") {
-                show_durable(&*file).await?;
-            }
+            ensure_durable(&*file).await?;
             STATE_FILE
         }
     };
+    let name = if planted!("S41") { STATE_FILE } else { name };
     let file = disk.state_file(name).map_err(Fatal::io(format!("open {name}")))?;
     let opened = blocking(disk, move || Opened::open(file, identity, limits)).await;
     let (opened, reader, contents) = opened?;
     let contents = read_contents(disk, reader, contents).await;
-    // Without the contents the file is closed, which writes.
+    // Check for a read error on the blocking thread: an error closes the file, and closing writes to it.
     let store = blocking(disk, move || opened.finish(contents?)).await?;
     if name != STATE_FILE {
         disk.rename(name, STATE_FILE).await.map_err(Fatal::io(format!("rename {name}")))?;
@@ -64,7 +57,7 @@ pub async fn open_state(
     Ok(store)
 }
 
-/// Reads all records. While a portion of them is read, the one before is sorted.
+/// Reads all records, sorting each batch while the next is being read.
 async fn read_contents(
     disk: &Arc<dyn Disk>,
     mut reader: Reader,
@@ -85,14 +78,14 @@ async fn read_contents(
     }
 }
 
-/// Reads the state of one moment, beside all other work. The chunks are to be taken from the receiver; only
-/// a few are read ahead.
+/// Starts to export a consistent snapshot. Returns its metadata, a channel of chunks, and the future that produces
+/// them, which the caller must poll. Only a few chunks are read ahead.
 pub(super) async fn read(
     shared: &Shared,
 ) -> Result<(SnapshotMark, mpsc::Receiver<Bytes>, impl Future<Output = Result<(), Fatal>>), Fatal> {
     let disk = shared.platform.disk.clone();
     let store = shared.store();
-    // The store stays open as long as it is read, though another may have taken its place.
+    // Keep the store open for the whole export, even if a snapshot replaces it.
     let (exported, mut store) = reading(&disk, move || (store.export(), store)).await;
     let (mark, mut export) = exported?;
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
@@ -113,7 +106,7 @@ pub(super) async fn read(
             }
         };
         drop(sender);
-        // The last one to hold the store closes it, which writes and syncs.
+        // Dropping the last reference closes the store, which writes and fsyncs.
         blocking(&disk, move || {
             drop(export);
             drop(store);
@@ -124,7 +117,7 @@ pub(super) async fn read(
     Ok((mark, chunks, read))
 }
 
-/// Writes a snapshot beside the state as it comes, and makes it durable; into a file without gaps if `is_tight`.
+/// Imports a snapshot into the temporary state file and fsyncs it. With `is_tight` the file has no unused space.
 pub async fn write(
     platform: &Platform,
     identity: Identity,
@@ -163,7 +156,7 @@ pub async fn write(
     }
 }
 
-/// Puts the file of a state that was written beside the old one in its place.
+/// Durably renames the temporary state file over the state file.
 pub async fn put_in_place(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
     disk.rename(STATE_FILE_NEW, STATE_FILE).await.map_err(Fatal::io("rename state.new"))?;
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
@@ -171,7 +164,7 @@ pub async fn put_in_place(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Goes on with a state that was written beside the old one.
+/// Replaces the current store with `store`, which was imported into the temporary state file.
 pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>, Fatal> {
     let disk = &shared.platform.disk;
     put_in_place(disk).await?;
@@ -181,21 +174,22 @@ pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>,
         let (new, old) = (Arc::clone(&store), shared.store().applied());
         blocking(disk, move || new.commit_mark_early(old)).await?;
     }
-    let before = std::mem::replace(
-        &mut *shared.store.write().expect("no holder panics"),
-        Arc::clone(&store),
-    );
-    // Closing the old state writes and syncs.
+    let before =
+        std::mem::replace(&mut *shared.store.write().expect("lock poisoned"), Arc::clone(&store));
+    // Closing the old store writes and fsyncs.
     blocking(disk, move || drop(before)).await;
     Ok(store)
 }
 
-/// Makes sure that the state's file shows what is durable, before redb and the log build on it.
+/// Ensures that reads of the state file return only durable data, before the store and the WAL rely on it.
 ///
-/// It may show what only the page cache has. The process was killed before its `fdatasync`: then one now makes
-/// the pages durable. Or an `fdatasync` failed, which leaves the pages clean but not durable: then the cache has
-/// to forget them. Nothing is written in place: a power loss meanwhile could damage what was whole.
-async fn show_durable(file: &dyn File) -> Result<(), Fatal> {
+/// Some pages may exist only in the page cache. If the process was killed before its `fdatasync`, syncing now makes
+/// them durable. If an `fdatasync` failed, they are marked clean but are not on disk, so they must be evicted. Nothing
+/// is rewritten in place, because a power loss during that write could corrupt intact data.
+async fn ensure_durable(file: &dyn File) -> Result<(), Fatal> {
+    if planted!("S11") {
+        return Ok(());
+    }
     if planted!("S18") {
         let written_back = async {
             let bytes = file.read_at(0, file.len().await? as usize).await?;
@@ -204,10 +198,10 @@ async fn show_durable(file: &dyn File) -> Result<(), Fatal> {
         written_back.await.map_err(Fatal::io(format!("write back {STATE_FILE}")))?;
     }
     file.sync_data().await.map_err(Fatal::io(format!("sync {STATE_FILE}")))?;
-    file.forget_cached().await.map_err(Fatal::io(format!("read {STATE_FILE} anew")))
+    file.forget_cached().await.map_err(Fatal::io(format!("drop the cached pages of {STATE_FILE}")))
 }
 
-/// Removes a file, if it is there.
+/// Removes a file if it exists.
 pub async fn remove_if_there(disk: &Arc<dyn Disk>, path: &str) -> Result<(), Fatal> {
     match disk.remove(path).await {
         Ok(()) => Ok(()),

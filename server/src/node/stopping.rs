@@ -1,52 +1,52 @@
-//! A member that is asked to stop hands leadership over first, so that nobody waits for an election.
+//! Graceful shutdown: a leader transfers leadership before it stops, so that clients do not wait for an election.
 
 use crate::consensus::Core;
 use crate::consensus::types::Role;
 use crate::probe;
 
-/// Whether the member is stopping, and for how long it still waits for another leader.
+/// The phase of a graceful shutdown.
 #[derive(Debug, Default)]
 pub(super) enum Stopping {
-    /// Nobody asked for that.
+    /// No shutdown was requested.
     #[default]
     No,
-    /// Waits so many ticks at most until another member leads.
+    /// Waiting at most `ticks_left` ticks for another member to become the leader.
     HandsOver { ticks_left: u32 },
-    /// The member was removed, and answers for so many ticks whoever asked for that.
+    /// The member was removed, and keeps running for `ticks_left` ticks to respond to the client that removed it.
     Lingers { ticks_left: u32 },
-    /// The state is being made durable, the last thing to do.
+    /// Flushing the store, which is the last step.
     Ends,
 }
 
 impl Stopping {
-    /// The member is asked to stop. `patience_ticks` bounds the wait for another leader.
-    pub(super) fn begin(&mut self, core: &mut Core, patience_ticks: u32) {
+    /// Starts the shutdown. `timeout_ticks` limits the wait for a new leader.
+    pub(super) fn begin(&mut self, core: &mut Core, timeout_ticks: u32) {
         if !matches!(self, Stopping::No) {
             return;
         }
         let hands_over = core.heir().is_some_and(|to| core.transfer(to).is_ok());
-        let ticks_left = if hands_over { patience_ticks } else { 0 };
+        let ticks_left = if hands_over { timeout_ticks } else { 0 };
         *self = Stopping::HandsOver { ticks_left };
     }
 
-    /// The member was removed.
+    /// Starts a shutdown that is delayed by `ticks`, because the member was removed.
     ///
     /// # Source
-    /// etcd `server.go`, `stopWithDelay`: a second, which is the usual election timeout.
+    /// etcd `server.go`, `stopWithDelay`: one second, which is the default election timeout.
     pub(super) fn linger(&mut self, ticks: u32) {
         if matches!(self, Stopping::No) {
             *self = Stopping::Lingers { ticks_left: ticks };
         }
     }
 
-    /// A tick passed.
+    /// Counts down one tick.
     pub(super) fn tick(&mut self) {
         if let Stopping::HandsOver { ticks_left } | Stopping::Lingers { ticks_left } = self {
             *ticks_left = ticks_left.saturating_sub(1);
         }
     }
 
-    /// Whether the member may end now; says so once.
+    /// Returns `true`, exactly once, when the member may flush and exit.
     pub(super) fn is_due(&mut self, core: &Core) -> bool {
         if let Stopping::Lingers { ticks_left: 0 } = self {
             *self = Stopping::Ends;

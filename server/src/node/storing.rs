@@ -1,4 +1,4 @@
-//! Gives the state's file what was applied, beside the applier: a write waits for the log's disk and for no other.
+//! Writes applied changes to the state file in the background, so that a client write waits only for the WAL's fsync.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use super::handle::Shared;
 use crate::mvcc::{Shrinking, Store, StoreError};
 use crate::platform::{BoxFuture, Sleep, storing};
 
-/// The state becomes durable this long after a change, whether or not the log wants to be cut: it
-/// bounds what a restart applies again.
+/// Delay between a change and the flush of the store, even if no log truncation is due. It limits how much of the WAL
+/// a restart replays.
 const FLUSH_AFTER: Duration = Duration::from_secs(2);
 
-/// Between two steps of a compaction.
+/// Delay between two steps of a compaction.
 ///
 /// # Source
 /// etcd's `--experimental-compaction-sleep-interval`.
 const REMOVE_AFTER: Duration = Duration::from_millis(10);
 
-/// Between two steps that tidy the file. A step copies about one segment, so this bounds what the disk is asked for.
+/// Delay between two segment cleanup steps. Each copies about one segment, so this limits the disk load.
 const TIDY_AFTER: Duration = Duration::from_millis(50);
 
-/// Between two looks of a defragmentation that waits for readers.
+/// Polling interval of a defragmentation that is waiting for readers.
 const SHRINK_AFTER: Duration = Duration::from_millis(20);
 
-/// What the state's file is given to do.
+/// A kind of background operation on the state file.
 #[derive(Clone, Copy)]
 enum Step {
     Flush,
@@ -36,27 +36,27 @@ enum Step {
     Shrink,
 }
 
-/// See the head of the file. One thing at a time goes to the state's file.
-pub(super) struct Storing<'a> {
+/// Schedules the background operations on the state file, one at a time.
+pub(super) struct StoreScheduler<'a> {
     shared: &'a Arc<Shared>,
-    /// A step of a defragmentation says how far that has come.
+    /// The operation in progress. A defragmentation step yields its progress.
     under_way: Option<BoxFuture<'static, Result<Option<Shrinking>, Fatal>>>,
     in_place: Option<InPlace>,
-    /// A defragmentation takes turns with all other steps, so that neither starves.
+    /// The last step started. Defragmentation alternates with the other steps, so that neither starves.
     last: Step,
-    /// The state is to be durable, now if nothing is under way.
+    /// Whether to flush as soon as the operation in progress has finished.
     wants_flush: bool,
     flush_at: Option<Pin<Box<dyn Sleep>>>,
     remove_at: Option<Pin<Box<dyn Sleep>>>,
     tidy_at: Option<Pin<Box<dyn Sleep>>>,
-    /// The defragmentation waits for readers.
+    /// The polling timer of a defragmentation that is waiting for readers.
     shrink_at: Option<Pin<Box<dyn Sleep>>>,
 }
 
-impl Storing<'_> {
-    pub(super) fn new(shared: &Arc<Shared>) -> Storing<'_> {
+impl StoreScheduler<'_> {
+    pub(super) fn new(shared: &Arc<Shared>) -> StoreScheduler<'_> {
         let (flush_at, remove_at, tidy_at) = (None, None, None);
-        Storing {
+        StoreScheduler {
             shared,
             under_way: None,
             in_place: None,
@@ -69,18 +69,18 @@ impl Storing<'_> {
         }
     }
 
-    /// The state has changed.
+    /// Schedules a flush after the store has changed.
     pub(super) fn applied(&mut self) {
         let clock = &self.shared.platform.clock;
         self.flush_at.get_or_insert_with(|| clock.sleep(FLUSH_AFTER));
     }
 
-    /// Makes the state durable as soon as possible.
+    /// Requests a flush as soon as possible.
     pub(super) fn flush(&mut self) {
         self.wants_flush = true;
     }
 
-    /// Begins a defragmentation in place, unless one goes on.
+    /// Starts an in-place defragmentation, or rejects the request if one is in progress.
     pub(super) fn shrink(&mut self, reply: Defragmented) {
         if self.in_place.is_some() {
             let _ = reply.send(Err(NodeError::TooManyRequests));
@@ -89,7 +89,7 @@ impl Storing<'_> {
         }
     }
 
-    /// Does the next thing that is due, or goes on with it. Whoever stops waiting may go on later.
+    /// Finishes the operation in progress, or else waits for the next one that is due and starts it. Cancel-safe.
     ///
     /// # Errors
     /// When storage fails.
@@ -124,7 +124,7 @@ impl Storing<'_> {
         Ok(())
     }
 
-    /// Waits until nothing is under way.
+    /// Waits for the operation in progress, if any.
     ///
     /// # Errors
     /// When storage fails.
@@ -159,13 +159,14 @@ impl Storing<'_> {
             }
             Step::Shrink => {
                 self.shrink_at = None;
-                let shrinking = self.in_place.as_ref().expect("one goes on").shrinking;
+                let shrinking =
+                    self.in_place.as_ref().expect("a defragmentation is in progress").shrinking;
                 self.change(move |state| state.shrink(shrinking).map(Some));
             }
         }
     }
 
-    /// Begins a change of the file. The loop hears at the next flush how far the state is durable then.
+    /// Starts `work` on the state file, and schedules a flush, which reports the new durable index to the event loop.
     fn change(
         &mut self,
         work: impl FnOnce(&Store) -> Result<Option<Shrinking>, StoreError> + Send + 'static,
@@ -179,7 +180,7 @@ impl Storing<'_> {
     }
 }
 
-/// Waits for a timer, if there is one.
+/// Waits for `timer`, or forever if it is `None`.
 async fn due(timer: &mut Option<Pin<Box<dyn Sleep>>>) {
     match timer {
         Some(timer) => timer.await,
@@ -187,7 +188,7 @@ async fn due(timer: &mut Option<Pin<Box<dyn Sleep>>>) {
     }
 }
 
-/// Removes whatever is left of what was compacted, without the pauses between two steps.
+/// Physically removes all compacted revisions, without pausing between steps.
 ///
 /// # Errors
 /// When storage fails.
@@ -199,7 +200,7 @@ pub(super) async fn remove_compacted(shared: &Shared) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Makes the state durable, and tells the loop how far.
+/// Flushes the store, and reports the durable index to the event loop.
 ///
 /// # Errors
 /// When storage fails.

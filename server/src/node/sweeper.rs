@@ -1,4 +1,4 @@
-//! Runs the sweeps of the log beside its writer, one at a time.
+//! Runs WAL sweeps, which remove or recycle old segments, one at a time and concurrently with the WAL writer.
 
 use std::future::Future;
 
@@ -6,14 +6,14 @@ use tokio::sync::mpsc;
 
 use crate::wal::{Sweep, Swept, Wal, WalError};
 
-/// The writer's end of the work.
+/// The WAL writer's handle to the sweep worker.
 pub(super) struct Sweeper {
     sweeps: mpsc::Sender<Sweep>,
     swept: mpsc::Receiver<Swept>,
 }
 
 impl Sweeper {
-    /// Also returns the work, which the caller polls for as long as it uses the sweeper.
+    /// Returns the handle and the worker future, which the caller must poll for as long as it uses the handle.
     pub(super) fn new() -> (Sweeper, impl Future<Output = ()> + Send) {
         let (sweeps, mut begun) = mpsc::channel::<Sweep>(1);
         let (ended, swept) = mpsc::channel(1);
@@ -26,8 +26,8 @@ impl Sweeper {
         (Sweeper { sweeps, swept }, work)
     }
 
-    /// Ends a sweep that is done, and begins the next. Waits only while the log outruns its sweeps.
-    pub(super) async fn go_on(&mut self, wal: &mut Wal, has_space: bool) -> Result<(), WalError> {
+    /// Collects a finished sweep and starts the next. Waits only if the WAL grows faster than it is swept.
+    pub(super) async fn advance(&mut self, wal: &mut Wal, has_space: bool) -> Result<(), WalError> {
         if let Ok(swept) = self.swept.try_recv() {
             wal.swept(swept)?;
         }
@@ -42,10 +42,10 @@ impl Sweeper {
         }
     }
 
-    /// Waits for the sweep that is under way, if there is one, and ends it. A caller that stops waiting loses nothing.
+    /// Waits for the sweep in progress, if any, and collects its result. Cancel-safe.
     pub(super) async fn finish(&mut self, wal: &mut Wal) -> Result<(), WalError> {
         if wal.is_sweeping() {
-            let swept = self.swept.recv().await.expect("the work lasts as long as the sweeper");
+            let swept = self.swept.recv().await.expect("the worker outlives its handle");
             wal.swept(swept)?;
         }
         Ok(())

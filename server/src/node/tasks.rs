@@ -1,6 +1,6 @@
-//! The member's tasks under supervision: one that ends by itself, or panics, ends the member.
+//! Task supervision: the member stops when one of its tasks fails, panics or exits unexpectedly.
 //!
-//! A member whose log writer is gone would go on to vote and to lead, and answer nobody.
+//! Otherwise a member whose WAL writer has died would keep voting and leading without serving any request.
 
 use std::future::Future;
 
@@ -8,26 +8,26 @@ use tokio::sync::mpsc;
 
 use super::Fatal;
 
-/// Starts tasks and hears of their ends.
+/// Spawns tasks and reports their failures.
 #[derive(Clone)]
 pub(crate) struct Tasks {
     ended: mpsc::UnboundedSender<Fatal>,
 }
 
 impl Tasks {
-    /// Also returns where the reason of the first end is said.
+    /// Returns the supervisor and the channel on which it reports task failures.
     pub(crate) fn new() -> (Tasks, mpsc::UnboundedReceiver<Fatal>) {
         let (ended, reasons) = mpsc::unbounded_channel();
         (Tasks { ended }, reasons)
     }
 
-    /// Starts a task that returns `Ok` only when it was asked to end, or is done for good.
+    /// Spawns a task that may finish with `Ok`. An error or a panic stops the member.
     pub(crate) fn spawn(
         &self,
         name: &'static str,
         work: impl Future<Output = Result<(), Fatal>> + Send + 'static,
     ) {
-        let mut watch = Watch { name, ended: self.ended.clone(), is_over: false };
+        let mut watch = PanicGuard { name, ended: self.ended.clone(), is_over: false };
         tokio::spawn(async move {
             let ended = work.await;
             watch.is_over = true;
@@ -37,7 +37,7 @@ impl Tasks {
         });
     }
 
-    /// Starts a task that works as long as the member, also while that stops. Any end of it ends the member.
+    /// Spawns a task that must run for the member's lifetime, including shutdown. Any exit stops the member.
     pub(crate) fn spawn_lasting(
         &self,
         name: &'static str,
@@ -45,23 +45,23 @@ impl Tasks {
     ) {
         self.spawn(name, async move {
             work.await?;
-            tracing::error!(task = name, "a task that must go on has returned");
+            tracing::error!(task = name, "a long-running task exited unexpectedly");
             Err(Fatal::TaskLost { task: name })
         });
     }
 }
 
-/// Says so when its task is dropped before the end: a panic unwinds it.
-struct Watch {
+/// A drop guard that reports a task that is dropped before it finishes, as in a panic.
+struct PanicGuard {
     name: &'static str,
     ended: mpsc::UnboundedSender<Fatal>,
     is_over: bool,
 }
 
-impl Drop for Watch {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if !self.is_over {
-            // Nobody hears it when the whole process ends.
+            // The receiver is already gone if the whole process is exiting.
             let _ = self.ended.send(Fatal::TaskLost { task: self.name });
         }
     }
@@ -73,7 +73,7 @@ mod tests {
 
     use super::*;
 
-    /// The first reason to end that the started tasks give; nothing when all are over without one.
+    /// Returns the first failure that the tasks report, or `None` if all of them succeed.
     async fn reason(start: impl FnOnce(Tasks)) -> Option<Fatal> {
         let (tasks, mut reasons) = Tasks::new();
         start(tasks);

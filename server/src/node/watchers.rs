@@ -1,11 +1,11 @@
-//! The pump of the watch hub: brings unsynced watchers up to date, and tells of progress.
+//! The watch sync task: catches up unsynced watchers and sends periodic progress notifications.
 
 use std::sync::Arc;
 
 use super::{Fatal, Handle};
 use crate::platform::reading;
 
-/// Works as long as the member.
+/// Runs the watch sync task until the member stops.
 ///
 /// # Errors
 /// When storage fails.
@@ -20,11 +20,11 @@ pub async fn run(node: Handle) -> Result<(), Fatal> {
             biased;
             () = timer => {
                 progress_at = clock.now() + interval;
-                shared.hub.lock().expect("no holder panics").progress_round();
+                shared.hub.lock().expect("lock poisoned").progress_round();
             }
             () = shared.hub_work.notified() => {
                 if serve(&node).await? {
-                    // The rest waits for what is due now.
+                    // Requeue the remaining work, so that a due progress notification goes first.
                     node.wake_hub();
                 }
             }
@@ -32,10 +32,10 @@ pub async fn run(node: Handle) -> Result<(), Fatal> {
     }
 }
 
-/// Gives some watchers the next of what they missed; whether there is more to do at once.
+/// Sends the next batch of missed events to some unsynced watchers. Returns whether more work is ready.
 async fn serve(node: &Handle) -> Result<bool, Fatal> {
     let (mut missing, store) = {
-        let mut hub = node.hub().lock().expect("no holder panics");
+        let mut hub = node.hub().lock().expect("lock poisoned");
         let store = node.store();
         (hub.turn(store.compact_revision()), store)
     };
@@ -44,10 +44,10 @@ async fn serve(node: &Handle) -> Result<bool, Fatal> {
         let found;
         (found, missing) = reading(disk, move || (missing.read(&from), missing)).await;
         match found {
-            Ok(found) => node.hub().lock().expect("no holder panics").found(found),
-            // These watchers are still behind, and have another turn after the repair.
+            Ok(found) => node.hub().lock().expect("lock poisoned").found(found),
+            // These watchers stay unsynced, and are retried after the repair.
             Err(error) => return node.shared().mended(error.into()).await.map(|()| true),
         }
     }
-    Ok(node.hub().lock().expect("no holder panics").needs_sync())
+    Ok(node.hub().lock().expect("lock poisoned").needs_sync())
 }

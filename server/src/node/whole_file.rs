@@ -1,17 +1,17 @@
-//! Small files that are read at once, and written whole or not at all.
+//! Reads small files in full and replaces them atomically.
 
 use std::io;
 
 use crate::platform::{Disk, Open};
 
-/// All bytes of a file.
+/// Reads the whole file.
 pub(super) async fn read(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(name, Open::Existing).await?;
     let len = usize::try_from(file.len().await?).map_err(io::Error::other)?;
     file.read_at(0, len).await
 }
 
-/// Puts `bytes` in the place of a file, durably, by way of `NAME.new`.
+/// Atomically and durably replaces the file with `bytes`, by writing and renaming `NAME.new`.
 pub(super) async fn write(disk: &dyn Disk, name: &str, bytes: Vec<u8>) -> io::Result<()> {
     let new = format!("{name}.new");
     let file = disk.open(&new, Open::Truncate).await?;

@@ -1,11 +1,10 @@
-//! The log writer: a task of its own that makes appends durable, several with one sync.
+//! The WAL writer task: makes appends durable with group commit.
 //!
-//! A group of appends is what waits when the writer comes back for more. What arrives while the group
-//! is written belongs to the next one: a disk that is slower than its load would otherwise write for
-//! ever and acknowledge nothing.
+//! A group consists of the appends that are queued when the writer becomes idle. Appends that arrive while it is being
+//! written go into the next group. Otherwise an overloaded disk would keep writing and never fsync or acknowledge.
 //!
-//! No append waits for a cut: the cut becomes durable with the next group, or with the seal. The [`Sweeper`] takes old
-//! segments away meanwhile. A segment that is nearly full is closed after a group, if nobody waits.
+//! Appends never wait for a truncation, which becomes durable with the next group or when the WAL is sealed. The
+//! [`Sweeper`] removes old segments in the background. A nearly full segment is rolled over early when idle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +14,7 @@ use tokio::sync::mpsc;
 use super::Fatal;
 use super::ballast::Ballast;
 use super::event::Event;
-use super::gathered::Gathered;
+use super::gathered::BatchMerger;
 use super::metrics::Metrics;
 use super::sweeper::Sweeper;
 use crate::command::Downgrade;
@@ -24,24 +23,24 @@ use crate::platform::Platform;
 use crate::wal::Wal;
 use crate::{planted, probe};
 
-/// After so long without an append the log seals itself, so that its end can be judged at boot.
+/// Idle time after which the WAL is sealed, so that recovery can tell corruption of its tail from a torn write.
 const SEAL_AFTER: Duration = Duration::from_millis(500);
-/// Pause before a full disk is tried again.
-const LOOK_FOR_SPACE_AFTER: Duration = Duration::from_secs(1);
+/// Interval between checks for free space while the disk is full.
+const SPACE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the loop asks of the writer.
+/// A request from the event loop to the WAL writer.
 pub enum Job {
-    /// Make this durable and say so.
+    /// Make this batch durable, then send [`Event::Persisted`].
     Append(AppendBatch),
-    /// Entries up to here are not needed any more.
+    /// Truncate the WAL up to this entry.
     Cut(SnapshotMark),
-    /// The same, and a start would refuse a damaged segment before here. So the old segments go before the next append.
+    /// Like `Cut`, but remove the old segments before the next append: one is corrupt, and recovery would reject it.
     CutDamage(SnapshotMark),
-    /// Write the format that this setting asks for. An enabled one is answered by [`Event::LogDowngraded`].
+    /// Switch to the format for this downgrade setting. If it is enabled, respond with [`Event::LogDowngraded`].
     Follow(Downgrade),
 }
 
-/// Works until the loop is gone.
+/// Runs jobs until the event loop exits.
 ///
 /// # Errors
 /// When storage fails.
@@ -53,28 +52,28 @@ pub async fn run(
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
 ) -> Result<(), Fatal> {
-    let (is_one_by_one, is_endless) = (planted!("S23"), planted!("S15"));
-    let bytes_max = if is_one_by_one || is_endless { 0 } else { wal.options().batch_bytes };
-    let gathered = Gathered::new(bytes_max);
+    let bytes_max = wal.options().batch_bytes;
+    let bytes_max = if planted!("S23", "S15") { 0 } else { bytes_max };
+    let gathered = BatchMerger::new(bytes_max);
     let (sweeper, sweeping) = Sweeper::new();
     let mut writer =
         Writer { wal, platform, ballast, metrics, jobs, inbox, gathered, sweeper, sealed: true };
     tokio::select! {
         biased;
         ended = writer.work() => ended,
-        () = sweeping => unreachable!("the writer holds the sweeper"),
+        () = sweeping => unreachable!("the sweep worker runs until the writer is dropped"),
     }
 }
 
-/// How long the writer waits for a job before it does something by itself.
+/// Returns the idle time before the writer seals the WAL or, on a full disk, checks for free space.
 fn pause(has_space: bool) -> Duration {
-    if has_space { SEAL_AFTER } else { LOOK_FOR_SPACE_AFTER }
+    if has_space { SEAL_AFTER } else { SPACE_POLL_INTERVAL }
 }
 
-/// What came with a group, and is done after its appends.
+/// The other jobs that were queued with a group of appends. They run after the appends.
 #[derive(Default)]
 struct Upkeep {
-    /// The cut that cuts most.
+    /// The requested truncation with the highest index.
     cut: Option<SnapshotMark>,
     has_damage: bool,
     downgrade: Option<Downgrade>,
@@ -95,9 +94,9 @@ struct Writer {
     metrics: Arc<Metrics>,
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
-    gathered: Gathered,
+    gathered: BatchMerger,
     sweeper: Sweeper,
-    /// Nothing was appended or cut since the log sealed itself.
+    /// Whether the WAL is unchanged since it was last sealed.
     sealed: bool,
 }
 
@@ -105,7 +104,7 @@ impl Writer {
     async fn work(&mut self) -> Result<(), Fatal> {
         while let Some(first) = self.next().await? {
             self.wait_for_space().await?;
-            // Nobody waits for a cut: what is durable was said first.
+            // Write and acknowledge the appends first, so that none waits for a truncation.
             let Upkeep { cut, has_damage, downgrade } = self.write(first).await?;
             if let Some(mark) = cut {
                 self.wal.cut(&mark).await?;
@@ -133,15 +132,15 @@ impl Writer {
         Ok(())
     }
 
-    /// On a full disk the log takes nothing: what is left there is for the state.
+    /// Blocks appends while the disk is full. The space released from the ballast is reserved for the store.
     async fn wait_for_space(&mut self) -> Result<(), Fatal> {
         while !self.finds_space().await? {
-            self.platform.clock.sleep(LOOK_FOR_SPACE_AFTER).await;
+            self.platform.clock.sleep(SPACE_POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Whether there is space; takes the ballast's again if it was given up.
+    /// Returns whether the disk has space, after trying to refill the ballast if it was released.
     async fn finds_space(&mut self) -> Result<bool, Fatal> {
         if self.ballast.is_held() {
             return Ok(true);
@@ -150,12 +149,12 @@ impl Writer {
         let is_found = self.ballast.hold(&self.platform.disk).await;
         if is_found {
             probe!("disk has space again");
-            tracing::info!("the disk has space again: the member takes writes");
+            tracing::info!("the disk has space again: accepting writes");
         }
         Ok(is_found)
     }
 
-    /// Makes a cut durable now, and removes all old segments and spares: the disk is full, or one of them is damaged.
+    /// Syncs the last truncation and removes all old and spare segments, after a full disk or a corrupt segment.
     async fn clear_out(&mut self) -> Result<(), Fatal> {
         self.sweeper.finish(&mut self.wal).await?;
         self.wal.remove_spares().await?;
@@ -164,15 +163,22 @@ impl Writer {
         Ok(())
     }
 
-    /// The next job. When none comes for a while the log seals itself. While the disk is full, puts are
-    /// refused and may bring none: then the writer looks for space by itself.
+    /// Checks for free space before the writer goes idle.
+    async fn finds_space_before_idle(&mut self) -> Result<bool, Fatal> {
+        if planted!("S20") {
+            return Ok(self.ballast.is_held());
+        }
+        self.finds_space().await
+    }
+
+    /// Waits for the next job, and seals the WAL if none arrives for a while. On a full disk, puts are rejected and no
+    /// job may arrive at all, so the writer polls for free space.
     async fn next(&mut self) -> Result<Option<Job>, Fatal> {
-        let looks = !planted!("S20");
-        let mut has_space = if looks { self.finds_space().await? } else { self.ballast.is_held() };
+        let mut has_space = self.finds_space_before_idle().await?;
         let clock = self.platform.clock.clone();
         let mut timer = clock.sleep(pause(has_space));
         loop {
-            self.sweeper.go_on(&mut self.wal, self.ballast.is_held()).await?;
+            self.sweeper.advance(&mut self.wal, self.ballast.is_held()).await?;
             let is_sweeping = self.wal.is_sweeping();
             tokio::select! {
                 biased;
@@ -185,13 +191,17 @@ impl Writer {
                     if has_space {
                         self.wal.seal().await?;
                         self.sealed = true;
-                    } else if looks {
+                    } else {
+                        if planted!("S20") {
+                            timer = clock.sleep(pause(has_space));
+                            continue;
+                        }
                         has_space = self.finds_space().await?;
                     }
                 }
                 ended = self.sweeper.finish(&mut self.wal), if is_sweeping => {
                     ended?;
-                    // The timer runs on: many sweeps must not put the seal off.
+                    // Keep the timer running, so that frequent sweeps do not postpone the seal.
                     continue;
                 }
             }
@@ -199,11 +209,14 @@ impl Writer {
         }
     }
 
-    /// Writes all that waits now, and tells the loop as soon as something is durable: after one sync,
-    /// or earlier where the log began a new segment. Answers what is left to do.
+    /// Writes all currently queued appends, and notifies the event loop as soon as any are durable: after the fsync,
+    /// or earlier on a segment rollover. Returns the remaining jobs.
     async fn write(&mut self, first: Job) -> Result<Upkeep, Fatal> {
         let (mut last, mut upkeep) = (None, Upkeep::default());
-        let mut waiting = if planted!("S15") { usize::MAX } else { self.jobs.len() };
+        let mut waiting = self.jobs.len();
+        if planted!("S15") {
+            waiting = usize::MAX;
+        }
         let mut next = Some(first);
         while let Some(job) = next {
             match job {
@@ -227,7 +240,7 @@ impl Writer {
             let began = self.platform.clock.now();
             self.wal.sync().await?;
             self.metrics.log_syncs.took(self.platform.clock.now() - began);
-            self.tell(last).await;
+            self.notify_persisted(last).await;
             if self.jobs.is_empty() && self.ballast.is_held() {
                 self.wal.roll_ahead().await?;
             }
@@ -235,7 +248,7 @@ impl Writer {
         Ok(upkeep)
     }
 
-    /// Appends a batch. Where that began a segment, `last`, the batch before, became durable.
+    /// Appends `batch`. If that starts a new segment, the previous batch, `last`, is durable and is acknowledged.
     async fn append(
         &mut self,
         batch: &AppendBatch,
@@ -243,14 +256,17 @@ impl Writer {
     ) -> Result<(), Fatal> {
         self.wal.append(batch).await?;
         let before = last.replace(batch.token);
-        if before.is_some() && self.wal.unsynced() == 1 && !planted!("S15") {
-            self.tell(before).await;
+        if planted!("S15") {
+            return Ok(());
+        }
+        if before.is_some() && self.wal.unsynced() == 1 {
+            self.notify_persisted(before).await;
         }
         Ok(())
     }
 
-    /// Tells the loop up to which batch the log is durable.
-    async fn tell(&mut self, token: Option<AppendToken>) {
+    /// Notifies the event loop that the WAL is durable up to `token`.
+    async fn notify_persisted(&mut self, token: Option<AppendToken>) {
         if let Some(token) = token {
             self.sealed = false;
             let _ = self.inbox.send(Event::Persisted(token)).await;

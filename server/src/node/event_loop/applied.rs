@@ -1,4 +1,4 @@
-//! What the applier brings back: answers, and how far the log may go.
+//! Handles the applier's events: completes proposals, and truncates the log after a flush.
 
 use super::EventLoop;
 use crate::command::{Applied, ProposalId, Rejected};
@@ -19,7 +19,7 @@ impl EventLoop {
             let is_own = id.member == self.shared.identity.member_id
                 && id.boot == self.shared.beginning.life.boot;
             match answer {
-                // A member that proposes its own incarnation has resumed with its log.
+                // A member that proposed its own rejoin has kept its log, so its progress stays valid.
                 Ok(Applied::Rejoin(member)) if member != id.member => self.core.forget(member),
                 Ok(Applied::Member(())) => self.follow_members(),
                 Ok(Applied::Audit(statement)) => self.on_statement(statement, is_own),
@@ -39,15 +39,16 @@ impl EventLoop {
         self.core.applied(self.applied);
         self.intake.applied(self.applied);
         self.backlog.applied(self.applied);
-        self.is_way_full = false;
+        self.is_blocked = false;
     }
 
-    /// The state is durable up to `index`.
+    /// Truncates the log as far as possible now that the store is durable up to `index`.
     pub(super) fn on_flushed(&mut self, index: Index) {
         let index = if planted!("M45") { self.applied } else { index };
-        self.cutting.among(self.shared.known_members().map_or(usize::MAX, |known| known.len()));
+        self.cutting
+            .set_cluster_size(self.shared.known_members().map_or(usize::MAX, |known| known.len()));
         let place_of_tail = |bytes_max| self.core.place_of_tail(bytes_max);
-        let cut = self.cutting.place(index, self.held_by_all(), place_of_tail);
+        let cut = self.cutting.truncation_index(index, self.held_by_all(), place_of_tail);
         if cut > self.core.first_index()
             && let Some(mark) = self.mark_at(cut)
         {
@@ -60,26 +61,26 @@ impl EventLoop {
         {
             let _ = self.writer.send(writer::Job::CutDamage(mark));
         }
-        self.tell_whole(Means::StateFromMemory);
+        self.report_repaired(Means::StateFromMemory);
         self.cutting.done(self.core.log_bytes());
     }
 
-    /// The mark for a cut of the log at this entry, if the log in memory still knows the entry's term.
+    /// Returns the mark for truncating the log at `index`, if the in-memory log still has that entry's term.
     pub(super) fn mark_at(&self, index: Index) -> Option<SnapshotMark> {
         Some(SnapshotMark { index, term: self.core.term_at(index)?, ..SnapshotMark::default() })
     }
 
-    /// The last entry that no other member may still need from this one.
+    /// Returns the highest index up to which no peer needs entries from this member.
     ///
-    /// Only a leader knows where the others stand. Whoever follows keeps all that it can while somebody is away: it may
-    /// lead when that one comes back.
+    /// Only the leader knows the match indexes. While a peer is unreachable, a follower keeps as much as it can,
+    /// because it may be the leader when that peer returns.
     fn held_by_all(&self) -> Index {
         let Shared { identity, config, platform, traffic, .. } = &*self.shared;
         let (now, absence_max) = (platform.clock.now(), config.limits.absence_max);
         if self.core.role() == Role::Leader {
             return self.core.held_by_all(|id| traffic.silence(id, now) < absence_max);
         }
-        // A peer says at least once in an election timeout that it is there.
+        // A live peer sends a message at least once per election timeout.
         let away = 2 * config.election_timeout..absence_max;
         let mut others = self.core.membership().everyone();
         others.retain(|id| *id != identity.member_id);

@@ -1,4 +1,4 @@
-//! The member compares its state with the others': it says its digest through the log, and hears theirs.
+//! Runs the state digest comparison: publishes this member's digest through the log, and checks its peers' digests.
 
 use tokio::sync::oneshot;
 
@@ -7,14 +7,14 @@ use crate::command::{Body, Corruption, Draft, Header, ProposalId, Statement};
 use crate::consensus::types::{Index, Role};
 use crate::node::Fatal;
 use crate::node::audit::Finding;
-use crate::node::checks::{Standing, Step};
+use crate::node::checks::{CheckInput, Step};
 use crate::node::event::Proposal;
 
-/// A leader says what its state adds up to every so many heartbeats.
+/// Heartbeat intervals between two publications of the leader's state digest.
 pub(super) const AUDIT_TICKS: u32 = 100;
 
 impl EventLoop {
-    /// A heartbeat interval has passed.
+    /// Runs every tick: publishes the leader's digest when due, and advances the corruption check.
     pub(super) fn compare_states(&mut self) {
         let (store, status) = (self.shared.store(), self.core.status());
         let (leads, newest) = (status.role == Role::Leader, store.newest_digest());
@@ -23,31 +23,32 @@ impl EventLoop {
         if self.ticks_to_audit == 0 && leads {
             self.ticks_to_audit = AUDIT_TICKS;
             if can_compare && let Some(statement) = self.audit.begin(newest) {
-                self.tell(&Body::Audit(statement));
+                self.propose_untracked(&Body::Audit(statement));
             }
         }
-        // Without a leader no voter can speak, so that time does not count.
+        // Voters cannot publish digests without a leader, so that time does not count toward the timeout.
         if can_compare && let Some(index) = self.audit.tick(&self.core.membership().voters) {
             self.raise_corrupt(index);
         }
         let (applied, compacted) = (self.applied, store.compact_revision());
         let own = self.shared.identity.member_id;
-        match self.checks.tick(Standing { leads, can_compare, applied, compacted, newest }) {
+        match self.checks.tick(CheckInput { leads, can_compare, applied, compacted, newest }) {
             None => {}
             Some(Step::Fill(count)) => {
-                (0..count).for_each(|_| self.tell(&Body::Audit(Statement::filler(own))));
+                (0..count)
+                    .for_each(|_| self.propose_untracked(&Body::Audit(Statement::filler(own))));
             }
-            Some(Step::Say(index, digest)) => {
-                self.tell(&Body::Audit(Statement::after(own, index, digest)));
+            Some(Step::Publish(index, digest)) => {
+                self.propose_untracked(&Body::Audit(Statement::after(own, index, digest)));
             }
         }
     }
 
-    /// A member has said what its state adds up to; `is_own` when this process has.
+    /// Handles an applied digest statement. `is_own` is true if this process proposed it.
     pub(super) fn on_statement(&mut self, said: Statement, is_own: bool) {
-        if is_own && self.checks.hear_own(said, self.applied) {
+        if is_own && self.checks.on_own_statement(said, self.applied) {
             let index = said.entry();
-            tracing::info!(index, "corruption check: the others were told this member's digest");
+            tracing::info!(index, "corruption check: published this member's state digest");
         }
         if said.is_filler() {
             return;
@@ -56,25 +57,25 @@ impl EventLoop {
         if digest.is_some_and(|own| own != said.digest) {
             self.shared.metrics.digests_differed.add(1);
         }
-        match self.audit.hear(said, digest, &self.core.membership().voters) {
+        match self.audit.record(said, digest, &self.core.membership().voters) {
             Finding::Nothing => {
                 if self.audit.is_undecided(said.entry(), &self.core.membership().voters) {
                     self.raise_corrupt(said.entry());
                 }
             }
-            Finding::Speak(statement) => {
+            Finding::Disagree(statement) => {
                 tracing::error!(
                     index = said.entry(),
                     said_by = format_args!("{:x}", said.member),
-                    "the members' states differ after this entry"
+                    "state digests differ between members at this index"
                 );
-                self.tell(&Body::Audit(statement));
+                self.propose_untracked(&Body::Audit(statement));
             }
             Finding::Wrong { index } => self.ending = Some(Fatal::Differs { index }),
         }
     }
 
-    /// No repair is possible when no quorum agrees, so the leader raises the alarm CORRUPT.
+    /// Raises the CORRUPT alarm if this member is the leader. No quorum agrees on a digest, so no repair is possible.
     ///
     /// # Source
     /// etcd `etcdserver/corrupt.go`: the alarm names member 0 when no majority has the same hash.
@@ -82,15 +83,15 @@ impl EventLoop {
         if self.core.role() == Role::Leader {
             tracing::error!(
                 index,
-                "the members' states differ, and no quorum agrees: the alarm CORRUPT is raised. \
-                 Restore a snapshot, or go on with one member and --force-new-cluster"
+                "state digests differ and no quorum agrees: raising the CORRUPT alarm. \
+                 Restore a snapshot, or restart one member with --force-new-cluster"
             );
-            self.tell(&Body::Corruption(Corruption { member: 0, is_raised: true }));
+            self.propose_untracked(&Body::Corruption(Corruption { member: 0, is_raised: true }));
         }
     }
 
-    /// Proposes something. Nobody waits for the proposal, and it may get lost.
-    fn tell(&mut self, body: &Body) {
+    /// Proposes `body` without waiting for the result. The proposal may be lost.
+    fn propose_untracked(&mut self, body: &Body) {
         let draft = Draft::new(Header::of(ProposalId::default()), body);
         let (reply, _) = oneshot::channel();
         self.proposals.join(Proposal { draft, reply });

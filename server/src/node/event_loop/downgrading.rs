@@ -1,7 +1,8 @@
-//! Makes this member's storage readable for the earlier program while a downgrade is enabled (docs/decisions/0036).
+//! Makes this member's storage readable by the previous release while a downgrade is enabled.
 //!
-//! The state becomes durable with the setting first, so that a restart writes no newer format. Then the log stops
-//! recycling, and is cut until no recycled segment is left. The log in memory stays, for whoever lacks entries.
+//! First the store is flushed with the downgrade setting, so that a restart does not write the newer format. Then the
+//! WAL stops recycling segments, and is truncated until no recycled segment is left. The in-memory log is kept for
+//! lagging peers.
 
 use super::EventLoop;
 use crate::command::Downgrade;
@@ -9,7 +10,7 @@ use crate::consensus::types::Index;
 use crate::node::{applier, writer};
 use crate::probe;
 
-/// How far the storage has followed a setting.
+/// Progress of converting the storage for the current downgrade setting.
 #[derive(Default)]
 pub(super) struct Downgrading {
     setting: Downgrade,
@@ -21,11 +22,11 @@ enum Stage {
     /// No downgrade is enabled.
     #[default]
     Off,
-    /// The state has to become durable up to an entry. Then the log is cut there, if it `cuts`.
+    /// Waiting for the store to be durable up to `index`. If `cuts` is set, the WAL is then truncated there.
     Flushing { index: Index, cuts: bool },
-    /// The log writer was asked, and has not answered.
+    /// Waiting for the WAL writer's response.
     Asked,
-    /// The earlier program can read the storage.
+    /// The previous release can read the storage.
     Done,
 }
 
@@ -36,7 +37,7 @@ impl Downgrading {
 }
 
 impl EventLoop {
-    /// Takes the next step: at the start, and at each tick.
+    /// Advances the storage conversion. Runs at startup and on every tick.
     pub(super) fn follow_downgrade(&mut self) {
         let store = self.shared.store();
         let setting = store.cluster().downgrade();
@@ -69,7 +70,9 @@ impl EventLoop {
             return;
         }
         self.downgrading.stage = if is_done {
-            tracing::info!("a downgrade is enabled: the earlier mettled can read this storage now");
+            tracing::info!(
+                "downgrade enabled: the storage is now readable by the previous release"
+            );
             Stage::Done
         } else {
             Stage::Flushing { index: self.applied, cuts: true }

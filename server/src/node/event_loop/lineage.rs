@@ -1,4 +1,4 @@
-//! Writes the marker of each term that this member leads, and keeps the [`History`] that peers see up to date.
+//! Appends a lineage marker for each term that this member leads, and updates the [`History`] that it reports to peers.
 
 use super::EventLoop;
 use crate::command::{Lineage, Tenure};
@@ -6,11 +6,11 @@ use crate::consensus::types::{Entry, Index, Message, MessageBody, Payload, Role}
 use crate::mvcc::Store;
 use crate::peer::{Condition, History, Position};
 
-/// The markers of the log.
+/// The lineage markers in the log: entries with which each new leader identifies its term.
 pub(super) struct Markers {
-    /// The last one that cannot be removed from the log any more.
+    /// The latest committed marker.
     committed: Lineage,
-    /// Later ones, in order.
+    /// The uncommitted markers, in log order.
     pending: Vec<Lineage>,
 }
 
@@ -24,7 +24,7 @@ impl Markers {
     }
 }
 
-/// The lineages of the markers among these entries.
+/// Returns the lineage of each marker in `entries`.
 pub(crate) fn markers_in(entries: &[Entry]) -> impl Iterator<Item = Lineage> {
     entries.iter().filter_map(|entry| match &entry.payload {
         Payload::Command(command) => Lineage::in_command(command),
@@ -37,13 +37,13 @@ fn index_of(marker: &Lineage) -> Index {
 }
 
 impl EventLoop {
-    /// Takes over the markers that the log had at the start.
+    /// Loads the markers that were found in the WAL at startup.
     pub(crate) fn resume_markers(&mut self, markers: Vec<Lineage>) {
         self.add_markers(markers);
-        self.show_history();
+        self.publish_history();
     }
 
-    /// Steps the core with a message.
+    /// Steps the core with `message`, and tracks the lineage markers that it appends.
     pub(super) fn step(&mut self, message: Message) {
         let markers = match &message.body {
             MessageBody::Append { entries, .. } => Some(markers_in(entries).collect()),
@@ -56,7 +56,7 @@ impl EventLoop {
         self.mark_term();
     }
 
-    /// Keeps those of these markers, and of the pending ones, that the log has now.
+    /// Adds `markers` to the pending ones, and drops all that are not in the log or are already committed.
     fn add_markers(&mut self, markers: Vec<Lineage>) {
         let Markers { committed, pending } = &mut self.markers;
         pending.extend(markers);
@@ -68,17 +68,17 @@ impl EventLoop {
         pending.dedup();
     }
 
-    /// A snapshot has replaced the state.
+    /// Reloads the committed marker after a snapshot has replaced the store.
     pub(super) fn reset_markers(&mut self) {
         let installed = self.shared.store().lineage();
-        // The log may have gone on while the snapshot was installed.
+        // A later marker may have been committed while the snapshot was being installed.
         if index_of(&installed) >= index_of(&self.markers.committed) {
             self.markers.committed = installed;
         }
         self.add_markers(Vec::new());
     }
 
-    /// A new leader proposes its marker before anything else.
+    /// Proposes this term's lineage marker if this member is a new leader. Must precede all other proposals.
     pub(super) fn mark_term(&mut self) {
         if self.core.role() != Role::Leader {
             return;
@@ -95,8 +95,8 @@ impl EventLoop {
         }
     }
 
-    /// Updates the report. Peers must learn of a new marker before they get a message that depends on it.
-    pub(super) fn show_history(&mut self) {
+    /// Updates the history reported to peers. They must learn of a new marker before any message that depends on it.
+    pub(super) fn publish_history(&mut self) {
         let status = self.core.status();
         let count = self
             .markers

@@ -1,9 +1,8 @@
-//! Members come and go: the leader judges each change before its log takes it, and every member follows what the log
-//! says.
+//! Membership changes: the leader validates each one before appending it, and every member acts on the applied result.
 //!
-//! The leader takes the next change once the last one, and everything before it, is applied here. So what it finds
-//! out about a change is what every member finds out when it applies the change. A change that cannot be made goes
-//! into the log as an ordinary command, and is refused by every member alike.
+//! The leader accepts the next change only after it has applied the previous one and all entries before that. So its
+//! validation has the same result as every member's at apply time. An invalid change is appended as an ordinary
+//! command, which all members then reject.
 
 use bytes::Bytes;
 
@@ -13,32 +12,32 @@ use crate::config::is_secure;
 use crate::consensus::MembershipChange;
 use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::node::Fatal;
-use crate::node::connections::carry_another;
+use crate::node::connections::has_quorum_after_add;
 use crate::node::declared::others;
 use crate::{planted, probe};
 
-/// A learner is in step when it holds so many hundredths of what the leader has.
+/// A learner may be promoted when its match index is at least this percentage of the leader's last index.
 ///
 /// # Source
 /// etcd `server.go`, `readyPercent`.
-const IN_STEP_PERCENT: u64 = 90;
+const READY_PERCENT: u64 = 90;
 
-/// What a leader knows of changes of members.
+/// The leader's bookkeeping for membership changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Changes {
-    /// The last entry about members that its log took, in this term.
+    /// Term and index of the last membership entry that this member appended.
     last: (Term, Index),
-    /// The change that came first and is not judged yet, and the tick of this leadership in which it came. Who is
-    /// alive shows only after that.
+    /// The change being validated, and the leadership tick at which it arrived. A voter counts as live only if a
+    /// message from it arrives after that tick.
     considered: Option<(ProposalId, u32)>,
 }
 
 impl EventLoop {
-    /// Whether a command that came to the leader has to wait: it changes members, and either another change is
-    /// going on, or it has not shown yet which voters are alive.
+    /// Returns whether the leader must defer `command`: it is a membership change, and either another change is in
+    /// progress or it is not yet known which voters are live.
     ///
-    /// A command that removes the leader waits until another leads: the others do not listen to whoever is removed,
-    /// and would wait for an election.
+    /// A change that removes the leader waits for a leadership transfer. Otherwise the other members would ignore the
+    /// removed leader and wait for an election timeout.
     pub(super) fn must_wait(&mut self, command: &Bytes) -> bool {
         let Some((id, change)) = Command::member_change(command) else { return false };
         let (term, index) = self.changes.last;
@@ -46,39 +45,40 @@ impl EventLoop {
         if !is_applied || !self.core.may_change_membership() {
             return true;
         }
-        // Whatever does not fit to the members is refused, whoever is alive.
+        // A change that is invalid for the current membership is rejected without a liveness check.
         let fits = self.shared.store().cluster().check_change(&change).is_ok();
-        if fits && !self.knows_alive(id) {
+        if fits && !self.is_liveness_known(id) {
             return true;
         }
         let removes_leader = MembershipChange::Remove(self.shared.identity.member_id);
-        if self.judge(id, &change) != Some(removes_leader) {
+        if self.validate_change(id, &change) != Some(removes_leader) {
             return false;
         }
         probe!("leader to be removed hands over first");
         self.core.heir().is_some_and(|to| self.core.transfer(to).is_ok())
     }
 
-    /// Whether every voter was heard since the change came, or had the time. One change is considered at a time.
-    fn knows_alive(&mut self, id: ProposalId) -> bool {
-        let (now, patience_ticks) = (self.admissions.leads_for(), self.patience_ticks());
-        // Whoever asked for the first one may have left.
-        let is_current = |since: u32| since <= now && now - since <= 2 * patience_ticks;
+    /// Returns whether every voter has responded since change `id` arrived, or the wait has timed out. Only one change
+    /// is validated at a time.
+    fn is_liveness_known(&mut self, id: ProposalId) -> bool {
+        let (now, timeout_ticks) = (self.admissions.leads_for(), self.liveness_timeout_ticks());
+        // The client of the change being validated may have disconnected.
+        let is_current = |since: u32| since <= now && now - since <= 2 * timeout_ticks;
         let considered = self.changes.considered.filter(|(_, since)| is_current(*since));
         let (first, since) = considered.unwrap_or((id, now));
         self.changes.considered = Some((first, since));
-        first == id && (self.silent_voters() == 0 || now - since >= patience_ticks)
+        first == id && (self.silent_voters() == 0 || now - since >= timeout_ticks)
     }
 
-    /// A leader's log takes a command; false when it does not.
+    /// Appends a command to the leader's log. Returns `false` if the core rejects it.
     pub(super) fn append(&mut self, command: Bytes) -> bool {
         let Some((id, change)) = Command::member_change(&command) else {
             return self.core.propose(command).is_ok();
         };
-        let taken = match self.judge(id, &change) {
+        let taken = match self.validate_change(id, &change) {
             Some(wanted) => {
                 let membership = self.core.membership().with(wanted);
-                tracing::info!(?wanted, "the membership changes");
+                tracing::info!(?wanted, "proposing a membership change");
                 self.core.propose_membership(membership, command)
             }
             None => self.core.propose(command),
@@ -90,8 +90,9 @@ impl EventLoop {
         taken.is_ok()
     }
 
-    /// What a change means for consensus; nothing if it is none, was made before, or is not safe now.
-    fn judge(&self, id: ProposalId, change: &MemberChange) -> Option<MembershipChange> {
+    /// Returns the Raft configuration change for `change`, or `None` if it needs none, is invalid, was already applied,
+    /// or is unsafe now.
+    fn validate_change(&self, id: ProposalId, change: &MemberChange) -> Option<MembershipChange> {
         let store = self.shared.store();
         if store.is_past(id) {
             return None;
@@ -99,13 +100,13 @@ impl EventLoop {
         let wanted = store.cluster().check_change(change).ok()??;
         let is_safe = match wanted {
             MembershipChange::AddVoter(_) | MembershipChange::AddLearner(_) => {
-                !change.is_strict || self.carries_another(false)
+                !change.is_strict || self.can_add_voter(false)
             }
-            MembershipChange::Remove(id) => !change.is_strict || self.can_spare(id),
+            MembershipChange::Remove(id) => !change.is_strict || self.can_remove(id),
             MembershipChange::Promote(id) => {
-                self.is_in_step(id) && (!change.is_strict || self.carries_another(true))
+                self.is_caught_up(id) && (!change.is_strict || self.can_add_voter(true))
             }
-            // That is for a member that starts, and for no proposal.
+            // Only `--force-new-cluster` makes this change, at startup. It is never proposed.
             MembershipChange::Alone(_) => false,
         };
         if !is_safe {
@@ -114,14 +115,14 @@ impl EventLoop {
         is_safe.then_some(wanted)
     }
 
-    /// Whether a member was heard since the change came that is considered.
+    /// Returns whether a message from `member` has arrived since the change being validated did.
     fn is_heard(&self, member: NodeId) -> bool {
         let since = self.changes.considered.map_or(0, |(_, since)| since);
         member == self.shared.identity.member_id || self.admissions.was_heard_after(member, since)
     }
 
-    /// Whoever is silent for so long is taken to be gone.
-    pub(super) fn patience_ticks(&self) -> u32 {
+    /// Returns the ticks of silence after which a member is considered down.
+    pub(super) fn liveness_timeout_ticks(&self) -> u32 {
         2 * election_ticks(&self.shared.config)
     }
 
@@ -129,15 +130,15 @@ impl EventLoop {
         self.core.membership().voters.iter().filter(|id| !self.is_heard(**id)).count()
     }
 
-    /// Whether the voters that are heard may get one more, who is heard or not.
-    fn carries_another(&self, is_heard: bool) -> bool {
+    /// Returns whether the live voters still form a quorum with one more voter, which is live if `is_heard`.
+    fn can_add_voter(&self, is_heard: bool) -> bool {
         let voters = self.core.membership().voters.len();
         let heard = voters - self.silent_voters() + usize::from(is_heard);
-        carry_another(voters, heard)
+        has_quorum_after_add(voters, heard)
     }
 
-    /// Whether the others are a quorum without this member; one that is silent is none of it anyhow.
-    fn can_spare(&self, member: NodeId) -> bool {
+    /// Returns whether removing `member` is safe: it is down or not a voter, or the other live voters form a quorum.
+    fn can_remove(&self, member: NodeId) -> bool {
         let voters = &self.core.membership().voters;
         let others = voters.iter().filter(|id| **id != member);
         let (alive, all) =
@@ -145,12 +146,15 @@ impl EventLoop {
         !self.is_heard(member) || !voters.contains(&member) || alive > all / 2
     }
 
-    fn is_in_step(&self, learner: NodeId) -> bool {
+    fn is_caught_up(&self, learner: NodeId) -> bool {
         let matched = self.core.matched(learner).unwrap_or(0);
-        matched * 100 >= self.core.last_index() * IN_STEP_PERCENT || matched == 0 && planted!("X25")
+        if planted!("X25") && matched == 0 {
+            return true;
+        }
+        matched * 100 >= self.core.last_index() * READY_PERCENT
     }
 
-    /// Has a learner that has caught up vote from now on, where the operator wants that.
+    /// Proposes to promote a learner that has caught up, if `--promote-learners` is set.
     pub(super) fn promote_learner(&mut self) {
         if !self.shared.config.promotes_learners {
             return;
@@ -172,7 +176,7 @@ impl EventLoop {
         self.proposals.join(proposal);
     }
 
-    /// The log has changed who belongs to the cluster, or a snapshot did.
+    /// Updates the peer transport from the store's membership, after a membership change or a snapshot.
     pub(super) fn follow_members(&mut self) {
         let cluster = self.shared.store().cluster();
         let members = &cluster.members;
@@ -189,15 +193,18 @@ impl EventLoop {
         }
     }
 
-    /// A message was not sent. Its receiver may be a member whose addition this one has not applied yet.
+    /// Connects to `to` after a failed send. It may be a new member whose addition is not applied here yet.
     pub(super) fn call_back(&self, to: NodeId) {
-        if !self.shared.store().cluster().members.removed.contains(&to) && !planted!("M53") {
+        if planted!("M53") {
+            return;
+        }
+        if !self.shared.store().cluster().members.removed.contains(&to) {
             let needs_tls = self.shared.config.own_peer_url().is_some_and(|url| is_secure(&url));
             self.peers.call_back(to, &self.shared.traffic, needs_tls);
         }
     }
 
-    /// This member was removed, as a member says: it ends once its answers are out.
+    /// Starts a delayed shutdown, so that pending responses are sent, after member `by` reported this member's removal.
     pub(super) fn leave(&mut self, by: NodeId) {
         tracing::warn!("this member was removed from the cluster");
         self.leaving = Some(Fatal::Removed { by });

@@ -1,11 +1,11 @@
-//! Mends what the scrubber finds, and says when the member is whole again.
+//! Starts repairs for corruption that the scrubber finds, and reports when repairs complete.
 
 use super::EventLoop;
 use crate::node::applier;
 use crate::node::repairs::Means;
 
 impl EventLoop {
-    /// The scrubber has found damage. Either repair begins with a durable state.
+    /// Starts a repair of the WAL or the state file. Both begin with a flush of the store.
     pub(super) fn on_damaged(&mut self, means: Means) {
         self.shared.metrics.repairs.found(means, self.shared.platform.clock.now());
         if means == Means::LogCut {
@@ -14,20 +14,20 @@ impl EventLoop {
         let _ = self.applier.send(applier::Job::Flush);
     }
 
-    /// A repair at the start ends when the state has every entry that the log then knew to be committed.
+    /// Completes the startup repair once the applied index has reached the commit index at startup.
     pub(super) fn end_first_repair(&mut self) {
         let applied = self.applied;
         if let Some((means, _)) = self.first_repair.take_if(|(_, commit)| *commit <= applied) {
-            self.tell_whole(means);
+            self.report_repaired(means);
         }
     }
 
-    /// Ends the repair by this means, if one is under way.
-    pub(super) fn tell_whole(&self, means: Means) {
+    /// Records and logs the completion of the repair of kind `means`, if one is in progress.
+    pub(super) fn report_repaired(&self, means: Means) {
         let clock = &self.shared.platform.clock;
         if let Some(took) = self.shared.metrics.repairs.whole(means, clock.now(), clock.wall()) {
             let (what, by) = means.words();
-            tracing::warn!(what, by, ?took, index = self.applied, "the member is whole again");
+            tracing::warn!(what, by, ?took, index = self.applied, "storage repair completed");
         }
     }
 }

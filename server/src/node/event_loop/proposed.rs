@@ -1,4 +1,4 @@
-//! Hands out the proposals of this member's clients: to the own log while this member leads, else to the leader.
+//! Submits local clients' proposals: the leader appends them to its log, and a follower forwards them to the leader.
 
 use bytes::Bytes;
 
@@ -8,11 +8,11 @@ use crate::consensus::types::{Message, MessageBody, Role, Status};
 use crate::node::proposals::Office;
 
 impl EventLoop {
-    /// Gives the core, or the leader's member, the proposals that nobody has.
-    pub(super) fn hand_out_proposals(&mut self) {
+    /// Appends or forwards every proposal that is not already in flight.
+    pub(super) fn submit_proposals(&mut self) {
         let Status { role, term, leader, .. } = self.core.status();
         self.intake.leads_in(if role == Role::Leader { term } else { 0 });
-        if self.is_way_full {
+        if self.is_blocked {
             return;
         }
         for (id, command) in self.proposals.take(Office { term, leader }) {
@@ -21,19 +21,19 @@ impl EventLoop {
                 continue;
             }
             let is_taken = if role == Role::Leader {
-                self.take_in(id, command)
+                self.append_local(id, command)
             } else {
-                self.pass_on(Office { term, leader }, command)
+                self.forward(Office { term, leader }, command)
             };
             if !is_taken {
-                self.is_way_full = true;
+                self.is_blocked = true;
                 self.proposals.refused(id);
             }
         }
     }
 
-    /// A proposal of this member's clients goes into its own log.
-    fn take_in(&mut self, id: ProposalId, command: Bytes) -> bool {
+    /// Appends a local proposal to the leader's log. Returns `false` if the log cannot accept it now.
+    fn append_local(&mut self, id: ProposalId, command: Bytes) -> bool {
         let Some(share) = self.intake.share(command.len()) else { return false };
         let is_taken = self.append(command);
         if is_taken {
@@ -42,7 +42,7 @@ impl EventLoop {
         is_taken
     }
 
-    fn pass_on(&self, office: Office, command: Bytes) -> bool {
+    fn forward(&self, office: Office, command: Bytes) -> bool {
         let Office { term, leader } = office;
         let from = self.shared.identity.member_id;
         self.peers.takes_proposal(leader, command.len())

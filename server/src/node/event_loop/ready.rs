@@ -1,12 +1,12 @@
-//! Hands out what the core wants done: to the peers, the log writer, the applier, and the reads.
+//! Dispatches the Raft core's `Ready` to the peers, the WAL writer, the applier and the pending reads.
 
 use super::EventLoop;
-use super::standing::tell;
+use super::standing::trace_message;
 use crate::consensus::types::Ready;
 use crate::node::{Fatal, applier, writer};
 
 impl EventLoop {
-    /// Hands out what the core wants done until it wants nothing more.
+    /// Submits pending proposals and reads, and dispatches `Ready`s until the core has none left.
     pub(super) fn process_all(&mut self) -> Result<(), Fatal> {
         if !self.core.hands_over() {
             for (message, share) in self.held.take() {
@@ -18,7 +18,7 @@ impl EventLoop {
             let _ = self.applier.send(applier::Job::Stop);
         }
         loop {
-            self.hand_out_proposals();
+            self.submit_proposals();
             if let Some(context) = self.reads.start(self.core.status().leader) {
                 self.core.read_index(context);
             }
@@ -32,20 +32,20 @@ impl EventLoop {
             self.process_ready(ready);
         }
         self.end_first_repair();
-        self.give_up_overtaken();
+        self.cancel_obsolete_snapshot();
         self.reads.release(self.applied);
         self.publish();
         self.ending.take().map_or(Ok(()), Err)
     }
 
     fn process_ready(&mut self, ready: Ready) {
-        self.show_history();
+        self.publish_history();
         for message in ready.messages {
             if self.is_unelectable(&message) {
                 continue;
             }
             let to = message.to;
-            tell(&message, true);
+            trace_message(&message, true);
             if !self.peers.send(message) {
                 self.core.unreachable(to);
                 self.call_back(to);

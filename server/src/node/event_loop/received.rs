@@ -1,7 +1,7 @@
-//! Takes in what other members send: messages, proposals, and refusals.
+//! Handles input from peers: Raft messages, forwarded proposals, requests and rejections.
 
 use super::EventLoop;
-use super::standing::tell;
+use super::standing::trace_message;
 use crate::command::{Command, Rejoin};
 use crate::consensus::types::{Message, MessageBody, Role, Status};
 use crate::node::applier;
@@ -12,7 +12,7 @@ use crate::probe;
 impl EventLoop {
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
-            // A restored member has no marker yet by which it would refuse the peer too.
+            // A freshly restored member has no lineage marker yet, so its own handshake check accepts this peer.
             if self.is_forked(message.from) {
                 return;
             }
@@ -20,13 +20,13 @@ impl EventLoop {
                 probe!("candidate lacks what a peer has committed");
                 return;
             }
-            tell(message, false);
+            trace_message(message, false);
             self.admissions.heard(message.from);
         }
         match received {
-            // A snapshot's message counts only with its bytes.
+            // Ignore a snapshot message that arrives without the snapshot's data.
             Received::Message(Message { body: MessageBody::Snapshot { .. }, .. }) => {}
-            Received::Message(message) if self.backlog.leaves_out(&message) => {}
+            Received::Message(message) if self.backlog.should_drop(&message) => {}
             Received::Message(message) => self.step(message),
             Received::Proposal { message, share } => self.on_proposal(message, share),
             Received::Disowned(disowned) => self.on_refused(disowned, None),
@@ -36,7 +36,7 @@ impl EventLoop {
             Received::Snapshot(snapshot) => self.on_snapshot(snapshot),
             Received::Rejoins { member, life } => self.on_rejoins(Rejoin { member, life }),
             Received::AsksLessor { id, renews, reply } => {
-                // Whoever gets no answer asks again.
+                // If the channel is full the request is dropped, and the peer retries.
                 let _ = self.shared.lessor.try_send(Word::Asked(Ask { id, renews, reply }));
             }
             Received::AsksMembers { reply } => {
@@ -54,9 +54,9 @@ impl EventLoop {
         }
     }
 
-    /// A member that has lost its log wants to be taken in anew, and asks until it is.
+    /// Handles a rejoin request from a member that has lost its WAL. The member repeats it until it is readmitted.
     fn on_rejoins(&mut self, rejoin: Rejoin) {
-        if self.admissions.silence(rejoin.member) < self.patience_ticks() {
+        if self.admissions.silence(rejoin.member) < self.liveness_timeout_ticks() {
             return;
         }
         if let Some(proposal) = self.admissions.propose(rejoin) {
@@ -68,7 +68,7 @@ impl EventLoop {
         self.core.role() == Role::Leader
     }
 
-    /// A peer passes a proposal on, perhaps once more.
+    /// Handles a proposal forwarded by a peer, which may be a duplicate.
     pub(super) fn on_proposal(&mut self, message: Message, share: Share) {
         let MessageBody::Propose { command } = &message.body else { return };
         if self.core.hands_over() || self.leads() && self.must_wait(command) {

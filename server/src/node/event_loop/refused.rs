@@ -1,7 +1,7 @@
-//! What a member does when peers refuse it, or when it finds no leader.
+//! Handles peers that reject this member's handshake, and the absence of a leader.
 //!
-//! A member stops for a repair only on evidence about its own disk. Peers of another history stop it only if they
-//! leave it no quorum.
+//! A member stops for a repair only on evidence about its own disk. Peers with a diverged cluster history stop it only
+//! if the remaining voters cannot form a quorum.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,23 +12,23 @@ use crate::node::{Fatal, waiting};
 use crate::peer::{Disowned, History, Position};
 use crate::{planted, probe};
 
-/// A member without a leader says so after this many election timeouts.
+/// Election timeouts without a leader after which the member logs a warning.
 const LEADERLESS_ELECTIONS: u32 = 5;
 
-/// What the peers have shown of their logs.
+/// What the peers have reported about their logs, and how long there has been no leader.
 #[derive(Default)]
 pub(super) struct Quorum {
-    /// When each peer of another history last refused this member.
+    /// When each peer with a diverged history last rejected this member.
     forked: BTreeMap<NodeId, Instant>,
-    /// What each peer knew to be committed when it connected.
+    /// Each peer's commit position at the time it connected.
     committed: BTreeMap<NodeId, Position>,
     leaderless_since: Option<Instant>,
     reminder: waiting::Reminder,
 }
 
-/// What a refusal means.
+/// Why a peer rejected this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Meaning {
+enum RejectionCause {
     Removed,
     Forked,
     /// The peer lags behind a quorum that has accepted this member.
@@ -36,31 +36,37 @@ enum Meaning {
     OldCopy,
 }
 
-/// `known` is the incarnation in which the peer knows this member. `theirs` is missing for an earlier release.
-fn meaning(own: &History, incarnation: u64, known: u64, theirs: Option<&History>) -> Meaning {
+/// Classifies a rejection. `known` is the incarnation that the peer has on record for this member. `theirs` is the
+/// peer's history, which earlier releases do not send.
+fn classify(
+    own: &History,
+    incarnation: u64,
+    known: u64,
+    theirs: Option<&History>,
+) -> RejectionCause {
     let is_forked = match theirs {
         Some(theirs) => own.is_forked_from(theirs),
-        // This release began the cluster, so that peer is left over from an earlier cluster.
+        // This release created the cluster, so a peer on an earlier release is left over from a previous cluster.
         None => {
             known != incarnation
                 && own.lineage.origin != 0
                 && own.committed_tenures().next().is_some()
         }
     };
-    // The operator's decision to force a cluster holds against the members that were left out.
+    // `--force-new-cluster` is the operator's decision, so it overrides the members that it excluded.
     let is_forced_out = theirs.is_some_and(|theirs| theirs.lineage.was_forced_from(&own.lineage));
     if known == 0 && is_forced_out {
-        Meaning::Removed
+        RejectionCause::Removed
     } else if is_forked && (known != 0 || theirs.is_some())
         || own.is_fresh_restore() && known != incarnation
     {
-        Meaning::Forked
+        RejectionCause::Forked
     } else if known == 0 {
-        Meaning::Removed
+        RejectionCause::Removed
     } else if theirs.is_some_and(|theirs| own.is_ahead_of(theirs)) {
-        Meaning::Outdated
+        RejectionCause::Outdated
     } else {
-        Meaning::OldCopy
+        RejectionCause::OldCopy
     }
 }
 
@@ -70,28 +76,29 @@ impl EventLoop {
         Disowned { by, why, known }: Disowned,
         theirs: Option<&History>,
     ) {
-        // A removed member ends once its responses are out.
+        // Already removed and shutting down: let the pending responses go out.
         if self.leaving.is_some() {
             return;
         }
-        self.show_history();
+        self.publish_history();
         let own = self.shared.register.own().report().history.clone();
-        match meaning(&own, self.shared.beginning.life.incarnation, known, theirs) {
-            // A client has asked this member for its own removal. The next leader no longer talks to it.
-            Meaning::Removed if self.proposals.removed(self.shared.identity.member_id) => {
+        match classify(&own, self.shared.beginning.life.incarnation, known, theirs) {
+            // A client requested the removal through this member. The new leader will not replicate it here.
+            RejectionCause::Removed if self.proposals.removed(self.shared.identity.member_id) => {
                 probe!("removed member answers before it ends");
                 self.leave(by);
             }
-            Meaning::Removed => self.ending = Some(Fatal::Removed { by }),
-            Meaning::OldCopy => self.ending = Some(Fatal::Disowned { by, why }),
-            Meaning::Outdated => {}
-            Meaning::Forked => {
+            RejectionCause::Removed => self.ending = Some(Fatal::Removed { by }),
+            RejectionCause::OldCopy => self.ending = Some(Fatal::Disowned { by, why }),
+            RejectionCause::Outdated => {}
+            RejectionCause::Forked => {
                 self.quorum.committed.remove(&by);
                 if self.quorum.forked.insert(by, self.shared.platform.clock.now()).is_none() {
                     tracing::error!(
                         peer = format_args!("{by:x}"),
-                        "a peer belongs to another history of this cluster: one of the two was restored, forced, or \
-                         set back to an old copy. Neither replaces the other's data"
+                        "a peer's cluster history has diverged from this member's: one of them was restored from a \
+                         snapshot, started with --force-new-cluster, or rolled back to an old copy. Neither will \
+                         overwrite the other's data"
                     );
                 }
             }
@@ -104,9 +111,9 @@ impl EventLoop {
         }
     }
 
-    /// Whether a message asks for a vote for a log that lacks committed entries.
+    /// Returns whether `message` is a vote request from a candidate whose log lacks committed entries.
     ///
-    /// A quorum of intact members rejects such a log anyway. A quorum of old or empty directories would elect it.
+    /// A quorum of intact members rejects it anyway, but a quorum with stale or empty data directories would elect it.
     pub(super) fn is_unelectable(&self, message: &Message) -> bool {
         let (MessageBody::PreVote { last_index, last_term }
         | MessageBody::Vote { last_index, last_term, .. }) = message.body
@@ -117,16 +124,16 @@ impl EventLoop {
         let is_connected =
             |member: NodeId| self.shared.traffic.silence(member, now) < self.peer_timeout();
         let committed = self.quorum.committed.iter().filter(|(member, _)| is_connected(**member));
-        let floor = committed
+        let required = committed
             .map(|(_, position)| *position)
             .chain(*own.vote_floor())
             .max()
             .unwrap_or_default();
         let candidate = Position { term: last_term, index: last_index };
-        candidate.max(own.report().history.last) < floor
+        candidate.max(own.report().history.last) < required
     }
 
-    /// Whether a peer has just refused this member as one of another history.
+    /// Returns whether `peer` recently rejected this member because their cluster histories have diverged.
     pub(super) fn is_forked(&self, peer: NodeId) -> bool {
         let is_recent = |at: &Instant| self.shared.platform.clock.now() - *at < self.peer_timeout();
         self.quorum.forked.get(&peer).is_some_and(is_recent)
@@ -136,7 +143,7 @@ impl EventLoop {
         (2 * self.shared.config.election_timeout).max(Duration::from_secs(1))
     }
 
-    /// A heartbeat interval has passed.
+    /// Runs every tick. Without a leader, logs the unreachable voters, or stops if diverged peers prevent a quorum.
     pub(super) fn watch_quorum(&mut self) {
         self.check_own_proposals();
         let (now, timeout) = (self.shared.platform.clock.now(), self.peer_timeout());
@@ -158,7 +165,7 @@ impl EventLoop {
         }
     }
 
-    /// The log may bring proposals of a later process of this member, whose disk this one is an older copy of.
+    /// Stops the member if it applied proposals from a later boot of itself, which proves its disk is a stale copy.
     fn check_own_proposals(&mut self) {
         let (next, process) = (self.proposals.next_id(), self.shared.register.own().process);
         let latest =
@@ -167,10 +174,11 @@ impl EventLoop {
             id.boot > next.boot
                 || id.boot == next.boot && !(process..next.sequence).contains(&id.sequence)
         });
-        if is_foreign && !planted!("S2", "S12") {
-            let why =
-                "the log has proposals of a later process: the data directory is an older copy"
-                    .to_owned();
+        let is_foreign = if planted!("S2", "S12") { false } else { is_foreign };
+        if is_foreign {
+            let why = "the log contains proposals from a later boot of this member: \
+                       the data directory is an older copy"
+                .to_owned();
             self.ending = Some(Fatal::Disowned { by: self.core.status().leader, why });
         }
     }
@@ -187,27 +195,33 @@ mod tests {
     #[test]
     fn a_peer_that_is_not_behind_can_prove_an_old_copy_or_a_removal() {
         let (own, theirs) = (history(&[ROOT], 40), history(&[ROOT], 90));
-        assert_eq!(meaning(&own, OWN, OWN, Some(&theirs)), Meaning::OldCopy);
-        assert_eq!(meaning(&own, OWN, OWN, None), Meaning::OldCopy);
-        assert_eq!(meaning(&own, OWN, 0, Some(&theirs)), Meaning::Removed);
-        assert_eq!(meaning(&own, OWN, 0, None), Meaning::Removed);
+        assert_eq!(classify(&own, OWN, OWN, Some(&theirs)), RejectionCause::OldCopy);
+        assert_eq!(classify(&own, OWN, OWN, None), RejectionCause::OldCopy);
+        assert_eq!(classify(&own, OWN, 0, Some(&theirs)), RejectionCause::Removed);
+        assert_eq!(classify(&own, OWN, 0, None), RejectionCause::Removed);
     }
 
     #[test]
     fn a_stale_peer_cannot_stop_a_member_that_a_quorum_has_accepted() {
         let own = history(&[ROOT, (2, 52, 22)], 60);
-        assert_eq!(meaning(&own, OWN, OWN, Some(&history(&[ROOT], 50))), Meaning::Outdated);
+        assert_eq!(classify(&own, OWN, OWN, Some(&history(&[ROOT], 50))), RejectionCause::Outdated);
         for known in [0, OWN, 8] {
-            assert_eq!(meaning(&own, OWN, known, Some(&history(&[ROOT], 90))), Meaning::Forked);
+            assert_eq!(
+                classify(&own, OWN, known, Some(&history(&[ROOT], 90))),
+                RejectionCause::Forked
+            );
         }
-        assert_eq!(meaning(&own, OWN, 8, None), Meaning::Forked);
+        assert_eq!(classify(&own, OWN, 8, None), RejectionCause::Forked);
     }
 
     #[test]
     fn a_forced_cluster_removes_members_that_were_ahead_of_it() {
         let mut forced = history(&[ROOT, (2, 52, 22)], 60);
         forced.lineage.tenures[1].is_forced = true;
-        assert_eq!(meaning(&history(&[ROOT], 90), OWN, 0, Some(&forced)), Meaning::Removed);
-        assert_eq!(meaning(&history(&[(2, 3, 5)], 90), OWN, 0, Some(&forced)), Meaning::Forked);
+        assert_eq!(classify(&history(&[ROOT], 90), OWN, 0, Some(&forced)), RejectionCause::Removed);
+        assert_eq!(
+            classify(&history(&[(2, 3, 5)], 90), OWN, 0, Some(&forced)),
+            RejectionCause::Forked
+        );
     }
 }

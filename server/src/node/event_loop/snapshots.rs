@@ -1,9 +1,9 @@
-//! Snapshots that come: each is written beside the state while it comes, and then takes the state's place.
+//! Incoming snapshots: each is streamed into a temporary state file, which then replaces the store.
 //!
-//! There is one file beside the state. A sender may fall silent in the middle, and nobody says so for seconds; so a
-//! leader of a later term does not wait for the snapshot of the one before, nor a sender for its own earlier one.
+//! There is only one temporary file, and a stalled sender goes undetected for seconds. So a snapshot preempts the one
+//! in progress if it comes from a later term, or from the same sender.
 //!
-//! A state that is written anew needs the same file.
+//! Defragmentation into a new file uses the same temporary file.
 
 use tokio::sync::oneshot;
 
@@ -14,80 +14,94 @@ use crate::node::event::{Defragmented, NodeError, Written};
 use crate::peer::Snapshot;
 use crate::{planted, probe};
 
-/// What is being written beside the state.
+/// Tracks which operation is using the temporary state file.
 #[derive(Default)]
-pub(super) struct Beside {
-    /// The file is in use.
+pub(super) struct TempStateFile {
+    /// Whether the file is in use.
     pub(super) is_busy: bool,
-    /// The snapshot that comes. Whoever drops the sender gives the snapshot up.
-    coming: Option<(Message, oneshot::Sender<()>)>,
-    /// It comes in the place of that one.
+    /// The snapshot being received. Dropping the sender cancels the transfer.
+    incoming: Option<(Message, oneshot::Sender<()>)>,
+    /// The snapshot to receive once the canceled transfer has released the file.
     next: Option<Snapshot>,
-    /// The state is to be written anew, as soon as leadership is not being handed over.
+    /// A defragmentation that starts as soon as no leadership transfer is in progress.
     defragmented: Option<Defragmented>,
 }
 
-impl Beside {
-    /// Whether a snapshot takes the place of the one that comes.
-    fn gives_way_to(&self, message: &Message) -> bool {
-        let Some((coming, _)) = &self.coming else { return false };
-        let is_later = message.term > coming.term
-            || message.term == coming.term && message.from == coming.from;
-        is_later && !planted!("S8")
+impl TempStateFile {
+    /// Returns whether the snapshot in `message` preempts the one being received.
+    fn is_preempted_by(&self, message: &Message) -> bool {
+        if planted!("S8") {
+            return false;
+        }
+        let Some((incoming, _)) = &self.incoming else { return false };
+        message.term > incoming.term
+            || message.term == incoming.term && message.from == incoming.from
     }
 }
 
 impl EventLoop {
     pub(super) fn on_snapshot(&mut self, snapshot: Snapshot) {
-        let is_busy = self.beside.is_busy;
-        assert!(!(is_busy && planted!("R11")), "the file of the snapshot before is gone");
-        let gives_way = self.beside.gives_way_to(&snapshot.message);
-        if !self.wants(&snapshot.message) || is_busy && !gives_way {
+        let is_busy = self.temp_file.is_busy;
+        if planted!("R11") {
+            assert!(!is_busy, "the previous snapshot's file was removed while in use");
+        }
+        let preempts = self.temp_file.is_preempted_by(&snapshot.message);
+        if !self.wants(&snapshot.message) || is_busy && !preempts {
             probe!("snapshot not wanted");
             let _ = snapshot.reply.send(false);
         } else if is_busy {
             probe!("snapshot gives way to a later one");
-            self.beside.coming = None;
-            if let Some(before) = self.beside.next.replace(snapshot) {
+            self.temp_file.incoming = None;
+            if let Some(before) = self.temp_file.next.replace(snapshot) {
                 let _ = before.reply.send(false);
             }
         } else {
             let (keeps, given_up) = oneshot::channel();
-            self.beside.is_busy = true;
-            self.beside.coming = Some((snapshot.message.clone(), keeps));
+            self.temp_file.is_busy = true;
+            self.temp_file.incoming = Some((snapshot.message.clone(), keeps));
             let _ = self.applier.send(applier::Job::Write { snapshot, given_up });
         }
     }
 
-    /// Whether the snapshot of this message holds more than what is committed here.
+    /// Returns whether `message` has a snapshot beyond the local commit index, and is not from a stale term.
     fn wants(&self, message: &Message) -> bool {
         let MessageBody::Snapshot { mark } = &message.body else { return false };
         let Status { term, commit, .. } = self.core.status();
         message.term >= term && mark.index > commit
     }
 
-    /// Gives up a snapshot that the log or a later term has overtaken. Its sender may be gone, and say nothing more.
-    pub(super) fn give_up_overtaken(&mut self) {
-        let Some((coming, _)) = &self.beside.coming else { return };
-        // Each of these bugs is a way of not minding a snapshot that is in the way.
-        let is_kept = [planted!("S44"), planted!("S8"), planted!("R11")].contains(&true);
-        if !self.wants(coming) && !is_kept {
+    /// Cancels the incoming snapshot if the log or a later term has made it obsolete. Its sender may be dead.
+    pub(super) fn cancel_obsolete_snapshot(&mut self) {
+        if planted!("S44", "S8", "R11") {
+            return;
+        }
+        let Some((incoming, _)) = &self.temp_file.incoming else { return };
+        if !self.wants(incoming) {
             probe!("snapshot overtaken while it comes");
-            self.beside.coming = None;
+            self.temp_file.incoming = None;
         }
     }
 
     pub(super) fn on_written(&mut self, written: Box<Written>) {
         if self.wants(&written.message) {
-            self.beside.coming = None;
+            self.temp_file.incoming = None;
             let _ = self.applier.send(applier::Job::Install(written));
             return;
         }
         probe!("snapshot overtaken by the log");
         let Written { store, reply, .. } = *written;
         let _ = reply.send(false);
-        // Closing a file may take as long as the disk likes.
+        // Closing a file can block on the disk, so the applier does it.
         let _ = self.applier.send(applier::Job::Close(Box::new(store)));
+        self.free_file();
+    }
+
+    pub(super) fn on_snapshot_refused(&mut self, reply: oneshot::Sender<bool>) {
+        self.shared.metrics.snapshots_refused.add(1);
+        let _ = reply.send(false);
+        if planted!("M62") {
+            return;
+        }
         self.free_file();
     }
 
@@ -103,44 +117,49 @@ impl EventLoop {
         let named = &store.cluster().membership;
         if self.core.last_index() == index && !named.voters.is_empty() {
             let membership = self.core.membership();
-            assert_eq!(membership, named, "consensus goes by the members of the snapshot");
+            assert_eq!(membership, named, "the core must adopt the snapshot's membership");
         }
-        if !planted!("M53") {
-            self.follow_members();
-        }
+        self.follow_snapshot_members();
         self.note_applied(index);
         let _ = reply.send(true);
         self.free_file();
     }
 
-    /// A state that does not shrink in place is written anew. Nothing is applied meanwhile, so a leader hands over first:
-    /// that takes an election timeout at most.
+    fn follow_snapshot_members(&mut self) {
+        if planted!("M53") {
+            return;
+        }
+        self.follow_members();
+    }
+
+    /// Starts a defragmentation. A store that cannot shrink in place is rewritten, which blocks the applier, so a
+    /// leader first transfers leadership. That takes at most an election timeout.
     pub(super) fn on_defragment(&mut self, reply: Defragmented) {
         if self.shared.store().shrinks_in_place() {
             let _ = self.applier.send(applier::Job::Shrink(reply));
             return;
         }
-        if self.beside.is_busy {
+        if self.temp_file.is_busy {
             probe!("defragmentation refused while the file is busy");
             let _ = reply.send(Err(NodeError::TooManyRequests));
             return;
         }
-        self.beside.is_busy = true;
-        self.beside.defragmented = Some(reply);
+        self.temp_file.is_busy = true;
+        self.temp_file.defragmented = Some(reply);
         self.core.step_aside();
     }
 
     pub(super) fn begin_defragmentation(&mut self) {
-        if let Some(reply) = self.beside.defragmented.take() {
+        if let Some(reply) = self.temp_file.defragmented.take() {
             let _ = self.applier.send(applier::Job::Defragment(reply));
         }
     }
 
-    /// Nothing is written beside the state any more.
+    /// Releases the temporary state file, and starts the queued snapshot, if any.
     pub(super) fn free_file(&mut self) {
-        self.beside.is_busy = false;
-        self.beside.coming = None;
-        if let Some(next) = self.beside.next.take() {
+        self.temp_file.is_busy = false;
+        self.temp_file.incoming = None;
+        if let Some(next) = self.temp_file.next.take() {
             self.on_snapshot(next);
         }
     }

@@ -1,4 +1,4 @@
-//! Says where the member stands: to its services, and to whoever looks at a run.
+//! Publishes the member's status and health to the API services and to the simulator's probes.
 
 use super::EventLoop;
 use crate::consensus::types::{Message, Status};
@@ -7,22 +7,22 @@ use crate::planted;
 use crate::probe::{self, Said, Standing};
 
 impl EventLoop {
-    /// Says whether the member can serve: somebody leads, storage works, and entries are applied.
-    pub(super) fn tell_health(&mut self) {
+    /// Publishes whether the member is healthy: there is a leader, storage works, and entries are being applied.
+    pub(super) fn publish_health(&mut self) {
         let writes = !self.core.storage_hangs() && self.shared.ballast.is_held();
         let serves = self.status().told().1 != 0 && !self.core.state_hangs() && writes;
         self.shared.serves.send_if_modified(|served| {
-            let is_news = *served != serves;
+            let has_changed = *served != serves;
             *served = serves;
-            is_news
+            has_changed
         });
     }
 
-    /// Shows where the member stands to the services, and says once that it serves.
+    /// Publishes the Raft status to the API services, and logs leader changes.
     pub(super) fn publish(&mut self) {
-        self.show_history();
+        self.publish_history();
         let status = self.status();
-        let mut shown = self.shared.status.write().expect("no holder panics");
+        let mut shown = self.shared.status.write().expect("lock poisoned");
         if shown.leader != status.leader && status.leader != 0 {
             self.shared.metrics.leader_changes.add(1);
         }
@@ -36,17 +36,17 @@ impl EventLoop {
             );
         }
         self.shared.register.set_empty(self.core.last_index() == 0);
-        let is_news = shown.told().1 != status.told().1;
+        let has_changed = shown.told().1 != status.told().1;
         *shown = status;
         drop(shown);
-        if is_news && !planted!("S19") {
-            // Whoever has just been served is not told that the member does not serve.
-            self.tell_health();
+        let has_changed = if planted!("S19") { false } else { has_changed };
+        if has_changed {
+            // Update health now, so that a client that was just served does not see the member as unhealthy.
+            self.publish_health();
         }
         probe::stands(|| self.standing());
     }
 
-    /// Where the member stands now.
     fn status(&self) -> NodeStatus {
         let Status { term, leader, commit, .. } = self.core.status();
         NodeStatus {
@@ -59,25 +59,25 @@ impl EventLoop {
         }
     }
 
-    /// The member's description of itself.
+    /// Returns the status that is reported to the simulator.
     fn standing(&self) -> Standing {
         let store = self.shared.store();
         Standing {
             applied: self.applied,
             revision: store.revision(),
             compact_revision: store.compact_revision(),
-            watchers: self.shared.hub.lock().expect("no holder panics").watchers(),
+            watchers: self.shared.hub.lock().expect("lock poisoned").watchers(),
             outbox_bytes: self.peers.waiting_bytes(),
             taken_bytes: self.intake.taken_bytes(),
             backlog_bytes: self.backlog.bytes(),
-            is_beside_taken: self.beside.is_busy,
+            is_beside_taken: self.temp_file.is_busy,
             ..self.core.standing()
         }
     }
 }
 
-/// Tells whoever looks at the run of a message.
-pub(super) fn tell(message: &Message, is_sent: bool) {
+/// Reports a sent or received Raft message to the simulator's message trace.
+pub(super) fn trace_message(message: &Message, is_sent: bool) {
     let Message { from, to, term, body } = message;
     let peer = if is_sent { *to } else { *from };
     probe::said(&Said { peer, is_sent, term: *term, words: body });

@@ -1,4 +1,4 @@
-//! Asks the leader for the time that a lease has left. No other member knows that time.
+//! Queries or renews a lease's remaining TTL, which only the leader tracks.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::node::lessor::{Ask, Word};
 use crate::peer::LeaseTime;
 use crate::platform::timeout;
 
-/// Pause before the leader is asked for the time of a lease again.
-const ASK_LESSOR_AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// Delay before a lease request to the leader is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 impl Handle {
-    /// The time of a lease, from whoever leads; it begins anew if `renews`. Nothing when there is no such lease.
+    /// Returns a lease's TTL from the leader, after renewing it if `renews` is set; `None` if the lease does not exist.
     pub async fn lease_time(&self, id: i64, renews: bool) -> Result<Option<LeaseTime>, NodeError> {
         let clock = &self.0.platform.clock;
         let answered = async {
@@ -33,14 +33,14 @@ impl Handle {
                 };
                 match time {
                     Some(time) => return time,
-                    None => clock.sleep(ASK_LESSOR_AGAIN_AFTER).await,
+                    None => clock.sleep(RETRY_DELAY).await,
                 }
             }
         };
         timeout(&**clock, self.request_timeout(), answered).await.map_err(|_| NodeError::Timeout)
     }
 
-    /// Asks another member, for as long as that leads.
+    /// Forwards the request to `leader`. Returns `None` if the request fails or the leader changes.
     async fn ask_lessor(&self, leader: NodeId, id: i64, renews: bool) -> Option<Option<LeaseTime>> {
         let mut asked = pin!(async {
             let (reply, time) = oneshot::channel();
@@ -51,7 +51,7 @@ impl Handle {
             tokio::select! {
                 biased;
                 time = &mut asked => return time.ok(),
-                () = self.0.platform.clock.sleep(ASK_LESSOR_AGAIN_AFTER) => {}
+                () = self.0.platform.clock.sleep(RETRY_DELAY) => {}
             }
         }
         None

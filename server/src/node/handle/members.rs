@@ -1,4 +1,4 @@
-//! The members of the cluster as the services see and change them, and what this member publishes of itself.
+//! Lists and changes the cluster's members, and publishes this member's attributes.
 
 use std::time::Duration;
 
@@ -7,32 +7,32 @@ use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoi
 use crate::identity::Life;
 use crate::node::event::NodeError;
 
-/// Pause before a member says again who it is.
-const PUBLISH_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// Delay before publishing the member's attributes is retried.
+const PUBLISH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A member of the cluster as the API shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// The member id.
     pub id: u64,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Where peers reach it.
+    /// The advertised peer URLs.
     pub peer_urls: Vec<String>,
-    /// Where clients reach the member; empty until the member published them.
+    /// The advertised client URLs; empty until the member has published them.
     pub client_urls: Vec<String>,
-    /// Whether it receives without voting.
+    /// Whether the member is a non-voting learner.
     pub is_learner: bool,
 }
 
 impl Handle {
-    /// Whether this member receives without voting.
+    /// Returns whether this member is a learner.
     pub fn is_learner(&self) -> bool {
         let own = self.0.identity.member_id;
         self.members().iter().any(|member| member.id == own && member.is_learner)
     }
 
-    /// The members of the cluster, each with the attributes it published last.
+    /// Returns the cluster's members, each with the attributes that it published last.
     pub fn members(&self) -> Vec<Member> {
         let cluster = self.store().cluster();
         let members = self.0.known_members().unwrap_or_else(|| self.0.members.clone());
@@ -50,7 +50,7 @@ impl Handle {
         members.into_iter().map(member).collect()
     }
 
-    /// Changes who belongs to the cluster, if this member has been connected to enough voters for a while.
+    /// Proposes a membership change, if enough voters have been connected to this member for long enough.
     pub async fn change_members(
         &self,
         kind: MemberChangeKind,
@@ -62,7 +62,8 @@ impl Handle {
         self.propose(change).await
     }
 
-    /// A member that has resumed with an old copy may be known in another incarnation. Returns false to be tried again.
+    /// Proposes a rejoin if the cluster knows this member under another incarnation, as after resuming from an old copy
+    /// of its data. Returns `false` if the caller must retry.
     async fn rejoin(&self, life: Life) -> bool {
         let member = self.identity().member_id;
         let known = self.store().cluster().published.get(&member).map(|known| known.life);
@@ -71,7 +72,7 @@ impl Handle {
         }) || matches!(self.propose(Rejoin { member, life }).await, Ok(Ok(_)))
     }
 
-    /// Tells the cluster how this member is called and where clients reach it, until it has been heard.
+    /// Publishes this member's name and client URLs through the log, and retries until they are applied.
     pub(crate) async fn publish(self) {
         let own = Attributes {
             member: self.identity().member_id,
@@ -88,7 +89,7 @@ impl Handle {
                 tracing::info!("ready to serve client requests");
                 return;
             }
-            self.0.platform.clock.sleep(PUBLISH_AGAIN_AFTER).await;
+            self.0.platform.clock.sleep(PUBLISH_RETRY_DELAY).await;
         }
     }
 }

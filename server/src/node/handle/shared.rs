@@ -20,7 +20,7 @@ use crate::peer::{Allowance, Beginning, Peers, Register, Traffic};
 use crate::platform::Platform;
 use crate::watch::Hub;
 
-/// What the handle, the loop and the applier share.
+/// State shared by the handle, the event loop and the applier.
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) beginning: Beginning,
@@ -29,46 +29,46 @@ pub(crate) struct Shared {
     pub(crate) platform: Platform,
     pub(crate) ballast: Arc<Ballast>,
     pub(crate) inbox: mpsc::Sender<Event>,
-    /// Bytes of clients' proposals on their way to the loop.
+    /// Byte budget for client proposals queued in the inbox.
     pub(crate) proposed: Allowance,
     pub(crate) lessor: mpsc::Sender<Word>,
-    /// Questions about leases, for the leader.
+    /// Lease requests to forward to the leader.
     pub(crate) relay: mpsc::Sender<Ask>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traffic: Traffic,
     pub(crate) peers: Peers,
     pub(crate) store: RwLock<Arc<Store>>,
-    /// Damaged records that readers have met.
+    /// Corrupt records that readers have reported to the scrubber.
     pub(crate) findings: Findings,
     pub(crate) hub: Arc<Mutex<Hub>>,
     pub(crate) hub_work: Notify,
-    /// Bytes of the requests of reads that have no answer yet.
+    /// Byte budget for read requests in flight.
     pub(crate) reads: Allowance,
-    /// Bytes of answers that clients have not taken yet.
+    /// Byte budget for responses that clients have not read yet.
     pub(crate) answers: Allowance,
-    /// The turns of the pages of lists.
+    /// Rate limiter for paginated range reads.
     pub(crate) pace: Mutex<Pace>,
     pub(crate) status: RwLock<NodeStatus>,
-    /// Whether the member can serve: somebody leads, and what is committed is applied here.
+    /// Whether the member is healthy: there is a leader, and committed entries are being applied.
     pub(crate) serves: watch::Sender<bool>,
-    /// Who belonged to the cluster when this member began.
+    /// The cluster's members when this member first started.
     pub(crate) members: Vec<MemberRecord>,
 }
 
 impl Shared {
-    /// The current state.
+    /// Returns the current store.
     pub(crate) fn store(&self) -> Arc<Store> {
-        Arc::clone(&self.store.read().expect("no holder panics"))
+        Arc::clone(&self.store.read().expect("lock poisoned"))
     }
 
-    /// A change of who belongs to the cluster, as this member was told to have it judged.
+    /// Builds a membership change that carries this member's validation settings.
     pub(crate) fn member_change(&self, kind: MemberChangeKind) -> MemberChange {
         let Config { is_strict, learners_max, joins, .. } = self.config;
         let founders = if joins { Vec::new() } else { self.members.clone() };
         MemberChange { kind, founders, is_strict, learners_max }
     }
 
-    /// Who belongs to the cluster; nothing while a member that joins has not heard of itself.
+    /// Returns the cluster's members, or `None` while a joining member has not applied any membership yet.
     pub(crate) fn known_members(&self) -> Option<Vec<MemberRecord>> {
         let cluster = self.store().cluster();
         let known = &cluster.members.known;
@@ -78,7 +78,7 @@ impl Shared {
         Some(known.values().cloned().collect())
     }
 
-    /// What a member calls itself, or was called when the cluster was declared; empty when nobody has said.
+    /// Returns the name that member `id` published, else its name in the initial cluster, else an empty string.
     pub(crate) fn name_of(&self, id: NodeId) -> String {
         let cluster = self.store().cluster();
         let said = cluster.published.get(&id).map(|said| &said.name);

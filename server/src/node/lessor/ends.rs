@@ -1,37 +1,37 @@
-//! When each lease runs out. Finding the leases that are due costs nothing for the others.
+//! Lease deadlines, indexed so that finding the expired leases does not visit the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// When a lease runs out.
+/// The deadline of one lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct End {
-    /// The entry that granted the lease: an id may come again.
+pub(super) struct Deadline {
+    /// The log index of the grant, which distinguishes leases that reuse an id.
     pub(super) granted: u64,
     pub(super) at: Instant,
 }
 
-/// See the head of the file.
+/// The deadlines of all leases.
 ///
-/// Invariant: both fields say the same.
+/// Invariant: both indexes hold the same deadlines.
 #[derive(Default)]
-pub(super) struct Ends {
-    by_id: BTreeMap<i64, End>,
+pub(super) struct Deadlines {
+    by_id: BTreeMap<i64, Deadline>,
     by_time: BTreeSet<(Instant, i64)>,
 }
 
-impl Ends {
-    pub(super) fn get(&self, id: i64) -> Option<End> {
+impl Deadlines {
+    pub(super) fn get(&self, id: i64) -> Option<Deadline> {
         self.by_id.get(&id).copied()
     }
 
-    pub(super) fn set(&mut self, id: i64, end: End) {
+    pub(super) fn set(&mut self, id: i64, end: Deadline) {
         if let Some(before) = self.by_id.insert(id, end) {
             self.by_time.remove(&(before.at, id));
         }
         self.by_time.insert((end.at, id));
         if cfg!(any(debug_assertions, madsim)) {
-            assert_eq!(self.by_id.len(), self.by_time.len(), "ends by id and by time");
+            assert_eq!(self.by_id.len(), self.by_time.len(), "the deadline indexes must agree");
         }
     }
 
@@ -41,18 +41,18 @@ impl Ends {
         }
     }
 
-    /// All leases, by their ids.
-    pub(super) fn all(&self) -> impl Iterator<Item = (i64, End)> {
+    /// Returns all deadlines, ordered by lease id.
+    pub(super) fn all(&self) -> impl Iterator<Item = (i64, Deadline)> {
         self.by_id.iter().map(|(id, end)| (*id, *end))
     }
 
-    /// The leases that have run out by `now`, the earliest first.
-    pub(super) fn due(&self, now: Instant) -> impl Iterator<Item = (i64, End)> {
+    /// Returns the leases that have expired by `now`, earliest first.
+    pub(super) fn due(&self, now: Instant) -> impl Iterator<Item = (i64, Deadline)> {
         self.by_time.range(..=(now, i64::MAX)).map(|(_, id)| (*id, self.by_id[id]))
     }
 
-    /// Every lease ends so much later.
-    pub(super) fn put_off(&mut self, by: Duration) {
+    /// Extends every deadline by `by`.
+    pub(super) fn extend_all(&mut self, by: Duration) {
         self.by_id.values_mut().for_each(|end| end.at += by);
         self.by_time = self.by_time.iter().map(|(at, id)| (*at + by, *id)).collect();
     }
@@ -63,19 +63,21 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "any instant does as a beginning")]
+    #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary start time")]
     fn a_lease_is_due_by_its_last_end() {
-        let (mut ends, begin) = (Ends::default(), Instant::now());
+        let (mut deadlines, begin) = (Deadlines::default(), Instant::now());
         let after = |seconds| begin + Duration::from_secs(seconds);
-        let due = |ends: &Ends, now| ends.due(after(now)).map(|(id, _)| id).collect::<Vec<_>>();
+        let due = |deadlines: &Deadlines, now| {
+            deadlines.due(after(now)).map(|(id, _)| id).collect::<Vec<_>>()
+        };
         for (id, seconds) in [(1, 2), (2, 5), (3, 4), (4, 1), (1, 9)] {
-            ends.set(id, End { granted: 1, at: after(seconds) });
+            deadlines.set(id, Deadline { granted: 1, at: after(seconds) });
         }
-        ends.remove(4);
-        assert_eq!(due(&ends, 5), [3, 2]);
-        ends.put_off(Duration::from_secs(1));
-        assert_eq!(due(&ends, 5), [3]);
-        ends.set(3, End { granted: 2, at: after(11) });
-        assert_eq!(due(&ends, 10), [2, 1]);
+        deadlines.remove(4);
+        assert_eq!(due(&deadlines, 5), [3, 2]);
+        deadlines.extend_all(Duration::from_secs(1));
+        assert_eq!(due(&deadlines, 5), [3]);
+        deadlines.set(3, Deadline { granted: 2, at: after(11) });
+        assert_eq!(due(&deadlines, 10), [2, 1]);
     }
 }

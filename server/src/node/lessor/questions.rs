@@ -1,8 +1,8 @@
-//! Answers questions about leases, renewals among them, once a quorum has confirmed the leader.
+//! Serves keep-alive and time-to-live requests, after a quorum has confirmed the leader.
 
 use std::collections::BTreeSet;
 
-use super::ends::End;
+use super::ends::Deadline;
 use super::times::seconds;
 use super::{Ask, Lessor, Word};
 use crate::command::{LeaseMark, LeaseNote};
@@ -11,10 +11,10 @@ use crate::peer::LeaseTime;
 use crate::planted;
 
 impl Lessor {
-    pub(super) fn hear(&mut self, words: Vec<Word>) {
+    pub(super) fn handle_messages(&mut self, messages: Vec<Word>) {
         let mut asks = Vec::new();
-        for word in words {
-            match word {
+        for message in messages {
+            match message {
                 Word::Granted(id) => self.begin_time(id),
                 Word::Asked(ask) => asks.push(ask),
             }
@@ -24,17 +24,23 @@ impl Lessor {
         }
     }
 
-    /// Has a quorum confirm the leader before it answers.
+    /// Starts a `ReadIndex` round to confirm leadership before `asks` are served.
     pub(super) fn confirm(&mut self, asks: Vec<Ask>) {
         self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
+        if planted!("M69") && self.trusts_last_round() {
+            self.confirmed.push(Box::pin(std::future::ready((true, asks))));
+            return;
+        }
+        if planted!("X5") {
+            self.confirmed.push(Box::pin(std::future::ready((true, asks))));
+            return;
+        }
         let node = self.node.clone();
-        let is_trusted = if planted!("M69") { self.trusts_last_round() } else { planted!("X5") };
-        self.confirmed
-            .push(Box::pin(async move { (is_trusted || node.read_index().await.is_ok(), asks) }));
+        self.confirmed.push(Box::pin(async move { (node.read_index().await.is_ok(), asks) }));
     }
 
-    /// Only for the planted bug M69. No follower campaigns by itself a tenth of an election timeout after a round.
-    /// But the clock of the leader may have stood still (docs/decisions/0037).
+    /// Only for planted bug M69. Assumes that no follower campaigns within a tenth of an election timeout after a
+    /// `ReadIndex` round. That is unsafe, because the leader's clock may have been paused.
     fn trusts_last_round(&mut self) -> bool {
         let (now, (began, is_answered)) = (self.node.platform().clock.now(), self.last_round);
         let is_recent = is_answered && now < began + self.node.config().election_timeout / 10;
@@ -44,9 +50,9 @@ impl Lessor {
         is_recent && self.node.store().applied().index >= self.node.status().commit_index
     }
 
-    /// Answers in the name of the leader, or not at all.
+    /// Serves `asks` if this member is still the leader, and drops them otherwise.
     pub(super) fn answer(&mut self, asks: Vec<Ask>) {
-        if !self.holds_office() {
+        if !self.is_active_leader() {
             return;
         }
         let (now, store) = (self.node.platform().clock.now(), self.node.store());
@@ -62,15 +68,18 @@ impl Lessor {
                 outlived.push(ask);
                 continue;
             }
-            let is_stale = planted!("X6") && ask.renews;
-            let lease = if is_stale { self.looked_up.remove(&ask.id).or(lease) } else { lease };
+            let lease = if planted!("X6") {
+                ask.renews.then(|| self.looked_up.remove(&ask.id)).flatten().or(lease)
+            } else {
+                lease
+            };
             let time = lease.map(|Lease { ttl, granted, .. }| {
                 let known =
-                    self.ends.get(ask.id).filter(|end| !ask.renews && end.granted == granted);
-                let end = known.unwrap_or(End { granted, at: now + seconds(ttl) });
-                self.ends.set(ask.id, end);
+                    self.deadlines.get(ask.id).filter(|end| !ask.renews && end.granted == granted);
+                let end = known.unwrap_or(Deadline { granted, at: now + seconds(ttl) });
+                self.deadlines.set(ask.id, end);
                 self.node.metrics().leases_renewed.add(u64::from(ask.renews));
-                // No more than a new leader would give it.
+                // Report no more than a new leader would grant.
                 let most = seconds(ttl) + extension;
                 let left = end.at.saturating_duration_since(now).min(most);
                 LeaseTime { granted: ttl, left }
@@ -78,13 +87,13 @@ impl Lessor {
             let _ = ask.reply.send(time);
         }
         if !outlived.is_empty() {
-            self.void(outlived);
+            self.invalidate(outlived);
         }
     }
 
-    /// What was noted of a lease must not outlive its renewal, nor an end that was proposed before: a new note
-    /// makes it void. The renewals wait for that.
-    fn void(&mut self, asks: Vec<Ask>) {
+    /// Proposes an empty checkpoint for these leases, and defers their renewals until it is applied. It invalidates
+    /// earlier checkpoints and expiry proposals, which must not take effect after a renewal.
+    fn invalidate(&mut self, asks: Vec<Ask>) {
         let (term, store) = (self.term, self.node.store());
         let ids: BTreeSet<i64> = asks.iter().map(|ask| ask.id).collect();
         let marks = ids.iter().filter_map(|id| Some((*id, store.lease(*id)?.mark(), 0)));

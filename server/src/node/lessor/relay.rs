@@ -1,6 +1,6 @@
-//! A member that does not lead passes questions about leases on. Questions that come together travel together.
+//! Forwards lease requests from a follower to the leader, in batches.
 //!
-//! No question waits for the answer to an earlier one. Whoever gets no answer asks again.
+//! Batches are pipelined, so no request waits for an earlier response. Callers retry requests that get no response.
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
@@ -10,12 +10,12 @@ use crate::limits::RELAYED_MAX;
 use crate::node::Handle;
 use crate::peer::{LEASE_QUESTIONS_MAX, LeaseQuestion};
 
-/// Works as long as the member.
+/// Forwards lease requests until the member stops.
 pub(super) async fn run(node: Handle, asked: mpsc::Receiver<Ask>) {
-    relay(asked, |asks| pass_on(&node, asks)).await;
+    relay(asked, |asks| forward(&node, asks)).await;
 }
 
-/// Makes a call for the questions that have come together. The call ends with their number.
+/// Runs `call` concurrently on each batch of queued requests. Its future must return the size of the batch.
 async fn relay<F: Future<Output = usize>>(
     mut asked: mpsc::Receiver<Ask>,
     call: impl Fn(Vec<Ask>) -> F,
@@ -39,8 +39,8 @@ async fn relay<F: Future<Output = usize>>(
     }
 }
 
-/// Asks the leader. Returns how many questions these were.
-async fn pass_on(node: &Handle, asks: Vec<Ask>) -> usize {
+/// Sends one batch to the leader and delivers the responses. Returns the size of the batch.
+async fn forward(node: &Handle, asks: Vec<Ask>) -> usize {
     let questions = asks.iter().map(|ask| LeaseQuestion { id: ask.id, renews: ask.renews });
     let questions: Vec<LeaseQuestion> = questions.collect();
     let answers = node.shared().peers.ask_lessor(node.status().leader, &questions).await;
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn beyond_the_bound_a_question_waits_for_an_answer() {
+    fn requests_over_the_limit_wait_for_a_response() {
         let (questions, asked) = mpsc::channel(RELAYED_MAX + 1);
         let ask = |id: usize| {
             let (reply, answer) = oneshot::channel();

@@ -1,24 +1,22 @@
-//! Keeps the time that leases have left: from the moment when the member takes office, or from the grant of a lease.
+//! Maintains lease deadlines, which count from the lease's grant or from when this member became the leader.
 
 use std::time::Duration;
 
-use super::ends::{End, Ends};
-use super::{ENDED_MAX, LOOK_AFTER, Lessor, Looked};
+use super::ends::{Deadline, Deadlines};
+use super::{ApplierProgress, EXPIRIES_MAX, Lessor, SCAN_INTERVAL};
 use crate::mvcc::Lease;
 use crate::{planted, probe};
 
 impl Lessor {
-    /// Takes office, or leaves it. False while another member leads.
-    pub(super) fn holds_office(&mut self) -> bool {
+    /// Returns whether this member is the active leader, and resets the deadlines if its leadership has changed.
+    pub(super) fn is_active_leader(&mut self) -> bool {
         let (status, store) = (self.node.status(), self.node.store());
         let leads = status.leader == self.node.identity().member_id;
-        // What was committed before its term a leader has applied when it has applied something of its term.
+        // A leader has applied all earlier committed entries once it has applied one from its own term.
         let term = if leads && store.applied().term == status.term { status.term } else { 0 };
         if term != self.term {
             self.term = term;
-            if !planted!("M59") {
-                self.ends = Ends::default();
-            }
+            self.clear_deadlines();
             self.unsure.clear();
             if term != 0 {
                 self.begin_times();
@@ -27,7 +25,14 @@ impl Lessor {
         term != 0
     }
 
-    /// Every lease gets all of its time anew, or what was noted of it, and an election timeout on top.
+    fn clear_deadlines(&mut self) {
+        if planted!("M59") {
+            return;
+        }
+        self.deadlines = Deadlines::default();
+    }
+
+    /// Gives every lease its full or checkpointed TTL, plus one election timeout.
     fn begin_times(&mut self) {
         let now = self.node.platform().clock.now();
         let extension = self.node.config().election_timeout;
@@ -37,66 +42,66 @@ impl Lessor {
         }
         for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
             let left = if remaining > 0 { remaining } else { ttl };
-            if planted!("M59") && self.ends.get(id).is_some() {
+            if planted!("M59") && self.deadlines.get(id).is_some() {
                 continue;
             }
-            self.ends.set(id, End { granted, at: now + seconds(left) + extension });
+            self.deadlines.set(id, Deadline { granted, at: now + seconds(left) + extension });
         }
     }
 
     pub(super) fn begin_time(&mut self, id: i64) {
-        if self.holds_office()
+        if self.is_active_leader()
             && let Some(Lease { ttl, granted, .. }) = self.node.store().lease(id)
         {
             let now = self.node.platform().clock.now();
-            self.ends.set(id, End { granted, at: now + seconds(ttl) });
+            self.deadlines.set(id, Deadline { granted, at: now + seconds(ttl) });
         }
     }
 
-    /// Learns of leases that came and went. The other leases cost nothing.
-    pub(super) fn look(&mut self) {
+    /// Updates the deadlines for leases granted or revoked since the last scan, without visiting the others.
+    pub(super) fn scan(&mut self) {
         let store = self.node.store();
         let mut changed = store.take_changed_leases();
-        if !self.holds_office() {
+        if !self.is_active_leader() {
             return;
         }
         let now = self.node.platform().clock.now();
-        // A store that has replaced another does not tell which leases went in that one.
-        changed.extend(self.ends.due(now).take(2 * ENDED_MAX).map(|(id, _)| id));
+        // Also recheck the due leases: a replaced store's list of revoked leases is lost.
+        changed.extend(self.deadlines.due(now).take(2 * EXPIRIES_MAX).map(|(id, _)| id));
         for id in changed {
             let lease = store.lease(id);
-            if lease.map(|lease| lease.granted) == self.ends.get(id).map(|end| end.granted) {
+            if lease.map(|lease| lease.granted) == self.deadlines.get(id).map(|end| end.granted) {
                 continue;
             }
             self.unsure.remove(&id);
             match lease {
                 Some(Lease { ttl, granted, .. }) => {
-                    self.ends.set(id, End { granted, at: now + seconds(ttl) });
+                    self.deadlines.set(id, Deadline { granted, at: now + seconds(ttl) });
                 }
-                None => self.ends.remove(id),
+                None => self.deadlines.remove(id),
             }
         }
     }
 
-    /// Whether nothing is applied, though something is committed. Such a time does not count, once it is longer than
-    /// the time between two looks: no moment is given back twice.
-    pub(super) fn stands_still(&mut self) -> bool {
+    /// Returns whether the applier is stalled with committed entries pending. A stall longer than the scan interval
+    /// extends all deadlines; no period is credited twice.
+    pub(super) fn is_stalled(&mut self) -> bool {
         let (applied, committed) =
             (self.node.store().applied().index, self.node.status().commit_index);
         let (now, is_behind) = (self.node.platform().clock.now(), applied < committed);
-        let stands_still = is_behind && self.looked.is_behind && applied == self.looked.applied;
-        if !stands_still {
-            self.looked = Looked { applied, is_behind, moved_at: now, ..self.looked };
+        let is_stalled = is_behind && self.progress.is_behind && applied == self.progress.applied;
+        if !is_stalled {
+            self.progress = ApplierProgress { applied, is_behind, moved_at: now, ..self.progress };
             return false;
         }
-        if now >= self.looked.moved_at + 2 * LOOK_AFTER {
+        if now >= self.progress.moved_at + 2 * SCAN_INTERVAL {
             probe!("leases wait for the applier");
-            // It began before the last look that saw it move, and ends before the next one that does.
-            let moved_at = self.looked.moved_at;
-            let began = moved_at.checked_sub(LOOK_AFTER).unwrap_or(moved_at);
-            let (from, until) = (began.max(self.looked.given_until), now + LOOK_AFTER);
-            self.ends.put_off(until - from);
-            self.looked.given_until = until;
+            // Assume the longest possible stall: one scan interval more at each end.
+            let moved_at = self.progress.moved_at;
+            let began = moved_at.checked_sub(SCAN_INTERVAL).unwrap_or(moved_at);
+            let (from, until) = (began.max(self.progress.given_until), now + SCAN_INTERVAL);
+            self.deadlines.extend_all(until - from);
+            self.progress.given_until = until;
         }
         true
     }

@@ -1,4 +1,4 @@
-//! Every proposal is handed out as often as it may have been lost, and refused when too much waits.
+//! Tests that proposals are resubmitted whenever they may have been lost, and rejected at the limits.
 
 use tokio::sync::oneshot;
 
@@ -30,7 +30,7 @@ fn taken(proposals: &mut Proposals, office: Office) -> Vec<u64> {
 }
 
 #[test]
-fn each_is_handed_out_once_while_nothing_is_lost() {
+fn a_proposal_is_submitted_once_if_not_lost() {
     let mut proposals = Proposals::new(8, FIRST);
     let _first = join(&mut proposals, 10);
     assert_eq!(taken(&mut proposals, office(1, 2)), [1]);
@@ -48,23 +48,23 @@ fn without_a_leader_they_wait_in_order() {
 }
 
 #[test]
-fn another_office_gets_all_of_them() {
+fn a_new_term_or_leader_resubmits_all_proposals() {
     let mut proposals = Proposals::new(8, FIRST);
     let _answers: Vec<Answer> = (1..=2).map(|_| join(&mut proposals, 1)).collect();
     assert_eq!(taken(&mut proposals, office(1, 2)), [1, 2]);
-    assert!(taken(&mut proposals, office(1, 0)).is_empty(), "nobody leads for a moment");
-    assert!(taken(&mut proposals, office(1, 2)).is_empty(), "the same office has them already");
-    assert_eq!(taken(&mut proposals, office(2, 2)), [1, 2], "its log may have lost them");
+    assert!(taken(&mut proposals, office(1, 0)).is_empty(), "there is no leader");
+    assert!(taken(&mut proposals, office(1, 2)).is_empty(), "same term and leader as before");
+    assert_eq!(taken(&mut proposals, office(2, 2)), [1, 2], "a new term may have lost them");
     assert_eq!(taken(&mut proposals, office(3, 1)), [1, 2]);
 }
 
 #[test]
-fn a_broken_link_gets_what_was_on_it_again() {
+fn a_broken_connection_resubmits_proposals_in_flight() {
     let mut proposals = Proposals::new(8, FIRST);
     let _answer = join(&mut proposals, 1);
     assert_eq!(taken(&mut proposals, office(1, 2)), [1]);
     proposals.link_broke(3);
-    assert!(taken(&mut proposals, office(1, 2)).is_empty(), "it was on another link");
+    assert!(taken(&mut proposals, office(1, 2)).is_empty(), "member 3 is not the leader");
     proposals.link_broke(2);
     assert_eq!(taken(&mut proposals, office(1, 2)), [1]);
     proposals.refused(ProposalId { member: 1, boot: 1, sequence: 1 });
@@ -72,7 +72,7 @@ fn a_broken_link_gets_what_was_on_it_again() {
 }
 
 #[test]
-fn who_left_is_forgotten_and_who_waits_is_answered() {
+fn abandoned_proposals_are_dropped_and_others_complete() {
     let mut proposals = Proposals::new(8, FIRST);
     drop(join(&mut proposals, 7));
     let mut answer = join(&mut proposals, 7);
@@ -85,13 +85,13 @@ fn who_left_is_forgotten_and_who_waits_is_answered() {
 }
 
 #[test]
-fn what_a_snapshot_applied_has_no_answer() {
+fn a_proposal_covered_by_a_snapshot_times_out() {
     let mut proposals = Proposals::new(8, FIRST);
     let mut past = join(&mut proposals, 1);
     let mut to_come = join(&mut proposals, 1);
     proposals.jumped(|id| id.sequence == 1);
     assert_eq!(past.try_recv(), Ok(Err(NodeError::Timeout)));
-    assert!(to_come.try_recv().is_err(), "it still waits");
+    assert!(to_come.try_recv().is_err(), "the later proposal must stay pending");
 }
 
 #[test]
@@ -100,24 +100,24 @@ fn too_many_bytes_are_refused_and_nothing_else() {
     let mut fits = join(&mut proposals, PROPOSALS_BYTES_MAX - 100);
     let mut refused = join(&mut proposals, 100);
     assert_eq!(refused.try_recv(), Ok(Err(NodeError::TooManyRequests)));
-    assert!(fits.try_recv().is_err(), "it waits");
+    assert!(fits.try_recv().is_err(), "the proposal within the limit must stay pending");
     assert_eq!(taken(&mut proposals, office(1, 1)), [1]);
 }
 
 #[test]
-fn what_would_leave_the_window_is_refused() {
+fn a_proposal_beyond_the_window_is_rejected() {
     let mut proposals = Proposals::new(8, FIRST);
     assert!(proposals.take(office(1, 2)).is_empty());
     let _oldest = join(&mut proposals, 1);
     proposals.next.sequence = WINDOW;
     let mut last = join(&mut proposals, 1);
-    assert!(last.try_recv().is_err(), "it waits");
+    assert!(last.try_recv().is_err(), "the last proposal in the window must stay pending");
     let mut beyond = join(&mut proposals, 1);
     assert_eq!(beyond.try_recv(), Ok(Err(NodeError::TooManyRequests)));
 }
 
 #[test]
-fn what_is_refused_leaves_no_gap() {
+fn a_rejected_proposal_leaves_no_sequence_gap() {
     let mut proposals = Proposals::new(1, FIRST);
     let _first = join(&mut proposals, 1);
     for _ in 0..5 {
@@ -130,12 +130,15 @@ fn what_is_refused_leaves_no_gap() {
 }
 
 #[test]
-fn only_so_many_wait_for_a_leader() {
+fn proposals_waiting_for_a_leader_are_limited() {
     let mut proposals = Proposals::new(2, FIRST);
     let _answers: Vec<Answer> = (1..=2).map(|_| join(&mut proposals, 1)).collect();
     let mut refused = join(&mut proposals, 1);
     assert_eq!(refused.try_recv(), Ok(Err(NodeError::TooManyRequests)));
     assert_eq!(taken(&mut proposals, office(1, 1)), [1, 2]);
     let mut answers: Vec<Answer> = (4..=9).map(|_| join(&mut proposals, 1)).collect();
-    assert!(answers.iter_mut().all(|answer| answer.try_recv().is_err()), "somebody leads");
+    assert!(
+        answers.iter_mut().all(|answer| answer.try_recv().is_err()),
+        "the count limit applies only without a leader"
+    );
 }

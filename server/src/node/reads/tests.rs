@@ -1,4 +1,4 @@
-//! A read is answered by a round that began after it, and refused when too many wait.
+//! Tests that a read completes only through a round that started after it, and is rejected at the limit.
 
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -27,15 +27,15 @@ fn a_read_waits_for_a_round_that_began_after_it() {
 }
 
 #[test]
-fn a_slow_answer_is_good_although_the_round_has_asked_again() {
+fn a_slow_response_is_valid_after_a_retry() {
     let mut reads = Reads::new(1, 0, 2, 8);
     let (caller, mut answer) = waiter();
     reads.join(caller);
     let first = reads.start(1).expect("a read waits");
     reads.tick();
-    assert_eq!(reads.start(1), None, "not yet");
+    assert_eq!(reads.start(1), None, "the retry is not due yet");
     reads.tick();
-    let again = reads.start(1).expect("no answer came");
+    let again = reads.start(1).expect("the retry is due");
     assert_ne!(first, again, "a context is used once");
     let (late, mut late_answer) = waiter();
     reads.join(late);
@@ -44,10 +44,10 @@ fn a_slow_answer_is_good_although_the_round_has_asked_again() {
     assert!(answer.try_recv().is_err(), "index 9 is not applied yet");
     reads.release(9);
     assert_eq!(answer.try_recv(), Ok(Ok(())));
-    assert!(late_answer.try_recv().is_err(), "it came after both contexts");
+    assert!(late_answer.try_recv().is_err(), "the late read arrived after both requests");
     reads.confirm(&again, 9);
     reads.release(9);
-    assert!(late_answer.try_recv().is_err(), "that round has ended");
+    assert!(late_answer.try_recv().is_err(), "the context belongs to a finished round");
 }
 
 #[test]
@@ -69,16 +69,16 @@ fn a_round_waits_longer_each_time() {
 }
 
 #[test]
-fn a_dropped_context_is_asked_again_after_a_tick() {
+fn a_dropped_request_is_retried_after_a_tick() {
     let mut reads = Reads::new(1, 0, 5, 8);
     let (caller, mut answer) = waiter();
     reads.join(caller);
     let dropped = reads.start(1).expect("a read waits");
     reads.dropped(&dropped, 0);
-    assert_eq!(reads.start(0), None, "not in the same turn");
-    let dropped = reads.start(2).expect("somebody leads now");
+    assert_eq!(reads.start(0), None, "no retry before the next tick");
+    let dropped = reads.start(2).expect("a new leader triggers a retry");
     reads.dropped(&dropped, 2);
-    assert_eq!(reads.start(2), None, "not in the same turn");
+    assert_eq!(reads.start(2), None, "no retry before the next tick");
     reads.tick();
     let again = reads.start(2).expect("the read still waits");
     reads.confirm(&again, 1);
@@ -129,13 +129,13 @@ fn a_read_is_refused_while_too_many_wait() {
     let next = join(&mut reads);
     assert_eq!(join(&mut reads).try_recv(), refused);
     reads.tick();
-    assert_eq!(join(&mut reads).try_recv(), refused, "all three still wait");
+    assert_eq!(join(&mut reads).try_recv(), refused, "all three reads are still pending");
     reads.release(7);
     assert_eq!(confirmed.try_recv(), Ok(Ok(())));
     let mut later = join(&mut reads);
-    assert_eq!(later.try_recv(), waits, "an answer makes room");
+    assert_eq!(later.try_recv(), waits, "a completed read frees a slot");
     assert_eq!(join(&mut reads).try_recv(), refused);
     drop(next);
     reads.tick();
-    assert_eq!(join(&mut reads).try_recv(), waits, "a caller that left makes room");
+    assert_eq!(join(&mut reads).try_recv(), waits, "an abandoned read frees a slot");
 }
