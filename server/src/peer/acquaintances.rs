@@ -1,10 +1,11 @@
-//! Whom a member has ever met, how much of that is on its disk, and whether the peers have met the member.
+//! Tracks the peers that this member has ever seen, and which of them are recorded on its disk.
 //!
-//! The log tells of a peer only once the peer's life is published and applied. A peer may vote before that, and then lose
-//! its disk. So each member keeps the first life in which it met each peer. This room has no disk: `node/met_file` writes.
+//! The log records a peer's incarnation only once the peer's publish entry is applied. A peer may vote before that and
+//! then lose its disk, so each member also stores the first incarnation it saw of each peer. This module does no I/O;
+//! `node/met_file` writes the file.
 //!
-//! A *newcomer* is a member that too few peers have on their disks. A newcomer reads no message of consensus, and so it
-//! promises nothing.
+//! A *newcomer* is a member that too few peers have recorded on disk. It processes no Raft messages, so it cannot vote
+//! or acknowledge entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +14,10 @@ use tokio::sync::watch;
 use crate::consensus::types::NodeId;
 use crate::identity::Life;
 
-/// The first life in which each peer was met.
+/// The incarnation and boot count with which each peer was first seen.
 pub type FirstLives = BTreeMap<NodeId, Life>;
 
-/// See the head of the file.
+/// The peers that this member has ever seen, in memory and on disk.
 #[derive(Debug, Default)]
 pub struct Acquaintances {
     met: watch::Sender<FirstLives>,
@@ -25,26 +26,29 @@ pub struct Acquaintances {
 }
 
 impl Acquaintances {
-    /// Begins with what the disk holds.
+    /// Creates the set from the peers already recorded on disk.
     pub fn new(durable: FirstLives) -> Acquaintances {
         let met = watch::Sender::new(durable.clone());
         Acquaintances { met, durable: watch::Sender::new(durable), ..Acquaintances::default() }
     }
 
-    /// Whether this member is a newcomer.
+    /// Returns whether this member is still waiting for enough peers to record it on disk.
     pub fn is_newcomer(&self) -> bool {
         *self.is_newcomer.borrow()
     }
 
-    /// Notes whether this member is a newcomer.
+    /// Sets whether this member is still waiting for enough peers to record it on disk.
     pub fn set_newcomer(&self, is_newcomer: bool) {
         self.is_newcomer.send_replace(is_newcomer);
     }
 
-    /// Waits until this member is no newcomer.
+    /// Waits until enough peers have recorded this member on disk.
     pub(super) async fn until_introduced(&self) {
         let mut is_newcomer = self.is_newcomer.subscribe();
-        is_newcomer.wait_for(|is_newcomer| !is_newcomer).await.expect("the sender is here");
+        is_newcomer
+            .wait_for(|is_newcomer| !is_newcomer)
+            .await
+            .expect("`self` keeps the channel open");
     }
 
     pub(super) fn meet(&self, member: NodeId, life: Life) {
@@ -55,7 +59,7 @@ impl Acquaintances {
         });
     }
 
-    /// Forgets removed members at the next write. The log refuses them for ever.
+    /// Drops removed members, on disk at the next write. The membership in the log rejects them permanently.
     pub(super) fn forget(&self, removed: &BTreeSet<NodeId>) {
         self.met.send_modify(|met| met.retain(|member, _| !removed.contains(member)));
     }
@@ -64,22 +68,25 @@ impl Acquaintances {
         self.met.borrow().get(&member).copied()
     }
 
-    /// Waits until a peer is met that the disk does not have. Returns all that the disk is to hold.
+    /// Waits until some known peer is not yet on disk, then returns the full set to write.
     pub async fn unwritten(&self) -> FirstLives {
         let is_news =
             |met: &FirstLives| met.keys().any(|id| !self.durable.borrow().contains_key(id));
-        self.met.subscribe().wait_for(is_news).await.expect("the sender is here").clone()
+        self.met.subscribe().wait_for(is_news).await.expect("`self` keeps the channel open").clone()
     }
 
-    /// Notes what the disk holds now.
+    /// Records that `lives` is now durable.
     pub fn written(&self, lives: FirstLives) {
         self.durable.send_replace(lives);
     }
 
-    /// Waits until the disk has a peer.
+    /// Waits until `member` is recorded on disk.
     pub(super) async fn until_durable(&self, member: NodeId) {
         let mut durable = self.durable.subscribe();
-        durable.wait_for(|lives| lives.contains_key(&member)).await.expect("the sender is here");
+        durable
+            .wait_for(|lives| lives.contains_key(&member))
+            .await
+            .expect("`self` keeps the channel open");
     }
 }
 
@@ -96,12 +103,13 @@ mod tests {
         let known = Acquaintances::default();
         assert_eq!(known.unwritten().now_or_never(), None);
         known.meet(2, FIRST);
-        let lives = known.unwritten().now_or_never().expect("the disk lacks member 2");
+        let lives = known.unwritten().now_or_never().expect("member 2 is not on disk yet");
         known.meet(3, FIRST);
         assert_eq!(known.until_durable(2).now_or_never(), None);
         known.written(lives);
         assert_eq!([2, 3].map(|id| known.until_durable(id).now_or_never()), [Some(()), None]);
-        known.written(known.unwritten().now_or_never().expect("member 3 came during the write"));
+        known
+            .written(known.unwritten().now_or_never().expect("member 3 was seen during the write"));
         known.meet(2, Life { boot: 2, ..FIRST });
         assert_eq!((known.unwritten().now_or_never(), known.life_of(2)), (None, Some(FIRST)));
     }

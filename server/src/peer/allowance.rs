@@ -1,83 +1,88 @@
-//! The bytes of proposals that a leader's log takes ahead of what is applied.
+//! A byte budget that limits how many proposal bytes a leader accepts ahead of the applied index.
 //!
-//! A proposal of a peer waits for its share before it goes to the loop. Proposals have a connection of
-//! their own: it fills, and the peer holds the rest back, which refuses its clients when it has too much.
+//! A forwarded proposal waits for a permit before it reaches the event loop. Proposals have their own connection, so
+//! backpressure reaches the forwarding peer, which rejects client requests once its own queue is full.
 //!
-//! Answers to clients have an allowance too.
+//! The same type also limits the memory held by responses to clients.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// So many bytes for all proposals together; clones share them.
+/// A semaphore over a fixed number of bytes. Clones share the budget.
 #[derive(Clone, Debug)]
 pub struct Allowance {
     left: Arc<Semaphore>,
     bytes_max: u32,
 }
 
-/// The bytes of one proposal; dropping the share gives them back.
+/// A permit for some bytes of an [`Allowance`]. Dropping it releases them.
 #[derive(Debug)]
 pub struct Share(OwnedSemaphorePermit);
 
 impl Share {
-    /// How many bytes.
+    /// Returns the number of bytes held.
     pub fn bytes(&self) -> usize {
         self.0.num_permits()
     }
 
-    /// Adds another share of the same allowance, but only up to so many bytes: the rest goes back.
+    /// Grows this permit from `other`, of the same budget, up to `bytes_max` in total. Releases the rest of `other`.
     pub fn fill_from(&mut self, mut other: Share, bytes_max: usize) {
         let missing = bytes_max.saturating_sub(self.bytes()).min(other.bytes());
-        self.0.merge(other.0.split(missing).expect("it has as many"));
+        self.0.merge(other.0.split(missing).expect("`missing` is at most the size of `other`"));
     }
 
-    /// Gives back what is beyond so many bytes.
+    /// Releases any bytes held beyond `bytes_max`.
     pub fn shrink_to(&mut self, bytes_max: usize) {
         drop(self.0.split(self.bytes().saturating_sub(bytes_max)));
     }
 }
 
 impl Allowance {
-    /// An allowance of which nothing is taken.
+    /// Creates a budget with all `bytes_max` bytes available.
     pub fn new(bytes_max: usize) -> Allowance {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX).max(1);
         Allowance { left: Arc::new(Semaphore::new(bytes_max as usize)), bytes_max }
     }
 
-    /// The share of a proposal, if there is one now.
+    /// Acquires a permit for `bytes` without waiting, or returns `None`.
     pub fn take(&self, bytes: usize) -> Option<Share> {
         self.left.clone().try_acquire_many_owned(self.of(bytes)).ok().map(Share)
     }
 
-    /// The share of a proposal, when there is one.
+    /// Acquires a permit for `bytes`, waiting until they are available.
     pub async fn wait(&self, bytes: usize) -> Share {
         let share = self.left.clone().acquire_many_owned(self.of(bytes)).await;
-        Share(share.expect("nobody closes an allowance"))
+        Share(share.expect("the semaphore is never closed"))
     }
 
-    /// All bytes, taken or not.
+    /// Returns the total budget in bytes.
     pub fn bytes_max(&self) -> usize {
         self.bytes_max as usize
     }
 
-    /// How many of them are taken.
+    /// Returns the number of bytes currently held by permits.
     pub fn taken_bytes(&self) -> usize {
         self.bytes_max().saturating_sub(self.left.available_permits())
     }
 
-    /// A share of nothing.
+    /// Returns a permit for zero bytes.
     pub fn nothing(&self) -> Share {
-        Share(self.left.clone().try_acquire_many_owned(0).expect("nothing is always left"))
+        Share(
+            self.left
+                .clone()
+                .try_acquire_many_owned(0)
+                .expect("acquiring zero permits always succeeds"),
+        )
     }
 
-    /// Whatever nobody has taken, unless somebody takes of it in the same moment.
+    /// Acquires all available bytes. Returns `None` if it loses a race with another caller.
     pub fn rest(&self) -> Option<Share> {
         let free = u32::try_from(self.left.available_permits()).unwrap_or(u32::MAX);
         self.left.clone().try_acquire_many_owned(free).ok().map(Share)
     }
 
-    /// A proposal larger than everything takes everything.
+    /// Clamps a request to the total budget, so that an oversized request can still be granted.
     fn of(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes_max)
     }
@@ -90,15 +95,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_taken_comes_back() {
+    fn dropped_permits_are_released() {
         let allowance = Allowance::new(10);
-        let large = allowance.take(1000).expect("nothing is taken");
+        let large = allowance.take(1000).expect("the whole budget is available");
         assert!(allowance.take(1).is_none());
         assert!(allowance.wait(1).now_or_never().is_none());
         assert_eq!(allowance.taken_bytes(), 10);
         drop(large);
         assert_eq!(allowance.taken_bytes(), 0);
-        let _small = allowance.wait(4).now_or_never().expect("there is enough");
+        let _small = allowance.wait(4).now_or_never().expect("the budget has enough bytes left");
         assert!(allowance.take(7).is_none());
         assert!(allowance.take(6).is_some());
     }

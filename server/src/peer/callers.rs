@@ -1,4 +1,6 @@
-//! The members that have dialled this one. A member with an empty or old directory finds its cluster through them.
+//! Records the members that have dialled this one.
+//!
+//! A member with an empty or stale data directory uses them to discover its cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,15 +16,15 @@ use super::seal::open;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 
-/// Further callers are ignored until the list is taken. They dial again.
+/// Maximum number of recorded callers. Further ones are ignored until the list is drained; they will redial.
 const CALLERS_MAX: usize = 16;
-/// A longer URL beside a head is ignored.
+/// Maximum length of the advertised URL in a stream's first frame. Longer ones are ignored.
 const URL_BYTES_MAX: usize = 1 << 10;
 
-/// What a member of this release says of itself on a stream.
+/// The sender's process id and log history, sent on a Raft stream. Earlier releases omit it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Greeting {
-    /// The first sequence number of its proposals, which names the process.
+    /// The random first sequence number of the sender's proposals, which identifies the process.
     pub(super) process: u64,
     pub(super) history: History,
 }
@@ -33,7 +35,7 @@ impl Greeting {
     }
 }
 
-/// The peer URL in the first frame of a stream.
+/// Returns the peer URL advertised in the first frame of a stream.
 pub(super) fn url_in(first: &Frame) -> Result<Option<String>, Status> {
     let is_usable = (1..=URL_BYTES_MAX).contains(&first.payload.len());
     if is_usable { open(&first.payload) } else { Ok(None) }
@@ -42,15 +44,15 @@ pub(super) fn url_in(first: &Frame) -> Result<Option<String>, Status> {
 /// A member that has opened a stream, whether or not the stream was accepted.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// Its cluster and its id.
+    /// Its cluster id and member id.
     pub identity: Identity,
     /// Its peer URL.
     pub url: String,
-    /// Its log, unless it runs an earlier release.
+    /// A summary of its log, or `None` if it runs an earlier release.
     pub history: Option<History>,
 }
 
-/// The recent callers. Clones share them.
+/// The members that have recently dialled this one. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub struct Callers(Arc<(Mutex<BTreeMap<NodeId, Caller>>, Notify)>);
 
@@ -61,19 +63,19 @@ impl Callers {
             return;
         };
         let (identity, history) = (speaker.identity, greeting.map(|greeting| greeting.history));
-        let mut callers = self.0.0.lock().expect("no holder panics");
+        let mut callers = self.0.0.lock().expect("lock poisoned");
         if callers.len() < CALLERS_MAX {
             callers.insert(identity.member_id, Caller { identity, url, history });
             self.0.1.notify_one();
         }
     }
 
-    /// The callers since the last call.
+    /// Drains and returns the callers recorded since the last call.
     pub fn take(&self) -> Vec<Caller> {
-        std::mem::take(&mut *self.0.0.lock().expect("no holder panics")).into_values().collect()
+        std::mem::take(&mut *self.0.0.lock().expect("lock poisoned")).into_values().collect()
     }
 
-    /// Waits for another caller.
+    /// Waits until another member dials this one.
     pub async fn arrival(&self) {
         self.0.1.notified().await;
     }

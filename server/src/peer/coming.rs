@@ -1,5 +1,6 @@
-//! A snapshot that comes: in one stream or, where a connection broke, in several. Its chunks are numbered, so that
-//! what comes twice is taken once.
+//! Receives a snapshot, over one stream or over several if a connection breaks.
+//!
+//! Chunks are numbered so that duplicates can be skipped.
 
 use std::sync::{Arc, Mutex};
 
@@ -14,34 +15,38 @@ use super::received::Snapshot;
 use crate::consensus::types::Message;
 use crate::probe;
 
-/// Chunks of a snapshot that wait to be written.
+/// Maximum number of received chunks waiting to be written.
 const CHUNKS_MAX: usize = 4;
 
-/// The snapshot that comes, or came last.
+/// The current or most recent incoming snapshot.
 #[derive(Clone, Default)]
-pub(super) struct Arrivals(Arc<Mutex<Option<Coming>>>);
+pub(super) struct SnapshotReceiver(Arc<Mutex<Option<IncomingSnapshot>>>);
 
-/// See the head of the file. Every stream of the same snapshot has a clone.
+/// An incoming snapshot transfer. Every stream that carries the same transfer holds a clone.
 #[derive(Clone)]
-pub(super) struct Coming {
+pub(super) struct IncomingSnapshot {
     message: Message,
-    /// The sender may send the same state another time, cut into other chunks.
+    /// The transfer id. The sender may send the same snapshot again with different chunk boundaries.
     sending: u64,
     chunks: Arc<sync::Mutex<Chunks>>,
     installed: Shared<oneshot::Receiver<bool>>,
 }
 
 struct Chunks {
-    /// So many were taken.
+    /// Number of chunks accepted so far.
     count: u64,
-    /// Gone when all were.
+    /// The channel to the snapshot's consumer; `None` after the last chunk.
     taker: Option<mpsc::Sender<Bytes>>,
 }
 
-impl Arrivals {
-    /// The snapshot of a stream; where it is not the one before, also what its taker has to get.
-    pub(super) fn begin(&self, message: Message, sending: u64) -> (Coming, Option<Snapshot>) {
-        let mut last = self.0.lock().expect("nobody panics here");
+impl SnapshotReceiver {
+    /// Starts or resumes a transfer. For a new transfer, also returns the [`Snapshot`] to deliver to the inbox.
+    pub(super) fn begin(
+        &self,
+        message: Message,
+        sending: u64,
+    ) -> (IncomingSnapshot, Option<Snapshot>) {
+        let mut last = self.0.lock().expect("lock poisoned");
         if let Some(coming) = &*last
             && (coming.sending, &coming.message) == (sending, &message)
         {
@@ -50,7 +55,7 @@ impl Arrivals {
         }
         let (taker, chunks) = mpsc::channel(CHUNKS_MAX);
         let (reply, installed) = oneshot::channel();
-        let coming = Coming {
+        let coming = IncomingSnapshot {
             message: message.clone(),
             sending,
             chunks: Arc::new(sync::Mutex::new(Chunks { count: 0, taker: Some(taker) })),
@@ -61,8 +66,8 @@ impl Arrivals {
     }
 }
 
-impl Coming {
-    /// Takes a chunk, unless it was taken already. False when no more is wanted.
+impl IncomingSnapshot {
+    /// Forwards a chunk unless it is a duplicate. Returns `false` if the consumer wants no more chunks.
     pub(super) async fn take(&self, frame: Frame) -> Result<bool, Status> {
         let Frame { number, payload, .. } = frame;
         let mut chunks = self.chunks.lock().await;
@@ -80,7 +85,7 @@ impl Coming {
         Ok(is_taken)
     }
 
-    /// No more chunks come. Answers whether the snapshot was installed.
+    /// Ends the transfer and returns whether the snapshot was installed.
     pub(super) async fn end(self) -> Result<bool, Status> {
         self.chunks.lock().await.taker = None;
         self.installed.await.map_err(|_| Status::unavailable("the member is stopping"))
@@ -92,26 +97,32 @@ mod tests {
     use super::*;
     use crate::consensus::types::{MessageBody, SnapshotMark};
 
-    fn take(coming: &Coming, numbers: std::ops::RangeInclusive<u8>) -> Result<bool, Status> {
+    fn take(
+        coming: &IncomingSnapshot,
+        numbers: std::ops::RangeInclusive<u8>,
+    ) -> Result<bool, Status> {
         let frame = |number: u8| Frame {
             number: number.into(),
             payload: vec![number].into(),
             ..Frame::default()
         };
         numbers
-            .map(|number| coming.take(frame(number)).now_or_never().expect("there is room"))
+            .map(|number| {
+                coming.take(frame(number)).now_or_never().expect("the chunk channel is not full")
+            })
             .collect::<Result<Vec<_>, _>>()
             .map(|taken| !taken.contains(&false))
     }
 
     #[test]
-    fn a_snapshot_goes_on_where_it_broke_off() {
+    fn a_transfer_resumes_on_a_new_stream() {
         let body =
             MessageBody::Snapshot { mark: SnapshotMark { index: 7, ..SnapshotMark::default() } };
         let message = Message { from: 1, to: 2, term: 3, body };
-        let arrivals = Arrivals::default();
+        let arrivals = SnapshotReceiver::default();
         let (first, snapshot) = arrivals.begin(message.clone(), 9);
-        let Snapshot { mut chunks, reply, .. } = snapshot.expect("it is new");
+        let Snapshot { mut chunks, reply, .. } =
+            snapshot.expect("the first stream starts a new transfer");
         assert!(take(&first, 1..=2).unwrap());
         // The first stream has not ended yet.
         let (second, snapshot) = arrivals.begin(message.clone(), 9);
@@ -122,18 +133,18 @@ mod tests {
         assert_eq!(came.concat(), [1, 2, 3]);
         reply.send(true).unwrap();
         assert!(second.end().now_or_never().unwrap().unwrap());
-        assert!(arrivals.begin(message, 10).1.is_some(), "the same state, sent another time");
+        assert!(arrivals.begin(message, 10).1.is_some(), "a new transfer id starts a new transfer");
     }
 
     #[test]
-    fn nothing_is_taken_that_nobody_wants() {
+    fn chunks_are_rejected_once_the_consumer_is_gone() {
         let message = Message {
             from: 1,
             to: 2,
             term: 3,
             body: MessageBody::Vote { last_index: 0, last_term: 0, transfer: false },
         };
-        let (coming, snapshot) = Arrivals::default().begin(message, 9);
+        let (coming, snapshot) = SnapshotReceiver::default().begin(message, 9);
         drop(snapshot);
         assert!(!take(&coming, 1..=1).unwrap());
         assert!(coming.end().now_or_never().unwrap().is_err());

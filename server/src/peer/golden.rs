@@ -1,4 +1,4 @@
-//! The bytes of peer streams of version 6. A message that needs other bytes needs another version.
+//! Golden tests for peer wire format version 6. Changing any of these bytes requires a new version.
 
 use bytes::Bytes;
 use mettle_api::peer::Frame;
@@ -10,7 +10,7 @@ use super::seal::{open, seal};
 use crate::consensus::types::{Entry, Membership, Message, MessageBody, Payload, SnapshotMark};
 use crate::identity::{Identity, Life};
 
-/// The body is written as the bytes, and the bytes are read as the body.
+/// Asserts that `body` encodes to `bytes` and that `bytes` decodes to `body`.
 #[track_caller]
 fn pinned(body: MessageBody, bytes: &[u8]) {
     assert_eq!(postcard::to_stdvec(&body).unwrap(), bytes, "{body:?}");

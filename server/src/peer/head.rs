@@ -1,4 +1,4 @@
-//! The head of every stream between members: who speaks to whom, and in which format.
+//! The header of every peer stream and request: sender, receiver and format version.
 
 use mettle_api::peer::{Frame, Head};
 use serde::{Deserialize, Serialize};
@@ -9,29 +9,32 @@ use super::seal::{crc_of_head, damaged};
 use crate::consensus::types::NodeId;
 use crate::identity::{Identity, Life};
 
-/// Version of the payloads of peer streams; raised when their meaning changes.
+/// The version of the peer wire format. Increment it when the meaning of a payload changes.
 ///
-/// 1: as commit 057aa02 spoke. 2: the head says the sender's life, commands carry a checksum. 3: commands
-/// speak of leases, audits and members taken in anew, and so do snapshots. 4: they speak of members that come and
-/// go. 5: a follower hears what is committed without being asked for an answer. 6: chunks of snapshots are numbered.
+/// 1. The initial format.
+/// 2. The header carries the sender's incarnation and boot count; commands carry a checksum.
+/// 3. Commands and snapshots cover leases, audits and rejoining members.
+/// 4. Commands and snapshots cover membership changes.
+/// 5. The leader can send the commit index without requesting a response.
+/// 6. Snapshot chunks are numbered.
 pub const PEER_FORMAT_VERSION: u32 = 6;
 
-/// A member as it introduces itself: who, and how its life began.
+/// The sender of a peer stream or request: its identity and its state at boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Speaker {
-    /// Cluster and member.
+    /// The cluster id and member id.
     pub identity: Identity,
-    /// The member's disk and process.
+    /// The member's incarnation, boot count, term and last index at boot.
     pub beginning: Beginning,
 }
 
-/// The first frame of a stream from this member to `to`.
+/// Returns the first frame of a stream from this member to `to`.
 pub(super) fn head(own: Speaker, to: NodeId) -> Frame {
-    Frame { head: Some(introduction(own, to)), ..Frame::default() }
+    Frame { head: Some(header(own, to)), ..Frame::default() }
 }
 
-/// Who speaks to whom.
-pub(super) fn introduction(own: Speaker, to: NodeId) -> Head {
+/// Builds the checksummed header for a stream or request from `own` to `to`.
+pub(super) fn header(own: Speaker, to: NodeId) -> Head {
     let Speaker { identity, beginning: Beginning { life, term, last_index } } = own;
     let head = Head {
         format_version: PEER_FORMAT_VERSION,
@@ -47,7 +50,7 @@ pub(super) fn introduction(own: Speaker, to: NodeId) -> Head {
     Head { crc: crc_of_head(&head), ..head }
 }
 
-/// Refuses what another program speaks.
+/// Rejects any format version other than [`PEER_FORMAT_VERSION`].
 pub(super) fn check_version(format_version: u32) -> Result<(), Status> {
     if format_version == PEER_FORMAT_VERSION {
         return Ok(());
@@ -58,7 +61,7 @@ pub(super) fn check_version(format_version: u32) -> Result<(), Status> {
     )))
 }
 
-/// Takes the head of a stream and returns who speaks; refuses a stream meant for another member.
+/// Validates a header and returns its sender. Rejects a header addressed to another member or cluster.
 pub(super) fn accept(head: Head, own: Identity) -> Result<Speaker, Status> {
     let speaker = speaker(head)?;
     let meant = Identity { cluster_id: head.cluster_id, member_id: head.to };
@@ -68,7 +71,7 @@ pub(super) fn accept(head: Head, own: Identity) -> Result<Speaker, Status> {
     Ok(speaker)
 }
 
-/// Checks a head, whichever member it is meant for.
+/// Validates a header's version and checksum, but not its recipient, and returns its sender.
 pub(super) fn speaker(head: Head) -> Result<Speaker, Status> {
     let Head { format_version, cluster_id, from, to: _, incarnation, boot, term, last_index, crc } =
         head;
@@ -92,14 +95,17 @@ mod tests {
     };
 
     fn said(change: impl FnOnce(&mut Head)) -> Head {
-        let mut said = head(SPEAKER, 3).head.expect("the first frame has a head");
+        let mut said = head(SPEAKER, 3).head.expect("the first frame has a header");
         change(&mut said);
         Head { crc: crc_of_head(&said), ..said }
     }
 
     #[test]
-    fn a_head_says_who_speaks_in_which_life() {
-        assert_eq!(accept(said(|_| {}), OWN).expect("it is meant for this member"), SPEAKER);
+    fn a_header_identifies_the_sender_and_its_boot() {
+        assert_eq!(
+            accept(said(|_| {}), OWN).expect("the header is addressed to this member"),
+            SPEAKER
+        );
     }
 
     #[test]
@@ -115,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_head_is_nobodys() {
+    fn a_corrupt_header_is_rejected() {
         let damaged = Head { incarnation: 8, ..said(|_| {}) };
         let status = accept(damaged, OWN).unwrap_err();
         assert_eq!(status.code(), tonic::Code::DataLoss);

@@ -5,19 +5,19 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Lineage, Tenure};
 use crate::consensus::types::{Index, Term};
 
-/// A place in a log. The order is the one by which Raft compares candidates.
+/// A log position, ordered as Raft compares candidates' logs: by term, then by index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The entry's term.
     pub term: Term,
-    /// Its index.
+    /// The entry's index.
     pub index: Index,
 }
 
 /// A summary of a member's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// As of the last marker in the log, committed or not.
+    /// The log's origin and leader terms, as of its last term marker entry, committed or not.
     pub lineage: Lineage,
     /// The last entry that is known to be committed.
     pub committed: Position,
@@ -30,7 +30,7 @@ impl History {
         self.lineage.tenures.iter().filter(|tenure| tenure.index <= self.committed.index)
     }
 
-    /// Whether nothing needs comparing: one log is empty, or both have the same last marker.
+    /// Returns whether the logs agree trivially: one is empty, or both have the same last term marker.
     fn trivially_agrees(&self, other: &History) -> bool {
         let last = self.lineage.tenures.last();
         self.last.index == 0
@@ -38,7 +38,7 @@ impl History {
             || last.is_some() && last == other.lineage.tenures.last()
     }
 
-    /// Whether the two logs cannot be of one history. Neither may then replace the other.
+    /// Returns whether the two logs belong to diverged histories, in which case neither may overwrite the other.
     pub fn is_forked_from(&self, other: &History) -> bool {
         if self.trivially_agrees(other) {
             return false;
@@ -57,8 +57,8 @@ impl History {
             || disagrees(&other.lineage, &self.lineage)
     }
 
-    /// Whether the other log has gone past an entry that is committed here, without that entry. Its member must
-    /// neither lead nor get a vote. This happens within one history too, to a leader that never committed anything.
+    /// Returns whether `other` has advanced past an entry committed here without containing it. That member must not
+    /// lead or receive a vote. This can also happen without a fork, to a leader that never committed anything.
     pub fn overrules(&self, other: &History) -> bool {
         if self.trivially_agrees(other) {
             return false;
@@ -75,14 +75,14 @@ impl History {
                     .any(|tenure| tenure.term < latest_term && theirs.lacks(tenure)))
     }
 
-    /// Whether a quorum has elected a leader since the other log ended. What the other member remembers of its peers
-    /// is then out of date.
+    /// Returns whether this log has committed a term later than the last term of `other`. If so, what the other member
+    /// remembers about its peers is stale.
     pub fn is_ahead_of(&self, other: &History) -> bool {
         self.committed_tenures().any(|tenure| tenure.term > other.last.term)
             && !self.is_forked_from(other)
     }
 
-    /// Whether it is a restored snapshot on which no leader has committed anything yet.
+    /// Returns whether the log starts from a restored snapshot and no leader has committed anything since.
     pub fn is_fresh_restore(&self) -> bool {
         self.lineage.is_restored() && self.committed_tenures().next().is_none()
     }
@@ -92,7 +92,7 @@ impl History {
 pub(crate) mod tests {
     use super::*;
 
-    /// A log with markers of (term, index, nonce), committed up to an index.
+    /// Builds a history from term markers given as (term, index, nonce), committed up to `commit`.
     pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
         let tenure = |&(term, index, nonce)| Tenure { term, index, nonce, is_forced: false };
         let lineage = Lineage {

@@ -1,4 +1,4 @@
-//! The receiving side: checks who speaks, decodes, and gives what came to an inbox.
+//! The receiving side of the peer transport: validates senders, decodes messages and delivers them to the inbox.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::allowance::Allowance;
 use super::callers::{Callers, Greeting, url_in};
-use super::coming::Arrivals;
+use super::coming::SnapshotReceiver;
 use super::head::{Speaker, accept};
 use super::received::{Closed, Inbox, Received};
 use super::refusal::refuse;
@@ -32,19 +32,19 @@ use crate::identity::{Identity, Life};
 use crate::platform::{Clock, Elapsed, Timer, timeout};
 use crate::{planted, probe};
 
-/// A stream of a snapshot on which nothing whole came for so long is ended; the sender may begin another one.
+/// Idle timeout between complete frames of a snapshot stream. The sender may resume on a new stream.
 const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
-/// A stream on which nothing whole came for so many times the patience is ended: the sender says that it
-/// is there after each, and the bytes may be out of step.
-const SILENT_TIMES: u32 = 3;
-/// What comes on a stream, and who notices that nothing comes.
+/// Idle timeout of a Raft stream, in keep-alive intervals. The sender sends a frame in every interval, so a longer
+/// silence may mean that the framing is corrupt.
+const IDLE_INTERVALS_MAX: u32 = 3;
+/// An inbound stream with an idle timer.
 struct Frames<'a> {
     stream: Streaming<Frame>,
     timer: Timer<'a>,
 }
 
 impl Frames<'_> {
-    /// The next frame; a stream that is silent for so long is refused.
+    /// Returns the next frame, or an error if none arrives within `silence_max`.
     async fn next(&mut self, silence_max: Duration) -> Result<Option<Frame>, Status> {
         if planted!("S14") {
             return self.stream.message().await;
@@ -57,47 +57,47 @@ impl Frames<'_> {
     }
 }
 
-/// A peer on a stream, in the life in which it opened the stream.
+/// The sender of a stream, with the incarnation and boot count it had when it opened the stream.
 #[derive(Clone, Copy)]
-struct Guest {
+struct RemotePeer {
     member: u64,
     life: Life,
 }
 
-/// The service on the peer URL.
+/// The gRPC service on the peer URL.
 #[derive(Clone)]
 pub struct PeerService<I> {
     identity: Identity,
     register: Arc<Register>,
     clock: Arc<dyn Clock>,
     allowance: Allowance,
-    /// The head of a stream comes within this time, or its bytes are out of step.
-    patience: Duration,
+    /// Timeout for a stream's header. A longer wait may mean that the framing is corrupt.
+    header_timeout: Duration,
     traffic: Traffic,
-    snapshots: Arrivals,
+    snapshots: SnapshotReceiver,
     callers: Callers,
     inbox: I,
 }
 
 impl<I: Inbox> PeerService<I> {
-    /// Gives what arrives to `inbox`, from peers that `register` has nothing against, and proposals as
-    /// far as `allowance` goes. A stream without a head within `patience` is ended.
+    /// Creates a service that delivers messages to `inbox` from peers that `register` accepts. `allowance` limits the
+    /// bytes of forwarded proposals, and `header_timeout` is the timeout for a stream's header.
     pub fn new(
         identity: Identity,
         register: Arc<Register>,
         clock: Arc<dyn Clock>,
         allowance: Allowance,
-        patience: Duration,
+        header_timeout: Duration,
         inbox: I,
     ) -> PeerService<I> {
-        let (traffic, snapshots) = (Traffic::default(), Arrivals::default());
+        let (traffic, snapshots) = (Traffic::default(), SnapshotReceiver::default());
         let callers = Callers::default();
         PeerService {
             identity,
             register,
             clock,
             allowance,
-            patience,
+            header_timeout,
             traffic,
             snapshots,
             callers,
@@ -109,7 +109,7 @@ impl<I: Inbox> PeerService<I> {
         PeerService { callers, ..self }
     }
 
-    /// Where is counted what peers send.
+    /// Returns the per-peer traffic counters.
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
     }
@@ -118,32 +118,34 @@ impl<I: Inbox> PeerService<I> {
         Frames { stream, timer: Timer::new(&*self.clock) }
     }
 
-    /// Reads the head of a stream and refuses whoever does not mean this member, or is not who it was. Gives back
-    /// the guest, and the first frame.
-    async fn welcome(&self, frames: &mut Frames<'_>) -> Result<(Guest, Frame), Status> {
-        let Some(first @ Frame { head: Some(head), .. }) = frames.next(self.patience).await? else {
+    /// Reads a stream's header and returns the sender and the first frame. Rejects a stream addressed to another member
+    /// and a sender whose disk was replaced.
+    async fn read_header(&self, frames: &mut Frames<'_>) -> Result<(RemotePeer, Frame), Status> {
+        let Some(first @ Frame { head: Some(head), .. }) = frames.next(self.header_timeout).await?
+        else {
             return Err(Status::invalid_argument("the first frame of a stream has a head"));
         };
         self.callers.note(&first);
-        let guest =
+        let remote =
             self.meet(accept(head, self.identity)?, Greeting::in_frame(&first)?.as_ref())?;
-        Ok((guest, first))
+        Ok((remote, first))
     }
 
-    fn meet(&self, speaker: Speaker, greeting: Option<&Greeting>) -> Result<Guest, Status> {
+    fn meet(&self, speaker: Speaker, greeting: Option<&Greeting>) -> Result<RemotePeer, Status> {
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
         let met = self.register.greet(member, speaker.beginning, greeting);
         met.map_err(|stranger| self.refuse(speaker, &stranger))?;
-        Ok(Guest { member, life })
+        Ok(RemotePeer { member, life })
     }
 
     fn refuse(&self, speaker: Speaker, why: &Stranger) -> Status {
         refuse(self.identity, speaker, why, &self.register.own().report().history)
     }
 
-    /// Whether a message of a peer with this history may reach the core. A fork ends the stream.
+    /// Returns whether `message` may reach the Raft core, given the sender's history. A fork ends the stream.
     fn admits(&self, message: &Message, greeting: Option<&Greeting>) -> Result<bool, Status> {
-        let Some(Greeting { history, .. }) = greeting.filter(|_| !planted!("S2", "S12")) else {
+        let greeting = if planted!("S2", "S12") { None } else { greeting };
+        let Some(Greeting { history, .. }) = greeting else {
             return Ok(true);
         };
         let own = &self.register.own().report().history;
@@ -175,9 +177,9 @@ impl<I: Inbox> PeerService<I> {
         Ok(Response::new(report::response(known, &own)))
     }
 
-    /// The incarnation in which the sender of a request is known. The sender may ask to begin another one.
+    /// Returns the incarnation known for the requester. A request with a different one is a request to rejoin.
     async fn life_of(&self, head: Option<Head>) -> Result<Life, Status> {
-        let speaker = self.asks(head)?;
+        let speaker = self.requester(head)?;
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
         let life = self.register.life_of(member);
         if wanted.incarnation != 0 && wanted != life {
@@ -187,8 +189,8 @@ impl<I: Inbox> PeerService<I> {
         Ok(life)
     }
 
-    /// Who asks a question; refuses one that is meant for another member, and a member that was removed.
-    fn asks(&self, head: Option<Head>) -> Result<Speaker, Status> {
+    /// Returns the sender of a request. Rejects a request addressed to another member or sent by a removed member.
+    fn requester(&self, head: Option<Head>) -> Result<Speaker, Status> {
         let head = head.ok_or_else(|| Status::invalid_argument("a question has a head"))?;
         let speaker = accept(head, self.identity)?;
         let admitted = self.register.admits(speaker.identity.member_id);
@@ -196,7 +198,7 @@ impl<I: Inbox> PeerService<I> {
         Ok(speaker)
     }
 
-    fn decode(&self, payload: &Bytes, from: Guest) -> Result<Message, Status> {
+    fn decode(&self, payload: &Bytes, from: RemotePeer) -> Result<Message, Status> {
         let message: Message = open(payload)?;
         if message.from != from.member || message.to != self.identity.member_id {
             return Err(Status::invalid_argument("a message of another pair of members"));
@@ -215,7 +217,7 @@ impl<I: Inbox> PeerService<I> {
     }
 }
 
-/// Refuses a message with a command whose bytes are not those that its proposer sent.
+/// Rejects a message that contains a command whose end-to-end checksum does not match.
 fn check_commands(body: &MessageBody) -> Result<(), Status> {
     let damaged = |what: String, error| {
         probe!("command damaged between members");
@@ -244,7 +246,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<StreamEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
-        let (from, first) = self.welcome(&mut frames).await?;
+        let (from, first) = self.read_header(&mut frames).await?;
         let counts = self.traffic.with(from.member);
         let _connected = counts.connects(self.clock.now(), url_in(&first)?);
         let mut greeting = Greeting::in_frame(&first)?;
@@ -254,11 +256,11 @@ impl<I: Inbox> Peer for PeerService<I> {
         }
         self.register.acquaintances().until_introduced().await;
         loop {
-            let frame = frames.next(self.patience * SILENT_TIMES).await?;
+            let frame = frames.next(self.header_timeout * IDLE_INTERVALS_MAX).await?;
             counts.hears(self.clock.now());
             match frame {
                 None => return Ok(Response::new(StreamEnd {})),
-                // The sender says that it is there, or that its history has changed.
+                // A keep-alive, or an update of the sender's history.
                 Some(frame) if frame.payload.is_empty() => {
                     greeting = Greeting::in_frame(&frame)?.or(greeting);
                 }
@@ -290,7 +292,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<SnapshotEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
-        let (from, _) = self.welcome(&mut frames).await?;
+        let (from, _) = self.read_header(&mut frames).await?;
         self.register.acquaintances().until_introduced().await;
         let Some(first) = frames.next(SNAPSHOT_SILENCE_MAX).await? else {
             return Err(Status::invalid_argument("a snapshot without its message"));
@@ -305,7 +307,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         }
         while let Some(frame) = frames.next(SNAPSHOT_SILENCE_MAX).await? {
             if !coming.take(frame).await? {
-                // It is not wanted, and the answer says so.
+                // The snapshot is no longer wanted; the response below reports that.
                 break;
             }
         }
@@ -328,10 +330,10 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<IntroduceRequest>,
     ) -> Result<Response<Introduced>, Status> {
-        let guest = self.meet(self.asks(request.into_inner().head)?, None)?;
-        let durable = self.register.acquaintances().until_durable(guest.member);
+        let remote = self.meet(self.requester(request.into_inner().head)?, None)?;
+        let durable = self.register.acquaintances().until_durable(remote.member);
         let late = |Elapsed| Status::unavailable("the disk has not taken the new member yet");
-        timeout(&*self.clock, self.patience, durable).await.map_err(late)?;
+        timeout(&*self.clock, self.header_timeout, durable).await.map_err(late)?;
         Ok(Response::new(Introduced {}))
     }
 
@@ -351,7 +353,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<LeaseRequest>,
     ) -> Result<Response<LeaseResponse>, Status> {
         let (request, mut replies) = (request.into_inner(), Vec::new());
-        self.asks(request.head)?;
+        self.requester(request.head)?;
         for lease::LeaseQuestion { id, renews } in lease::questions(&request)? {
             let (reply, time) = oneshot::channel();
             self.give(Received::AsksLessor { id, renews, reply }).await?;
@@ -365,7 +367,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<RecordsRequest>,
     ) -> Result<Response<RecordsResponse>, Status> {
         let RecordsRequest { head, revisions } = request.into_inner();
-        self.asks(head)?;
+        self.requester(head)?;
         let (names, (reply, lent)) = (records::wanted(&revisions)?, oneshot::channel());
         self.give(Received::WantsRecords { names, reply }).await?;
         let lent = lent.await.map_err(|_| Status::unavailable("the member is stopping"))?;
@@ -378,7 +380,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<StateRequest>,
     ) -> Result<Response<Self::StateStream>, Status> {
-        self.asks(request.into_inner().head)?;
+        self.requester(request.into_inner().head)?;
         let (reply, chunks) = oneshot::channel();
         self.give(Received::WantsState { reply }).await?;
         let chunks = chunks.await.map_err(|_| Status::unavailable("the member is stopping"))?;

@@ -1,32 +1,32 @@
-//! The request of a newcomer: keep on your disk that I am here.
+//! The `Introduce` RPC, with which a new member asks a peer to record it on disk.
 
 use mettle_api::peer::{IntroduceRequest, peer_client::PeerClient};
 use tonic::{Code, Request, Status};
 
-use super::head::{Speaker, introduction};
+use super::head::{Speaker, header};
 use super::outbound::channel;
 use super::register::Beginning;
-use super::standing::{self, ANSWER_WITHIN};
+use super::standing::{self, REQUEST_TIMEOUT};
 use super::{Inner, Peers};
 use crate::consensus::types::NodeId;
 
 impl Peers {
-    /// Returns when one peer has this member on its disk, or is an earlier program, which cannot do that.
+    /// Returns once peer `to` has durably recorded this member, or turns out to run a version without this RPC.
     ///
     /// # Errors
-    /// When the peer does not answer, refuses this member, or has a disk that takes too long.
+    /// Fails if the peer does not respond, rejects this member, or times out writing to its disk.
     pub async fn introduce(&self, to: NodeId) -> Result<(), Status> {
         let Inner { own, platform, .. } = &*self.0;
         let addr = self.address(to).ok_or_else(|| Status::unavailable("no such peer"))?;
-        let mut request = Request::new(IntroduceRequest { head: Some(introduction(*own, to)) });
-        request.set_timeout(ANSWER_WITHIN);
+        let mut request = Request::new(IntroduceRequest { head: Some(header(*own, to)) });
+        request.set_timeout(REQUEST_TIMEOUT);
         let Err(status) = PeerClient::new(channel(platform, addr)).introduce(request).await else {
             return Ok(());
         };
         if status.code() != Code::Unimplemented {
             return Err(status);
         }
-        // Any server may answer with that code. Only the peer itself answers this question.
+        // Any server could return `Unimplemented`. Confirm with a status request, which only the peer can serve.
         let asker = Speaker { beginning: Beginning::default(), ..*own };
         let standing = standing::ask(platform, asker, to, addr).await?;
         if standing.takes_introductions || standing.is_removed { Err(status) } else { Ok(()) }

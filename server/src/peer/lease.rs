@@ -1,7 +1,7 @@
-//! The questions of a member that does not lead: what have these leases left?
+//! The `Lease` RPC, with which a follower forwards lease renewals and TTL lookups to the leader.
 //!
-//! Questions and answers travel as lists with a checksum. Earlier programs know only the *plain* fields of the two
-//! messages, which hold one question and its answer. Such a program is answered, and asked, in those.
+//! Queries and results travel as checksummed batches. Older versions know only the single-lease fields of the two
+//! messages, so this module falls back to those fields, both as client and as server.
 
 use std::time::Duration;
 
@@ -13,47 +13,46 @@ use tokio::sync::oneshot;
 use tonic::{Request, Status};
 
 use super::Peers;
-use super::head::introduction;
+use super::head::header;
 use super::seal::{crc_of_lease, damaged, open, seal};
 use crate::consensus::types::NodeId;
 use crate::planted;
 use crate::platform::{Clock, timeout};
 
-/// Most questions of one call.
+/// Maximum number of lease queries in one request.
 pub const LEASE_QUESTIONS_MAX: usize = 256;
-/// A question takes no more bytes in a payload, with its share of what stands around all questions.
-const QUESTION_BYTES: usize = 12;
-/// An answer is waited for so long.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// A renewal may have to wait for the log. The first answer of a call waits so long for the others.
-const OTHERS_WITHIN: Duration = Duration::from_millis(50);
+/// Upper bound on the encoded size of one query, including its share of the batch overhead.
+const QUERY_BYTES: usize = 12;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a batch's first result waits for the others, since a renewal may have to wait for the log.
+const BATCH_LINGER: Duration = Duration::from_millis(50);
 
-/// What has a lease left?
+/// A renewal or TTL lookup of one lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseQuestion {
-    /// Which lease.
+    /// The lease id.
     pub id: i64,
-    /// Whether all of its time begins anew.
+    /// Whether to renew the lease to its full TTL.
     pub renews: bool,
 }
 
-/// The time of a lease.
+/// The granted and remaining TTL of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseTime {
-    /// For how long it was granted (s).
+    /// The granted TTL, in seconds.
     pub granted: i64,
-    /// What it has left.
+    /// The remaining TTL.
     pub left: Duration,
 }
 
-/// What a leader says of a lease: nothing when there is no such lease.
+/// The leader's result for one lease; `None` if the lease does not exist.
 type Found = Option<LeaseTime>;
 
 impl Peers {
-    /// Asks the leader. The answers stand in the order of the questions; one that the leader has left out is `None`.
+    /// Sends lease queries to the leader. Results are in query order, with `None` where the leader gave no result.
     ///
     /// # Errors
-    /// When the member does not answer.
+    /// Fails if the leader does not respond.
     pub async fn ask_lessor(
         &self,
         to: NodeId,
@@ -71,36 +70,40 @@ impl Peers {
     async fn call_lessor(&self, to: NodeId, asked: LeaseRequest) -> Result<LeaseResponse, Status> {
         let link = self.0.links.get(to).ok_or_else(|| Status::not_found("no such member"))?;
         let channel = link.questions(&self.0.platform);
-        let head = Some(introduction(self.0.own, to));
+        let head = Some(header(self.0.own, to));
         let mut request = Request::new(LeaseRequest { head, ..asked });
-        request.set_timeout(ANSWER_WITHIN);
+        request.set_timeout(REQUEST_TIMEOUT);
         let answer = PeerClient::new(channel.clone()).lease(request).await;
         Ok(answer.inspect_err(|_| channel.renew())?.into_inner())
     }
 }
 
-/// Asks with one call, or an earlier program with a call for each question.
+/// Sends all queries in one request, falling back to one request per query if the leader runs an older version.
 async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
     questions: &[LeaseQuestion],
     call: impl Fn(LeaseRequest) -> F,
 ) -> Result<Vec<Option<Found>>, Status> {
-    if !planted!("S46") {
-        let all = LeaseRequest { questions: seal(&questions).into(), ..LeaseRequest::default() };
-        let LeaseResponse { answers, .. } = call(all).await?;
-        if !answers.is_empty() {
-            return open(&answers);
-        }
+    // The bug sends each query without a checksum.
+    if planted!("S46") {
+        let each = questions.iter().map(|&LeaseQuestion { id, renews }| {
+            call(LeaseRequest { id, renews, ..LeaseRequest::default() })
+        });
+        return join_all(each).await.into_iter().map(|answer| single(&answer?)).collect();
     }
-    // The list may have been lost to a flipped bit. So each question goes with a checksum too.
+    let all = LeaseRequest { questions: seal(&questions).into(), ..LeaseRequest::default() };
+    let LeaseResponse { answers, .. } = call(all).await?;
+    if !answers.is_empty() {
+        return open(&answers);
+    }
+    // A bit flip may have hidden the batch from a current leader, so each single query is checksummed too.
     let each = questions.iter().map(|&question| {
-        let sealed = if planted!("S46") { Vec::new() } else { seal(&vec![question]) };
         let LeaseQuestion { id, renews } = question;
-        call(LeaseRequest { head: None, id, renews, questions: sealed.into() })
+        call(LeaseRequest { head: None, id, renews, questions: seal(&vec![question]).into() })
     });
     join_all(each).await.into_iter().map(|answer| single(&answer?)).collect()
 }
 
-/// The answer to a single question, from any program.
+/// Decodes the response to a single query, in either the batch or the single-lease format.
 fn single(answer: &LeaseResponse) -> Result<Option<Found>, Status> {
     if !answer.answers.is_empty() {
         return Ok(open::<Vec<Option<Found>>>(&answer.answers)?.pop().flatten());
@@ -112,19 +115,19 @@ fn single(answer: &LeaseResponse) -> Result<Option<Found>, Status> {
     Ok(Some(answer.found.then_some(LeaseTime { granted: answer.granted, left })))
 }
 
-/// The questions of a call.
+/// Decodes the queries of a request.
 pub(super) fn questions(request: &LeaseRequest) -> Result<Vec<LeaseQuestion>, Status> {
     if request.questions.is_empty() {
         return Ok(vec![LeaseQuestion { id: request.id, renews: request.renews }]);
     }
-    let is_short = request.questions.len() <= LEASE_QUESTIONS_MAX * QUESTION_BYTES;
+    let is_short = request.questions.len() <= LEASE_QUESTIONS_MAX * QUERY_BYTES;
     let all: Option<Vec<_>> = is_short.then(|| open(&request.questions)).transpose()?;
     all.filter(|all| all.len() <= LEASE_QUESTIONS_MAX).ok_or_else(|| {
         Status::invalid_argument(format!("too many leases: ask for {LEASE_QUESTIONS_MAX} at most"))
     })
 }
 
-/// Waits for the lessor's first reply, and a moment for the others.
+/// Waits for the lessor's first reply, then briefly for the others.
 pub(super) async fn replies(
     clock: &dyn Clock,
     replies: Vec<oneshot::Receiver<Found>>,
@@ -135,11 +138,11 @@ pub(super) async fn replies(
         open.push(async move { *answer = reply.await.ok() });
     }
     open.next().await;
-    let _ = timeout(clock, OTHERS_WITHIN, open.count()).await;
+    let _ = timeout(clock, BATCH_LINGER, open.count()).await;
     answers
 }
 
-/// The answers to a call, in the form in which it has asked.
+/// Encodes the results in the format that the request used.
 pub(super) fn answer(
     request: &LeaseRequest,
     answers: &[Option<Found>],

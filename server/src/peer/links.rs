@@ -1,4 +1,4 @@
-//! A link to each peer: it begins when the peer joins, and ends when the peer is removed or moves.
+//! One link per peer, created when the peer joins and dropped when it is removed or changes its address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,23 +7,23 @@ use std::sync::{Arc, Mutex, RwLock};
 use bytes::Bytes;
 
 use super::head::Speaker;
-use super::outbound::{self, Sender, To, Way};
+use super::outbound::{self, Outbound, Sender, To};
 use super::outbox::{self, Outbox};
 use super::seal::seal;
 use super::traffic::Counts;
-use super::whereabouts::Whereabouts;
+use super::whereabouts::PeerAddress;
 use super::{Inbox, Own, WaySettings};
 use crate::consensus::types::NodeId;
 use crate::platform::{BoxFuture, Platform};
 use crate::transport::Channel;
 
-/// Starts a task.
+/// A function that spawns a task.
 pub type Spawn = Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>;
 
-/// The streams to one peer. They end when nobody holds the link.
+/// The outbound streams to one peer. They end when the link is dropped.
 pub(super) struct Link {
-    pub(super) place: Arc<Whereabouts>,
-    /// One connection for all questions.
+    pub(super) place: Arc<PeerAddress>,
+    /// The connection shared by all lease requests.
     questions: Mutex<Channel>,
     pub(super) appends: Outbox,
     pub(super) proposals: Outbox,
@@ -32,10 +32,9 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// The connection for questions, to where the peer is looked for now.
+    /// Returns the connection for lease requests, reconnecting if the peer's address has changed.
     pub(super) fn questions(&self, platform: &Platform) -> Channel {
-        let (mut channel, addr) =
-            (self.questions.lock().expect("no holder panics"), self.place.now());
+        let (mut channel, addr) = (self.questions.lock().expect("lock poisoned"), self.place.now());
         if channel.to() != addr {
             *channel = outbound::channel(platform, addr);
         }
@@ -50,7 +49,7 @@ pub(super) struct Links {
 }
 
 impl Links {
-    /// Links of `own`, whose tasks `spawn` starts; none yet.
+    /// Creates an empty set of links, whose tasks will be started with `spawn`.
     pub(super) fn new(
         own: Speaker,
         shown: Arc<Own>,
@@ -64,45 +63,44 @@ impl Links {
         let begin = move |id: NodeId, addr: SocketAddr| {
             let counts = traffic.with(id);
             counts.hears(platform.clock.now());
-            let place = Arc::new(Whereabouts::new(addr, Arc::clone(&counts)));
-            let way = || {
+            let place = Arc::new(PeerAddress::new(addr, Arc::clone(&counts)));
+            let conn = || {
                 let to = To { id, place: Arc::clone(&place), counts: Arc::clone(&counts) };
                 let from = Sender { speaker: own, url: own_url.clone(), shown: Arc::clone(&shown) };
-                Way::new(&platform, from, to, silence_max, inbox.clone())
+                Outbound::new(&platform, from, to, silence_max, inbox.clone())
             };
-            let (rest, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
-            spawn(Box::pin(outbound::run(way(), emptier)));
-            let (appends, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
-            spawn(Box::pin(outbound::run_appends(way(), emptier)));
-            let (proposals, emptier) = outbox::outbox(outbox_messages, outbox_bytes);
-            spawn(Box::pin(outbound::run_proposals(way(), emptier)));
+            let (rest, consumer) = outbox::outbox(outbox_messages, outbox_bytes);
+            spawn(Box::pin(outbound::run(conn(), consumer)));
+            let (appends, consumer) = outbox::outbox(outbox_messages, outbox_bytes);
+            spawn(Box::pin(outbound::run_appends(conn(), consumer)));
+            let (proposals, consumer) = outbox::outbox(outbox_messages, outbox_bytes);
+            spawn(Box::pin(outbound::run_proposals(conn(), consumer)));
             let questions = Mutex::new(outbound::channel(&platform, addr));
             Link { place, questions, appends, proposals, rest, counts }
         };
         Links { begin: Box::new(begin), links: RwLock::default() }
     }
 
-    /// The link to a peer.
     pub(super) fn get(&self, to: NodeId) -> Option<Arc<Link>> {
-        self.links.read().expect("no holder panics").get(&to).cloned()
+        self.links.read().expect("lock poisoned").get(&to).cloned()
     }
 
-    /// Bytes that wait for all peers.
+    /// Returns the total bytes queued for all peers.
     pub(super) fn waiting_bytes(&self) -> usize {
-        let links = self.links.read().expect("no holder panics");
+        let links = self.links.read().expect("lock poisoned");
         let outboxes = links.values().flat_map(|link| [&link.appends, &link.proposals, &link.rest]);
         outboxes.map(Outbox::waiting_bytes).sum()
     }
 
-    /// Adds a link, until the next [`Links::follow`].
+    /// Adds a temporary link, which lasts until the next [`Links::follow`].
     pub(super) fn add(&self, id: NodeId, addr: SocketAddr) {
-        let mut links = self.links.write().expect("no holder panics");
+        let mut links = self.links.write().expect("lock poisoned");
         links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));
     }
 
-    /// These are the peers from now on.
+    /// Replaces the set of peers, keeping the links whose address is unchanged.
     pub(super) fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
-        let mut links = self.links.write().expect("no holder panics");
+        let mut links = self.links.write().expect("lock poisoned");
         links.retain(|id, link| peers.get(id) == Some(&link.place.listed()));
         for (&id, &addr) in peers {
             links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));

@@ -1,4 +1,4 @@
-//! The question of a member that joins: which cluster is this, and who belongs to it?
+//! The `Members` RPC, with which a joining member fetches the cluster id and member list.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,31 +13,30 @@ use super::seal::{damaged, open, seal};
 use crate::command::MemberRecord;
 use crate::platform::Platform;
 
-/// An answer is waited for so long.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cluster and its members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The cluster.
+    /// The cluster id.
     pub cluster_id: u64,
-    /// Its members, by id.
+    /// The members, ordered by id.
     pub members: Vec<MemberRecord>,
 }
 
-/// Asks whoever answers at a peer URL.
+/// Fetches the cluster id and member list from the member at `addr`.
 ///
 /// # Errors
-/// When it does not answer, or has not begun itself.
+/// Fails if the member does not respond or has not finished starting.
 pub async fn ask(platform: &Platform, addr: SocketAddr) -> Result<Roster, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
     let mut request = Request::new(MembersRequest { format_version: PEER_FORMAT_VERSION });
-    request.set_timeout(ANSWER_WITHIN);
+    request.set_timeout(REQUEST_TIMEOUT);
     let MembersResponse { roster } = client.members(request).await?.into_inner();
     open(&roster).map_err(|_| damaged("answer"))
 }
 
-/// The answer to a member that reads this format.
+/// Builds the response, provided that the requester uses the same format version.
 pub(super) fn answer(request: MembersRequest, roster: &Roster) -> Result<MembersResponse, Status> {
     check_version(request.format_version)?;
     Ok(MembersResponse { roster: seal(roster).into() })

@@ -1,34 +1,31 @@
-//! How members speak to each other: gRPC on the peer URL, with bounded outboxes that drop.
+//! The peer transport: gRPC on the peer URL, with bounded outboxes that drop messages when full.
 //!
-//! A member keeps five kinds of connections to each peer: one for appends, one for proposals that are
-//! passed on, one for all other messages, one for questions about leases, and one for each snapshot. On a single connection the kinds
-//! would wait for one another. Appends leave a leader only, and proposals go to a leader only: their connections
-//! are made when there is something to say. A full outbox refuses the message, and the sender is told so; the
-//! event loop never waits for a peer. When a connection breaks, what was on it is lost: the core says
-//! it anew when it matters, and for proposals the loop is told ([`Received::ProposalsLost`]).
+//! A member uses five kinds of connection to each peer, to avoid head-of-line blocking: one for appends, one for
+//! forwarded proposals, one for all other Raft messages, one for lease requests, and one per snapshot. Only a leader
+//! sends appends or receives proposals, so those connections are opened on demand. A full outbox rejects the message
+//! and the sender is notified; the event loop never waits for a peer. Messages in flight on a broken connection are
+//! lost. Raft resends what still matters, and lost proposals are reported as [`Received::ProposalsLost`].
 //!
-//! Every stream opens with a head that names format, cluster, sender and receiver. A member refuses a
-//! stream that is meant for another member (etcd's bug X27: a member reborn at the same address took
-//! such a message). The head also says how the sender's life began, and a peer that comes with another
-//! disk than it had is refused ([`Register`]). A peer that is refused so is told, and ends; it believes
-//! nobody but the peer that it asked. Beside the head stands where the sender is reached (`whereabouts`).
+//! Every stream opens with a header that names the format version, cluster, sender and receiver. A member rejects a
+//! stream addressed to another member (etcd had this bug: a member re-created at the same address accepted such a
+//! message). The header also carries the sender's incarnation, boot count and log position at boot, so a peer whose
+//! disk was replaced is rejected ([`Register`]). The rejected member exits, but only if the rejection provably comes
+//! from the peer it dialled. The first frame also advertises the sender's peer URL (`whereabouts`).
 //!
-//! A stream also carries the sender's [`History`]. Members of different histories refuse each other.
+//! A stream also carries the sender's [`History`]. Members whose histories have forked reject each other.
 //!
-//! A new member has its peers write down that it is there (`introduce`, `acquaintances`).
-//! A member that has lost its log asks its peers to be taken in anew (`standing`), and one that has lost
-//! its state asks for theirs (`state`); what they do then is `server/repair`'s. One with damaged records asks for
-//! just those (`records`).
+//! A new member first has its peers record it on disk (`introduce`, `acquaintances`). A member that has lost its log
+//! asks to rejoin (`standing`), and one that has lost its state machine fetches a peer's (`state`); `server/repair`
+//! drives both. A member with corrupt records fetches only those records (`records`).
 //!
-//! Heads, messages and chunks carry checksums, since a bit that flips on the way past TCP's checksum
-//! would otherwise become an entry, an index or a term. A flipped length can make a stream wait for
-//! bytes that never come: a stream says every few seconds that the sender is there, and one that is
-//! silent, from its head on, is ended and begun anew.
+//! Headers, messages and snapshot chunks carry checksums, because a bit flip that TCP's checksum misses would otherwise
+//! corrupt an entry, an index or a term. A flipped length can make a stream wait for bytes that never arrive, so idle
+//! streams send keep-alive frames, and a silent stream is closed and reopened, even before its header.
 //!
-//! A snapshot goes on over another connection where one breaks: its chunks are numbered, the sender keeps the last of
-//! them, and the receiver leaves out what it has.
+//! A snapshot transfer resumes on a new connection after a failure: chunks are numbered, the sender retains the most
+//! recent ones, and the receiver skips duplicates.
 //!
-//! What comes from a peer is [`Received`], and goes to an [`Inbox`]: this room does not know the loop.
+//! Inbound traffic goes to an [`Inbox`] as [`Received`] values, so this module does not know the event loop.
 
 mod acquaintances;
 mod allowance;
@@ -95,27 +92,27 @@ use crate::platform::Platform;
 use links::Links;
 use retries::Retries;
 
-/// Each running member has dialled each of its peers within this time, unless the network is at fault.
+/// Returns the time within which a running member dials each of its peers, absent network faults.
 pub fn dial_period(election_timeout: Duration) -> Duration {
     2 * Retries::new(election_timeout).pause
 }
 
-/// How ways to peers are kept.
+/// Settings for outbound peer connections.
 #[derive(Clone, Debug)]
 pub struct WaySettings {
-    /// Messages that wait for a peer, on each connection.
+    /// Maximum number of queued messages per connection.
     pub outbox_messages: usize,
-    /// Bytes of such messages; a single message may be larger.
+    /// Maximum queued bytes per connection. A single message may exceed it.
     pub outbox_bytes: usize,
-    /// The election timeout. A connection on which the peer is silent for about so long is made anew.
+    /// The election timeout. A connection is re-established if the peer is silent for about this long.
     pub silence_max: Duration,
-    /// Where is counted what goes over them.
+    /// Per-peer traffic counters.
     pub traffic: Traffic,
-    /// Where this member says that it is reached, by its flags.
+    /// The peer URL that this member advertises, from its flags.
     pub own_url: Option<String>,
 }
 
-/// The ways to all peers.
+/// The outbound connections to all peers.
 #[derive(Clone)]
 pub struct Peers(Arc<Inner>);
 
@@ -127,7 +124,7 @@ struct Inner {
 }
 
 impl Peers {
-    /// Starts three streams to each peer with `spawn`; what is lost of proposals is said to `inbox`.
+    /// Starts three streams to each peer using `spawn`. Proposals that may be lost are reported to `inbox`.
     pub fn start(
         own: Speaker,
         platform: &Platform,
@@ -140,7 +137,7 @@ impl Peers {
         Peers::greeting(local, platform, peers, settings, inbox, spawn)
     }
 
-    /// The same, with streams that tell the peers this member's history.
+    /// Like [`Peers::start`], but the streams also send this member's log history to the peers.
     pub fn greeting(
         Local { speaker: own, shown }: Local,
         platform: &Platform,
@@ -155,13 +152,13 @@ impl Peers {
         Peers(Arc::new(Inner { own, platform: platform.clone(), links, retries }))
     }
 
-    /// These are the peers from now on. Whoever stays where he was keeps his streams.
+    /// Replaces the set of peers. A peer whose address is unchanged keeps its streams.
     pub fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
         self.0.links.follow(peers);
     }
 
-    /// Connects to a member that is no peer, at the URL that its own stream has named. Such a member may have joined
-    /// while this one was away, and lead by now. With `needs_tls`, a plain URL is ignored.
+    /// Connects back to an unknown member at the URL it advertised on its own stream. It may have joined while this
+    /// member was down, and may be the leader by now. With `needs_tls`, a plaintext URL is ignored.
     pub fn call_back(&self, to: NodeId, traffic: &Traffic, needs_tls: bool) {
         if self.0.links.get(to).is_none()
             && let Some(url) = traffic.with(to).own_url().filter(|url| !needs_tls || is_secure(url))
@@ -172,22 +169,22 @@ impl Peers {
         }
     }
 
-    /// Where a peer is looked for now; nowhere if it is no peer.
+    /// Returns the address currently used for `to`, or `None` if it is not a peer.
     fn address(&self, to: NodeId) -> Option<SocketAddr> {
         self.0.links.get(to).map(|link| link.place.now())
     }
 
-    /// Whether a proposal of so many bytes can be passed on to `to` now.
+    /// Returns whether the proposal outbox for `to` has capacity for `bytes` more bytes.
     pub fn takes_proposal(&self, to: NodeId, bytes: usize) -> bool {
-        self.0.links.get(to).is_some_and(|link| link.proposals.has_room(bytes))
+        self.0.links.get(to).is_some_and(|link| link.proposals.has_capacity(bytes))
     }
 
-    /// Bytes that wait for all peers.
+    /// Returns the total bytes queued for all peers.
     pub fn waiting_bytes(&self) -> usize {
         self.0.links.waiting_bytes()
     }
 
-    /// Puts a message into its outbox; false when it was dropped.
+    /// Queues a message for its recipient. Returns `false` if the message was dropped.
     pub fn send(&self, message: Message) -> bool {
         let Some(link) = self.0.links.get(message.to) else { return false };
         let outbox = match message.body {
@@ -210,7 +207,7 @@ impl Peers {
         true
     }
 
-    /// Sends a snapshot on a connection of its own; true when the peer has installed it.
+    /// Sends a snapshot on a dedicated connection. Returns `true` once the peer has installed it.
     pub async fn send_snapshot(
         &self,
         to: NodeId,

@@ -1,4 +1,4 @@
-//! The sending side of one way to one peer: connects, says who speaks, writes what comes, starts again.
+//! The sending side of one peer stream: connects, sends the header, forwards the outbox, and reconnects on failure.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,129 +12,139 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::head::{Speaker, head};
-use super::outbox::Emptier;
+use super::outbox::OutboxReceiver;
 use super::own::Own;
 use super::received::{Inbox, Received};
 use super::refusal::{history_in, refused};
 use super::retries::{CONNECT_TIMEOUT, Retries};
 use super::traffic::Counts;
-use super::whereabouts::Whereabouts;
+use super::whereabouts::PeerAddress;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::platform::{Elapsed, Platform, Timer};
 use crate::transport::{Channel, Settings};
 use crate::{planted, probe};
 
-/// Frames between the outbox and the wire.
+/// Maximum number of frames buffered between the outbox and the connection.
 const FRAMES_MAX: usize = 8;
 
-/// Works until the outbox is closed. What waits while the way is broken is thrown away: it is old,
-/// and the core says it anew when it matters. This way is always in use, so it finds out for all ways where the peer is.
-pub(super) async fn run<I: Inbox>(mut way: Way<I>, mut outbox: Emptier) {
+/// Runs the general Raft stream until the outbox is closed. Messages queued while disconnected are dropped as stale;
+/// Raft resends what still matters. This stream is always open, so it picks the peer's address for all streams.
+pub(super) async fn run<I: Inbox>(mut conn: Outbound<I>, mut outbox: OutboxReceiver) {
     loop {
-        let began = way.platform.clock.now();
-        if way.stream(&mut outbox).await {
+        let began = conn.platform.clock.now();
+        if conn.stream(&mut outbox).await {
             return;
         }
-        // No connection to an address without the peer lasts so long.
-        let has_held = way.platform.clock.now() > began + CONNECT_TIMEOUT + 2 * way.beat_after;
-        way.place.missed(&*way.platform.net, has_held);
-        way.lose(&mut outbox).await;
+        // A stream only lasts this long if the peer really was at the address.
+        let has_held =
+            conn.platform.clock.now() > began + CONNECT_TIMEOUT + 2 * conn.keepalive_after;
+        conn.place.missed(&*conn.platform.net, has_held);
+        conn.back_off(&mut outbox).await;
     }
 }
 
-/// The same for appends, which only a leader sends: connects when there is one.
-pub(super) async fn run_appends<I: Inbox>(mut way: Way<I>, mut outbox: Emptier) {
-    while outbox.fills().await && !way.stream(&mut outbox).await {
-        way.lose(&mut outbox).await;
+/// Runs the append stream. Only a leader sends appends, so it connects on demand.
+pub(super) async fn run_appends<I: Inbox>(mut conn: Outbound<I>, mut outbox: OutboxReceiver) {
+    while outbox.wait_for_message().await && !conn.stream(&mut outbox).await {
+        conn.back_off(&mut outbox).await;
     }
 }
 
-/// The same for proposals, which go to a leader only: whoever holds them is told when some may be lost. Some may be
-/// when the outbox is closed, too: the peer has another address, and another way begins.
-pub(super) async fn run_proposals<I: Inbox>(mut way: Way<I>, mut outbox: Emptier) {
-    while outbox.fills().await {
-        let is_closed = way.stream(&mut outbox).await;
+/// Runs the proposal stream, connecting on demand, and notifies the inbox whenever proposals may have been lost. That
+/// includes a closed outbox, which happens when the peer's address changes and a new stream replaces this one.
+pub(super) async fn run_proposals<I: Inbox>(mut conn: Outbound<I>, mut outbox: OutboxReceiver) {
+    while outbox.wait_for_message().await {
+        let is_closed = conn.stream(&mut outbox).await;
         if !is_closed {
-            way.platform.clock.sleep(way.retries.pause).await;
-            way.counts.drops(outbox.clear());
+            conn.platform.clock.sleep(conn.retries.pause).await;
+            conn.counts.drops(outbox.clear());
         }
-        let told = way.inbox.give(Received::ProposalsLost { to: way.to }).await;
-        if is_closed || told.is_err() {
+        let reported = conn.inbox.give(Received::ProposalsLost { to: conn.to }).await;
+        if is_closed || reported.is_err() {
             return;
         }
     }
 }
 
-/// A way to a peer: one connection, made again when it is gone.
-pub(super) struct Way<I> {
+/// One outbound connection to a peer, re-established whenever it fails.
+pub(super) struct Outbound<I> {
     platform: Platform,
     own: Sender,
     to: NodeId,
-    place: Arc<Whereabouts>,
+    place: Arc<PeerAddress>,
     inbox: I,
     channel: Channel,
-    /// After so long without a message the sender says that it is there.
-    beat_after: Duration,
+    /// Idle time after which a keep-alive frame is sent.
+    keepalive_after: Duration,
     retries: Retries,
-    /// Why the peer was not reached at each address, as it was said last; empty once a stream has held.
-    told: BTreeMap<SocketAddr, String>,
+    /// The last failure logged for each address; cleared once a stream stays up.
+    reported: BTreeMap<SocketAddr, String>,
     counts: Arc<Counts>,
 }
 
-/// This member, as it introduces itself.
+/// What this member sends about itself at the start of a stream.
 pub(super) struct Sender {
     pub(super) speaker: Speaker,
-    /// Its peer URL, sealed.
+    /// Its peer URL, encoded and checksummed.
     pub(super) url: Bytes,
     pub(super) shown: Arc<Own>,
 }
 
-/// A peer and where it is reached.
+/// The destination of a stream.
 pub(super) struct To {
     pub(super) id: NodeId,
-    pub(super) place: Arc<Whereabouts>,
+    pub(super) place: Arc<PeerAddress>,
     pub(super) counts: Arc<Counts>,
 }
 
-impl<I: Inbox> Way<I> {
-    /// The connection is dead, and made anew, when the peer's machine is silent for about `silence_max`.
+impl<I: Inbox> Outbound<I> {
+    /// Creates a connection that is re-established when the peer's host is silent for about `silence_max`.
     pub(super) fn new(
         platform: &Platform,
         own: Sender,
         To { id, place, counts }: To,
         silence_max: Duration,
         inbox: I,
-    ) -> Way<I> {
+    ) -> Outbound<I> {
         let retries = Retries::new(silence_max);
-        Way {
+        Outbound {
             platform: platform.clone(),
             own,
             to: id,
-            channel: lasting(platform, place.now(), silence_max, retries),
+            channel: persistent_channel(platform, place.now(), silence_max, retries),
             place,
             inbox,
-            beat_after: silence_max,
+            keepalive_after: silence_max,
             retries,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             counts,
         }
     }
 
-    /// The stream broke: waits a little, and throws away what came since.
-    async fn lose(&self, outbox: &mut Emptier) {
-        let longer = if planted!("M47") { 25 } else { 1 };
-        self.platform.clock.sleep(self.retries.pause * longer).await;
+    /// Backs off after a stream failure, then drops the messages queued in the meantime.
+    async fn back_off(&self, outbox: &mut OutboxReceiver) {
+        let pause = self.retries.pause;
+        let pause = if planted!("M47") { pause * 25 } else { pause };
+        self.platform.clock.sleep(pause).await;
         self.counts.drops(outbox.clear());
     }
 
-    /// One stream, as long as it holds; true when the outbox was closed. The next one after an error gets a connection
-    /// of its own: bits that flipped on the way may have put the two ends out of step for good, in what may be sent or
-    /// in what headers mean.
-    async fn stream(&mut self, outbox: &mut Emptier) -> bool {
+    /// Makes the next stream use a new connection. Bit flips may have permanently desynchronized the HTTP/2 flow
+    /// control or header compression state of the old one.
+    fn reconnect(&self) {
+        if planted!("S29") {
+            return;
+        }
+        self.channel.renew();
+    }
+
+    /// Runs one stream until it ends. Returns `true` if it ended because the outbox was closed.
+    async fn stream(&mut self, outbox: &mut OutboxReceiver) -> bool {
         let addr = self.place.now();
         if self.channel.to() != addr {
-            self.channel = lasting(&self.platform, addr, self.beat_after, self.retries);
+            self.channel =
+                persistent_channel(&self.platform, addr, self.keepalive_after, self.retries);
         }
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut client = PeerClient::new(self.channel.clone());
@@ -143,10 +153,8 @@ impl<I: Inbox> Way<I> {
             biased;
             answer = call => {
                 if let Err(status) = answer {
-                    if !planted!("S29") {
-                        self.channel.renew();
-                    }
-                    self.tell(&status).await;
+                    self.reconnect();
+                    self.report_failure(&status).await;
                 }
                 false
             }
@@ -158,8 +166,8 @@ impl<I: Inbox> Way<I> {
         is_closed
     }
 
-    /// Puts the head and then what comes on the wire; true when the outbox was closed.
-    async fn feed(&mut self, frames: &mpsc::Sender<Frame>, outbox: &mut Emptier) -> bool {
+    /// Sends the header and then the outbox's messages. Returns `true` if the outbox was closed.
+    async fn feed(&mut self, frames: &mpsc::Sender<Frame>, outbox: &mut OutboxReceiver) -> bool {
         let mut greeted = None;
         let history = self.own.shown.greeting(&mut greeted).unwrap_or_default();
         let first =
@@ -171,12 +179,12 @@ impl<I: Inbox> Way<I> {
         let mut timer = Timer::new(&*clock);
         let mut taken_at = None;
         loop {
-            let next = timer.limit(self.beat_after, outbox.next()).await;
-            if !self.told.is_empty() && frames.capacity() == FRAMES_MAX {
-                // The connection has taken the head. A peer that refuses the stream does so at once.
+            let next = timer.limit(self.keepalive_after, outbox.next()).await;
+            if !self.reported.is_empty() && frames.capacity() == FRAMES_MAX {
+                // The header was sent. A rejection would be immediate, so one quiet interval means success.
                 let taken_at = *taken_at.get_or_insert_with(|| clock.now());
-                if clock.now() >= taken_at + self.beat_after {
-                    self.told.clear();
+                if clock.now() >= taken_at + self.keepalive_after {
+                    self.reported.clear();
                     let addr = self.platform.net.place_of(self.channel.to());
                     tracing::info!(to = format_args!("{:x}", self.to), %addr, "peer reached");
                 }
@@ -207,8 +215,8 @@ impl<I: Inbox> Way<I> {
         }
     }
 
-    /// Tried five times a second or more: the same reason is said once.
-    async fn tell(&mut self, status: &Status) {
+    /// Reports a failed stream. Reconnects happen at least five times a second, so a repeated error is logged once.
+    async fn report_failure(&mut self, status: &Status) {
         let peer = Identity { member_id: self.to, ..self.own.speaker.identity };
         if let Some(disowned) = refused(status, peer, self.own.speaker) {
             let received = match history_in(status) {
@@ -218,26 +226,26 @@ impl<I: Inbox> Way<I> {
             let _ = self.inbox.give(received).await;
         }
         let (to, why) = (self.channel.to(), status.message());
-        if self.told.insert(to, why.to_owned()).is_none_or(|told| told != why) {
+        if self.reported.insert(to, why.to_owned()).is_none_or(|reported| reported != why) {
             let addr = self.platform.net.place_of(to);
             tracing::warn!(to = format_args!("{:x}", self.to), %addr, why, "peer not reached");
         }
     }
 }
 
-/// A connection for one question, which may take longer than a message.
+/// Returns a connection for a single request, which may take longer than a Raft message.
 pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
     connection(platform, addr, Settings::peer())
 }
 
-/// The same for one snapshot. The peer waits for it, so it is dialled as often as a way.
-pub(super) fn urgent(platform: &Platform, addr: SocketAddr, retries: Retries) -> Channel {
+/// Returns a connection for one snapshot. The peer is waiting for it, so it redials as fast as a Raft stream.
+pub(super) fn snapshot_channel(platform: &Platform, addr: SocketAddr, retries: Retries) -> Channel {
     let redial_after = Some(retries.redial_after);
     connection(platform, addr, Settings { redial_after, ..Settings::peer() })
 }
 
-/// A connection that is taken for dead when the peer's machine is silent for about `silence_max`.
-fn lasting(
+/// Returns a connection that is declared dead when the peer's host is silent for about `silence_max`.
+fn persistent_channel(
     platform: &Platform,
     addr: SocketAddr,
     silence_max: Duration,

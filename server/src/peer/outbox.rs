@@ -1,4 +1,4 @@
-//! What waits for one connection to one peer: bounded by messages and by bytes; a full one refuses.
+//! The send queue of one peer connection, limited by message count and bytes. A full queue rejects messages.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,48 +6,47 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-/// The end that takes messages.
+/// The producer end of the queue.
 pub(super) struct Outbox {
     messages: mpsc::Sender<Bytes>,
     waiting: Arc<AtomicUsize>,
     bytes_max: usize,
 }
 
-/// The end that empties it.
-pub(super) struct Emptier {
-    /// Was waited for, and not taken yet.
+/// The consumer end of the queue.
+pub(super) struct OutboxReceiver {
+    /// A message that was peeked but not yet consumed.
     first: Option<Bytes>,
     messages: mpsc::Receiver<Bytes>,
     waiting: Arc<AtomicUsize>,
 }
 
-/// An empty outbox for so many messages of so many bytes together; a single message may be larger.
-pub(super) fn outbox(messages_max: usize, bytes_max: usize) -> (Outbox, Emptier) {
+/// Creates a queue of at most `messages_max` messages and `bytes_max` bytes. A single message may be larger.
+pub(super) fn outbox(messages_max: usize, bytes_max: usize) -> (Outbox, OutboxReceiver) {
     let (sender, receiver) = mpsc::channel(messages_max);
     let waiting = Arc::new(AtomicUsize::new(0));
-    let emptier = Emptier { first: None, messages: receiver, waiting: waiting.clone() };
-    (Outbox { messages: sender, waiting, bytes_max }, emptier)
+    let consumer = OutboxReceiver { first: None, messages: receiver, waiting: waiting.clone() };
+    (Outbox { messages: sender, waiting, bytes_max }, consumer)
 }
 
 impl Outbox {
-    /// How many bytes wait.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Whether a message of so many bytes has room.
-    pub(super) fn has_room(&self, bytes: usize) -> bool {
+    /// Returns whether a message of `bytes` bytes would be accepted.
+    pub(super) fn has_capacity(&self, bytes: usize) -> bool {
         let waiting = self.waiting_bytes();
         self.messages.capacity() > 0 && (waiting == 0 || waiting + bytes <= self.bytes_max)
     }
 
-    /// Adds a message; false when there is no room.
+    /// Queues a message. Returns `false` if the queue is full.
     pub(super) fn add(&self, message: Bytes) -> bool {
         let bytes = message.len();
-        if !self.has_room(bytes) {
+        if !self.has_capacity(bytes) {
             return false;
         }
-        // Counted first: it may be taken out before this task goes on.
+        // Count before sending: the consumer may dequeue and subtract immediately.
         self.waiting.fetch_add(bytes, Ordering::Relaxed);
         let added = self.messages.try_send(message).is_ok();
         if !added {
@@ -57,16 +56,16 @@ impl Outbox {
     }
 }
 
-impl Emptier {
-    /// Waits until there is a message; false when nobody adds any more.
-    pub(super) async fn fills(&mut self) -> bool {
+impl OutboxReceiver {
+    /// Waits for a message without consuming it. Returns `false` if the queue is closed.
+    pub(super) async fn wait_for_message(&mut self) -> bool {
         if self.first.is_none() {
             self.first = self.messages.recv().await;
         }
         self.first.is_some()
     }
 
-    /// The next message; `None` when nobody adds any more.
+    /// Returns the next message, or `None` if the queue is closed.
     pub(super) async fn next(&mut self) -> Option<Bytes> {
         let message = match self.first.take() {
             Some(first) => first,
@@ -76,7 +75,7 @@ impl Emptier {
         Some(message)
     }
 
-    /// Throws away all that waits, and says how many messages that were.
+    /// Drops all queued messages and returns their number.
     pub(super) fn clear(&mut self) -> u64 {
         let first = self.first.take().into_iter();
         let mut count = 0;
@@ -101,46 +100,46 @@ mod tests {
     }
 
     #[test]
-    fn it_is_full_at_its_bytes_and_has_room_again() {
-        let (outbox, mut emptier) = outbox(4, BYTES_MAX);
+    fn byte_limit_applies_until_a_message_is_consumed() {
+        let (outbox, mut consumer) = outbox(4, BYTES_MAX);
         assert!(outbox.add(bytes(BYTES_MAX - 1)));
         assert!(outbox.add(bytes(1)));
         assert!(!outbox.add(bytes(1)));
-        assert_eq!(emptier.next().now_or_never().flatten().map(|m| m.len()), Some(BYTES_MAX - 1));
+        assert_eq!(consumer.next().now_or_never().flatten().map(|m| m.len()), Some(BYTES_MAX - 1));
         assert!(outbox.add(bytes(1)));
     }
 
     #[test]
-    fn a_message_that_was_waited_for_is_still_there() {
-        let (outbox, mut emptier) = outbox(4, BYTES_MAX);
-        assert!(emptier.fills().now_or_never().is_none());
-        assert!(outbox.add(bytes(BYTES_MAX)) && outbox.has_room(0));
-        assert_eq!(emptier.fills().now_or_never(), Some(true));
-        assert!(!outbox.has_room(1), "it counts until it is taken");
-        assert_eq!(emptier.next().now_or_never().flatten().map(|m| m.len()), Some(BYTES_MAX));
+    fn a_peeked_message_stays_queued() {
+        let (outbox, mut consumer) = outbox(4, BYTES_MAX);
+        assert!(consumer.wait_for_message().now_or_never().is_none());
+        assert!(outbox.add(bytes(BYTES_MAX)) && outbox.has_capacity(0));
+        assert_eq!(consumer.wait_for_message().now_or_never(), Some(true));
+        assert!(!outbox.has_capacity(1), "a peeked message still counts against the limit");
+        assert_eq!(consumer.next().now_or_never().flatten().map(|m| m.len()), Some(BYTES_MAX));
         assert!(outbox.add(bytes(1)));
-        assert_eq!(emptier.fills().now_or_never(), Some(true));
-        assert_eq!(emptier.clear(), 1);
-        assert!(outbox.has_room(BYTES_MAX));
+        assert_eq!(consumer.wait_for_message().now_or_never(), Some(true));
+        assert_eq!(consumer.clear(), 1);
+        assert!(outbox.has_capacity(BYTES_MAX));
         drop(outbox);
-        assert_eq!(emptier.fills().now_or_never(), Some(false));
+        assert_eq!(consumer.wait_for_message().now_or_never(), Some(false));
     }
 
     #[test]
-    fn a_message_above_the_bound_goes_alone() {
-        let (outbox, mut emptier) = outbox(4, BYTES_MAX);
+    fn an_oversized_message_is_queued_alone() {
+        let (outbox, mut consumer) = outbox(4, BYTES_MAX);
         assert!(outbox.add(bytes(BYTES_MAX + 1)));
         assert!(!outbox.add(bytes(0)));
-        emptier.clear();
+        consumer.clear();
         assert!(outbox.add(bytes(0)));
     }
 
     #[test]
-    fn it_is_full_at_its_messages() {
-        let (outbox, mut emptier) = outbox(4, BYTES_MAX);
+    fn message_limit_applies() {
+        let (outbox, mut consumer) = outbox(4, BYTES_MAX);
         assert!((0..4).all(|_| outbox.add(bytes(0))));
         assert!(!outbox.add(bytes(0)));
-        emptier.clear();
+        consumer.clear();
         assert!(outbox.add(bytes(0)));
     }
 }

@@ -1,4 +1,4 @@
-//! What a running member shows its peers. The event loop writes it, and the peer connections read it.
+//! The state that a running member advertises to its peers. The event loop writes it; peer connections read it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -23,42 +23,42 @@ pub struct Local {
     pub shown: Arc<Own>,
 }
 
-/// See the module documentation.
+/// This member's process id, status report and log history, as advertised to peers.
 #[derive(Debug, Default)]
 pub struct Own {
-    /// The sequence number of this process's first proposal. It is random, so no copy of the disk repeats it. With 0,
-    /// streams carry no history.
+    /// The sequence number of this process's first proposal. It is random, so a process on a copy of the disk gets a
+    /// different one. If it is 0, streams carry no history.
     pub process: u64,
-    /// Set while the member runs on an old copy. It then supports no candidate whose log ends before this.
+    /// Set while running on a stale copy of the disk. Candidates whose log ends before this position get no vote.
     vote_floor: Mutex<Option<Position>>,
     report: Mutex<Report>,
-    /// Counts the changes of the history that peers must learn before the next message.
+    /// Incremented for each history change that peers must receive before the next message.
     version: AtomicU64,
 }
 
 impl Own {
-    /// `random` names the process.
+    /// Creates the state, deriving the process id from `random`.
     pub fn new(random: u64, report: Report, vote_floor: Option<Position>) -> Own {
         let (process, version) = ((random >> 2).max(PROPOSALS_MAX), AtomicU64::new(0));
         Own { process, vote_floor: Mutex::new(vote_floor), report: Mutex::new(report), version }
     }
 
-    /// The current report.
+    /// Locks and returns the current status report.
     pub fn report(&self) -> MutexGuard<'_, Report> {
-        self.report.lock().expect("no holder panics")
+        self.report.lock().expect("lock poisoned")
     }
 
-    /// The lowest log that may get this member's vote, while the member runs on an old copy.
+    /// Locks and returns the minimum log position for this member's vote, set while it runs on a stale disk copy.
     pub fn vote_floor(&self) -> MutexGuard<'_, Option<Position>> {
-        self.vote_floor.lock().expect("no holder panics")
+        self.vote_floor.lock().expect("lock poisoned")
     }
 
-    /// Has every stream send the history again.
+    /// Makes every stream resend the log history.
     pub fn announce(&self) {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    /// The sealed greeting, if it has changed since the version `sent`.
+    /// Returns the encoded [`Greeting`] if it has changed since version `sent`, and updates `sent`.
     pub(super) fn greeting(&self, sent: &mut Option<u64>) -> Option<Bytes> {
         let version = Some(self.version.load(Ordering::Acquire));
         let is_news = self.process != 0 && std::mem::replace(sent, version) != version;
@@ -68,7 +68,7 @@ impl Own {
     }
 }
 
-/// Whether the process of this name has made the proposal with this sequence number.
+/// Returns whether the proposal numbered `sequence` came from the process with id `process`.
 pub(super) fn has_proposed(process: u64, sequence: u64) -> bool {
     sequence.wrapping_sub(process) < PROPOSALS_MAX
 }

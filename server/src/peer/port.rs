@@ -1,7 +1,7 @@
-//! The peer port from the start of a process on.
+//! The peer listener, which is available from process start.
 //!
-//! Until the member takes part in consensus, the port reports the member's condition, lends intact records and notes
-//! callers. Waiting members can therefore repair one another.
+//! Until the member joins Raft, the listener reports the member's condition, serves intact records and records which
+//! members dial it. Members that are still waiting to start can therefore repair one another.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
@@ -19,14 +19,14 @@ use super::inbound::PeerService;
 use super::received::Inbox;
 use super::records::{self, Lent, RecordName};
 use super::report::{self, Condition, Report};
-use super::standing::{self, ANSWER_WITHIN};
+use super::standing::{self, REQUEST_TIMEOUT};
 use crate::identity::{Identity, Life};
 use crate::platform::{BoxFuture, Clock, timeout};
 
-/// Reads records for another member.
+/// A function that reads records for a peer that is repairing its own copies.
 pub type Lender = Arc<dyn Fn(Vec<RecordName>) -> BoxFuture<'static, Lent> + Send + Sync>;
 
-/// See the module documentation.
+/// The peer listener: serves a few requests itself during startup, then delegates to [`PeerService`].
 pub struct Port<I> {
     clock: Arc<dyn Clock>,
     service: OnceLock<PeerService<I>>,
@@ -45,7 +45,7 @@ fn not_started() -> Status {
 }
 
 impl<I: Inbox> Port<I> {
-    /// A port whose member knows nothing of itself yet.
+    /// Creates a listener for a member that has not yet loaded its identity.
     pub fn new(clock: Arc<dyn Clock>) -> Port<I> {
         Port {
             clock,
@@ -56,35 +56,35 @@ impl<I: Inbox> Port<I> {
     }
 
     fn starting(&self) -> MutexGuard<'_, Starting> {
-        self.starting.lock().expect("no holder panics")
+        self.starting.lock().expect("lock poisoned")
     }
 
-    /// Sets what the starting member reports, and which peers it has met.
+    /// Sets the identity, status report and known peers to serve during startup.
     pub fn show(&self, identity: Identity, report: Report, met: FirstLives) {
         self.starting().own = Some((identity, report, met));
     }
 
-    /// Sets where records come from.
+    /// Sets the source of records for peers' repair requests during startup.
     pub fn lend(&self, lender: Option<Lender>) {
         self.starting().lender = lender;
     }
 
-    /// The members that have dialled this port.
+    /// Returns the members that have dialled this listener.
     pub fn callers(&self) -> &Callers {
         &self.callers
     }
 
-    /// From now on, all requests go to the service.
+    /// Ends the startup phase and routes all further requests to `service`.
     pub fn open(&self, service: PeerService<I>) {
         let is_first = self.service.set(service.with_callers(self.callers.clone())).is_ok();
-        assert!(is_first, "a process has one peer service");
+        assert!(is_first, "the peer service was installed twice");
     }
 
     fn service(&self) -> Result<&PeerService<I>, Status> {
         self.service.get().ok_or_else(not_started)
     }
 
-    /// The report of the starting member, and the incarnation in which it has met the sender.
+    /// Returns the incarnation known for the requester, and this starting member's report.
     fn shown(&self, head: Option<Head>) -> Result<(Life, Report), Status> {
         let starting = self.starting();
         let (identity, report, met) = starting.own.as_ref().ok_or_else(not_started)?;
@@ -104,7 +104,8 @@ impl<I: Inbox> Peer for Port<I> {
             return service.stream(request).await;
         }
         let mut frames = request.into_inner();
-        if let Ok(Ok(Some(first))) = timeout(&*self.clock, ANSWER_WITHIN, frames.message()).await {
+        if let Ok(Ok(Some(first))) = timeout(&*self.clock, REQUEST_TIMEOUT, frames.message()).await
+        {
             self.callers.note(&first);
         }
         Err(not_started())
@@ -117,7 +118,7 @@ impl<I: Inbox> Peer for Port<I> {
         if let Some(service) = self.service.get() {
             return service.standing(request).await;
         }
-        // An earlier release would count any response as that of an intact witness.
+        // An earlier release treats any response as coming from a healthy member, so respond only if empty.
         let (known, report) = self.shown(request.into_inner().head)?;
         let is_empty = report.condition == Condition::Empty;
         is_empty.then(|| Response::new(standing::response(true, known))).ok_or_else(not_started)

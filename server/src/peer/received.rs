@@ -1,4 +1,4 @@
-//! What comes from a peer, and to whom it is given: the transport knows no loop.
+//! Inbound peer events, and the [`Inbox`] trait that decouples the transport from the event loop.
 
 use std::future::Future;
 
@@ -14,84 +14,84 @@ use super::refusal::Disowned;
 use crate::consensus::types::{Message, NodeId};
 use crate::identity::Life;
 
-/// What a peer sent to this member.
+/// An event that the peer transport delivers to this member.
 #[derive(Debug)]
 pub enum Received {
-    /// One message, but for a proposal.
+    /// A Raft message other than a proposal.
     Message(Message),
-    /// A proposal that a peer passes on.
+    /// A proposal forwarded by a peer.
     Proposal {
         /// The message that carries it.
         message: Message,
-        /// Its share of what a leader's log takes.
+        /// Its permit from the leader's budget for unapplied proposal bytes.
         share: Share,
     },
-    /// The way of proposals to a peer broke: proposals on it may be lost.
+    /// The proposal stream to a peer failed, so proposals in flight may be lost.
     ProposalsLost {
         /// The peer.
         to: NodeId,
     },
-    /// A peer takes this member's disk for another one, and will never listen to it.
+    /// A peer has permanently rejected this member, for example because its disk was replaced.
     Disowned(Disowned),
-    /// The same from a peer of this release, with that peer's history.
+    /// Like [`Received::Disowned`], from a peer that also sent its log history.
     Refused(Disowned, Box<History>),
-    /// A peer of the same history has opened a stream.
+    /// A peer whose history has not forked from this member's has opened a stream.
     Committed {
         /// The peer.
         member: NodeId,
         /// The last entry that it knows to be committed.
         position: Position,
     },
-    /// A snapshot begins to come.
+    /// A snapshot transfer has started.
     Snapshot(Snapshot),
-    /// A member has lost its log, and asks to be taken in anew.
+    /// A member has lost its log and asks to rejoin under a new incarnation.
     Rejoins {
         /// The member.
         member: NodeId,
-        /// The life that it begins.
+        /// Its new incarnation and boot count.
         life: Life,
     },
-    /// A member that does not lead asks for the time of a lease.
+    /// A follower forwards a lease renewal or TTL lookup.
     AsksLessor {
-        /// Which lease.
+        /// The lease id.
         id: i64,
-        /// Whether all of its time begins anew.
+        /// Whether to renew the lease to its full TTL.
         renews: bool,
-        /// Told the time; never, if this member does not lead either.
+        /// Receives the lease's TTL; dropped if this member is not the leader.
         reply: oneshot::Sender<Option<LeaseTime>>,
     },
-    /// A member that joins asks who belongs to the cluster.
+    /// A joining member requests the member list.
     AsksMembers {
-        /// Told so; never, if this member has not heard of it yet.
+        /// Receives the member list; dropped if this member does not know it yet.
         reply: oneshot::Sender<Roster>,
     },
-    /// A member has damaged records, and asks for this one's.
+    /// A member requests intact copies of records that are corrupt on its disk.
     WantsRecords {
-        /// Which records.
+        /// The requested records.
         names: Vec<RecordName>,
-        /// Told some of them.
+        /// Receives the records, possibly only a subset.
         reply: oneshot::Sender<Lent>,
     },
-    /// A member has lost its state, and asks for this one's.
+    /// A member has lost its state machine and requests a copy of this member's.
     WantsState {
-        /// Told the chunks, as of a snapshot.
+        /// Receives the state as a stream of snapshot chunks.
         reply: oneshot::Sender<mpsc::Receiver<Bytes>>,
     },
 }
 
-/// The state of a peer, while it comes.
+/// A snapshot that is being received from a peer.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// The message it belongs to.
+    /// The Raft snapshot message.
     pub message: Message,
-    /// The state in chunks. They end early when the peer does.
+    /// The snapshot data. The channel closes early if the peer stops sending.
     pub chunks: mpsc::Receiver<Bytes>,
-    /// Told whether the snapshot was installed.
+    /// Receives whether the snapshot was installed.
     pub reply: oneshot::Sender<bool>,
 }
 
 impl Received {
-    /// The message of consensus in it, if it has one.
+    /// Returns the Raft message in this event, if any.
     pub fn message(&self) -> Option<&Message> {
         match self {
             Received::Message(message)
@@ -110,12 +110,12 @@ impl Received {
     }
 }
 
-/// Nobody takes anything any more: the member is stopping.
+/// The inbox is closed because the member is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Closed;
 
-/// Where received things go.
+/// The consumer of inbound peer events.
 pub trait Inbox: Clone + Send + Sync + 'static {
-    /// Gives one thing; waits while the inbox is full, which slows the peer down.
+    /// Delivers one event. Waits while the inbox is full, which applies backpressure to the peer.
     fn give(&self, received: Received) -> impl Future<Output = Result<(), Closed>> + Send;
 }

@@ -1,4 +1,4 @@
-//! The question of a member with damaged records: give me yours of these revisions.
+//! The `Records` RPC, with which a member fetches intact copies of its corrupt MVCC records from a peer.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,29 +8,28 @@ use mettle_api::peer::{RecordsRequest, RecordsResponse, peer_client::PeerClient}
 use tonic::{Request, Status};
 
 use super::Peers;
-use super::head::{Speaker, introduction};
+use super::head::{Speaker, header};
 use super::outbound::channel;
 use super::seal::{open, seal};
 use crate::consensus::types::NodeId;
 use crate::platform::{Elapsed, Platform, timeout};
 
-/// Most records of one question.
+/// Maximum number of records in one request.
 pub const RECORDS_MAX: usize = 1024;
-/// A record's name and its length take no more bytes in a payload. Neither does what stands around all records.
+/// Upper bound on the encoded size of one record's id and length, and also on the overhead of a whole payload.
 const NAME_BYTES: usize = 32;
-/// An answer is waited for so long.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The revision of a record: that of the request, and the place inside the request.
+/// A record's id: its main revision and sub-revision.
 pub type RecordName = (i64, u32);
-/// Records as they lie in a state.
+/// Records in their stored encoding, each with its id.
 pub type Lent = Vec<(RecordName, Bytes)>;
 
 impl Peers {
-    /// [`ask`], of a peer where it is now.
+    /// Calls [`ask`] at the current address of peer `to`.
     ///
     /// # Errors
-    /// As [`ask`], and when there is no such peer.
+    /// Fails like [`ask`], or if `to` is not a peer.
     pub async fn ask_records(
         &self,
         to: NodeId,
@@ -42,10 +41,10 @@ impl Peers {
     }
 }
 
-/// Asks a peer for records that have so many bytes together, on a connection of its own. The caller checks them.
+/// Fetches records totalling `bytes` bytes from a peer, on a dedicated connection. The caller must verify them.
 ///
 /// # Errors
-/// When the peer does not answer, or does not know the question.
+/// Fails if the peer does not respond or does not implement the RPC.
 pub async fn ask(
     platform: &Platform,
     own: Speaker,
@@ -56,14 +55,14 @@ pub async fn ask(
 ) -> Result<Lent, Status> {
     let mut client = PeerClient::new(channel(platform, addr))
         .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
-    let head = Some(introduction(own, to));
+    let head = Some(header(own, to));
     let request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
-    let answer = timeout(&*platform.clock, ANSWER_WITHIN, client.records(request)).await;
+    let answer = timeout(&*platform.clock, REQUEST_TIMEOUT, client.records(request)).await;
     let silent = |Elapsed| Err(Status::deadline_exceeded("the peer sends no records"));
     open(&answer.unwrap_or_else(silent)?.into_inner().records)
 }
 
-/// The records that a question names.
+/// Decodes the record ids in a request.
 pub(super) fn wanted(revisions: &[u8]) -> Result<Vec<RecordName>, Status> {
     let is_short = revisions.len() <= RECORDS_MAX * NAME_BYTES;
     let names: Option<Vec<RecordName>> = is_short.then(|| open(revisions)).transpose()?;
@@ -72,7 +71,7 @@ pub(super) fn wanted(revisions: &[u8]) -> Result<Vec<RecordName>, Status> {
     })
 }
 
-/// The answer with these records.
+/// Encodes records as a response.
 pub(super) fn answer(lent: Lent) -> RecordsResponse {
     RecordsResponse { records: seal(&lent).into() }
 }
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_names_a_bounded_number_of_records() {
+    fn records_per_request_are_limited() {
         let longest = vec![(i64::MAX, u32::MAX); RECORDS_MAX];
         assert_eq!(wanted(&seal(&longest)).unwrap(), longest);
         let too_many = seal(&vec![(1i64, 0u32); RECORDS_MAX + 1]);

@@ -1,8 +1,7 @@
-//! The refusal that ends a member: a peer says, under a checksum, whom it takes for a stranger.
+//! The checksummed rejection with which a peer tells a member that it must stop.
 //!
-//! Anybody may answer at a peer's address: a proxy, another server, a damaged frame. The code of an
-//! answer proves nothing. Only a refusal that names the peer that was asked, and the member that asked
-//! with the life in which it did, ends that member.
+//! A gRPC status code proves nothing: it may come from a proxy, an unrelated server or a corrupt frame. A member stops
+//! only if the rejection names both the peer it dialled and the member itself, with its current incarnation and boot.
 
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Status};
@@ -14,10 +13,10 @@ use super::seal::{open, seal};
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 
-/// The code of such a refusal.
+/// The gRPC status code of a fatal rejection.
 const CODE: Code = Code::PermissionDenied;
 
-/// What the details of the answer hold.
+/// The payload in the gRPC status details.
 #[derive(Serialize, Deserialize)]
 struct Refusal {
     by: Identity,
@@ -26,18 +25,18 @@ struct Refusal {
     known: u64,
 }
 
-/// Why a peer does not listen to this member.
+/// A peer's permanent rejection of this member.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Disowned {
-    /// The peer.
+    /// The rejecting peer.
     pub by: NodeId,
-    /// What it said.
+    /// The reason that the peer gave.
     pub why: String,
-    /// The incarnation in which it knows this member; 0 when the cluster has removed this member.
+    /// The incarnation that the peer knows for this member; 0 if this member was removed from the cluster.
     pub known: u64,
 }
 
-/// The answer of `by` to a stranger.
+/// Builds the status with which member `by` permanently rejects `stranger`.
 pub(super) fn refuse(by: Identity, stranger: Speaker, why: &Stranger, history: &History) -> Status {
     let known = match why {
         Stranger::Incarnation { known, .. } => *known,
@@ -50,7 +49,7 @@ pub(super) fn refuse(by: Identity, stranger: Speaker, why: &Stranger, history: &
     Status::with_details(CODE, why, details.into())
 }
 
-/// Why `by` takes `own` for a stranger; nothing if the answer does not say so, or is not of `by`.
+/// Decodes a permanent rejection of `own` by `by`. Returns `None` for any other status or any other sender.
 pub(super) fn refused(answer: &Status, by: Identity, own: Speaker) -> Option<Disowned> {
     if answer.code() != CODE || answer.details().is_empty() {
         return None;
@@ -60,12 +59,12 @@ pub(super) fn refused(answer: &Status, by: Identity, own: Speaker) -> Option<Dis
     (said_by == by && stranger == own).then_some(Disowned { by: by.member_id, why, known })
 }
 
-/// The history of the member that refuses, unless it runs an earlier release.
+/// Returns the rejecting member's log history, which earlier releases omit.
 pub(super) fn history_in(refusal: &Status) -> Option<History> {
     open::<(Refusal, History)>(refusal.details()).ok().map(|(_, history)| history)
 }
 
-/// Whether `by` says that the cluster has removed `own`.
+/// Returns whether the status is a rejection from `by` saying that `own` was removed from the cluster.
 pub(super) fn is_removed(answer: &Status, by: Identity, own: Speaker) -> bool {
     refused(answer, by, own).is_some_and(|disowned| disowned.known == 0)
 }
@@ -87,14 +86,15 @@ mod tests {
     }
 
     #[test]
-    fn the_peers_own_refusal_is_believed() {
-        let Disowned { by, why, known } = refused(&answer(), PEER, OWN).expect("it is the peer's");
+    fn a_rejection_from_the_peer_is_trusted() {
+        let Disowned { by, why, known } =
+            refused(&answer(), PEER, OWN).expect("the rejection comes from the dialled peer");
         assert_eq!((by, known), (PEER.member_id, 9));
         assert!(why.starts_with("member 2 is known in start 5"), "{why}");
     }
 
     #[test]
-    fn nobody_elses_refusal_is() {
+    fn other_rejections_are_ignored() {
         let bare = Status::new(CODE, "denied by policy");
         let damaged = Status::with_details(CODE, "", vec![0; 40].into());
         let other_code =
@@ -104,6 +104,10 @@ mod tests {
         }
         assert_eq!(refused(&answer(), Identity { member_id: 4, ..PEER }, OWN), None);
         let beginning = Beginning { last_index: 7, ..OWN.beginning };
-        assert_eq!(refused(&answer(), PEER, Speaker { beginning, ..OWN }), None, "of another life");
+        assert_eq!(
+            refused(&answer(), PEER, Speaker { beginning, ..OWN }),
+            None,
+            "the rejection names a different boot state"
+        );
     }
 }

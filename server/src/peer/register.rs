@@ -1,17 +1,17 @@
-//! What a member knows of its peers' lives: which disk each has, and what it promised.
+//! Tracks each peer's incarnation, boot count and durable promises, to detect a replaced or rolled-back disk.
 //!
-//! A peer that comes with another disk than it had, or with an older copy of it, has forgotten votes
-//! and entries that others count on. Such a peer is refused, whatever it says.
+//! A peer that returns with a different disk, or an older copy of its disk, has forgotten votes and entries that other
+//! members rely on. All messages from such a peer are rejected.
 //!
-//! # What is remembered
-//! - Through the log, for ever: each member publishes its life when it starts.
-//!   A member that has lost its log is taken in anew by an entry of the log, and only then begins a life that
-//!   says so itself ([`Life::disks_lost`]): what the old one promised is forgotten.
-//! - On this member's disk: that a peer was ever met ([`Acquaintances`]). That refuses nobody, and tells a peer with an
-//!   empty disk that it is not new.
-//! - In this process: the life that a peer said last and where its log stood when that life began; and
-//!   what the peer promised since, to this member: a vote in a term, or a log up to an index under a
-//!   leader's term. A promise is sent only when it is durable, so a later life begins at least there.
+//! # What is tracked
+//! - In the log, permanently: each member publishes its incarnation and boot count when it starts. A member that has
+//!   lost its log rejoins through a log entry. Only then does it start an incarnation that is marked as a rejoin
+//!   ([`Life::disks_lost`]), which voids the promises of the old one.
+//! - On this member's disk: which peers it has ever seen ([`Acquaintances`]). This never causes a rejection, but it
+//!   tells a peer with an empty disk that it is not a new member.
+//! - In memory: each peer's latest incarnation, boot count and log position at boot, and the *promises* it has since
+//!   made to this member: a vote in a term, or an acknowledged index in a term. A promise is sent only once it is
+//!   durable, so the peer's next boot must start at or beyond it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -26,72 +26,72 @@ use crate::consensus::types::{Index, Message, MessageBody, NodeId, Term};
 use crate::identity::Life;
 use crate::{planted, probe};
 
-/// How a member begins a life, as it introduces itself to its peers.
+/// A member's state at boot, which it sends to its peers in every header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Beginning {
-    /// Which disk, and the how manyth process on it.
+    /// The incarnation, which identifies the disk, and the boot count on that disk.
     pub life: Life,
-    /// The term that its disk remembered.
+    /// The term recovered from disk.
     pub term: Term,
-    /// Where its log ended.
+    /// The last log index recovered from disk.
     pub last_index: Index,
 }
 
-/// Why a peer is not listened to.
+/// The reason for rejecting a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stranger {
-    /// The cluster has removed it.
+    /// The peer was removed from the cluster.
     #[error("member {0:x} was removed from the cluster")]
     Removed(NodeId),
-    /// Its log is of another history.
+    /// The peer's log history has forked from this member's.
     #[error("member {0:x} belongs to another history of this cluster")]
     Forked(NodeId),
-    /// Another disk.
+    /// The peer has a different incarnation, so its disk was wiped or replaced.
     #[error(
         "member {member:x} is known with incarnation {known:x} and comes with {found:x}: its disk was \
          emptied or replaced, and what it had promised is gone"
     )]
     Incarnation {
-        /// Who comes.
+        /// The rejected peer.
         member: NodeId,
-        /// The incarnation known.
+        /// The previously known incarnation.
         known: u64,
-        /// The one it comes with.
+        /// The incarnation that the peer presented.
         found: u64,
     },
-    /// Fewer starts than are known, or as many in another process.
+    /// The peer's boot count went backwards, or a different process reuses the same boot count.
     #[error(
         "member {member:x} is known in start {known} and comes in start {found}: its disk was replaced \
          by an older copy, or two processes run on copies of it"
     )]
     Boot {
-        /// Who comes.
+        /// The rejected peer.
         member: NodeId,
-        /// The start known.
+        /// The previously known boot count.
         known: u64,
-        /// The start it comes in.
+        /// The boot count that the peer presented.
         found: u64,
     },
-    /// The peer forgot what it had promised.
+    /// The peer has lost a vote or entries that it had acknowledged.
     #[error(
         "member {member:x} had promised term {term} and entries up to {index}, and its disk has term \
          {found_term} and entries up to {found_index}: it was replaced by an older copy"
     )]
     Promise {
-        /// Who comes.
+        /// The rejected peer.
         member: NodeId,
-        /// The term it promised.
+        /// The term of its latest vote or acknowledgement.
         term: Term,
-        /// Entries that it acknowledged in that term.
+        /// The highest index that it acknowledged in that term.
         index: Index,
-        /// The term it comes with.
+        /// The term that it recovered at boot.
         found_term: Term,
-        /// Where its log ended.
+        /// The last index that it recovered at boot.
         found_index: Index,
     },
 }
 
-/// See the head of the file.
+/// The incarnation, boot count and promises known for each peer, used to accept or reject its streams.
 #[derive(Debug, Default)]
 pub struct Register {
     known: Mutex<Known>,
@@ -101,57 +101,57 @@ pub struct Register {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// This member's log has no entry.
+    /// Whether this member's log is empty.
     is_empty: bool,
     published: BTreeMap<NodeId, Life>,
-    /// The latest proposal of each member in the state.
+    /// Each member's latest applied proposal.
     proposed: BTreeMap<NodeId, ProposalId>,
-    met: BTreeMap<NodeId, Met>,
+    met: BTreeMap<NodeId, PeerState>,
     removed: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Met {
+struct PeerState {
     beginning: Beginning,
-    /// The name of the process, if it has said one.
+    /// The peer's process id, if it sent one.
     process: Option<u64>,
-    /// The latest promise of that life, or of one before it.
+    /// With `index`, the peer's latest vote or acknowledgement, from this boot or an earlier one.
     term: Term,
     index: Index,
 }
 
 impl Register {
-    /// Knows only whom the member has met before this process.
+    /// Creates a registry that knows only the peers recorded on disk by earlier boots.
     pub fn new(acquaintances: Acquaintances) -> Register {
         Register { known: Mutex::default(), acquaintances, own: Arc::default() }
     }
 
-    /// Compares the histories of peers with this one from now on.
+    /// Sets this member's advertised state, against which peers' log histories are compared.
     #[must_use]
     pub fn showing(self, own: Own) -> Register {
         Register { own: Arc::new(own), ..self }
     }
 
-    /// What this member shows its peers.
+    /// Returns the state that this member advertises to its peers.
     pub fn own(&self) -> &Arc<Own> {
         &self.own
     }
 
-    /// Notes the latest proposal of each member in the state.
+    /// Records each member's latest applied proposal.
     pub fn note_proposals(&self, latest: Vec<ProposalId>) {
         self.known().proposed = latest.into_iter().map(|id| (id.member, id)).collect();
     }
 
-    /// Whom the member has ever met.
+    /// Returns the peers that this member has ever seen.
     pub fn acquaintances(&self) -> &Acquaintances {
         &self.acquaintances
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().expect("no holder panics")
+        self.known.lock().expect("lock poisoned")
     }
 
-    /// Notes what the log says of members' lives.
+    /// Records the incarnations and boot counts that members have published in the log.
     pub fn publish(&self, lives: impl IntoIterator<Item = (NodeId, Life)>) {
         let mut known = self.known();
         known.published.extend(lives);
@@ -163,7 +163,7 @@ impl Register {
         });
     }
 
-    /// Notes who was removed: what such a member says counts for nothing, also on a stream that it has open.
+    /// Records the removed members. Their messages are rejected, even on streams that are already open.
     pub fn remove(&self, removed: &BTreeSet<NodeId>) {
         let mut known = self.known();
         if known.removed != *removed {
@@ -173,17 +173,17 @@ impl Register {
         }
     }
 
-    /// Notes whether this member's log has an entry: one without promised nothing that counts.
+    /// Records whether this member's log is empty, in which case it has made no promise that matters.
     pub fn set_empty(&self, is_empty: bool) {
         self.known().is_empty = is_empty;
     }
 
-    /// Whether this member's log has no entry.
+    /// Returns whether this member's log is empty.
     pub fn is_empty(&self) -> bool {
         self.known().is_empty
     }
 
-    /// The life in which a member is known; of incarnation 0 when it is not.
+    /// Returns the latest incarnation and boot count known for `member`; incarnation 0 if it is unknown.
     pub fn life_of(&self, member: NodeId) -> Life {
         let known = self.known();
         let met = known.met.get(&member).map(|met| met.beginning.life);
@@ -192,7 +192,7 @@ impl Register {
         latest.or_else(|| self.acquaintances.life_of(member)).unwrap_or_default()
     }
 
-    /// Refuses a member that was removed, whatever it wants.
+    /// Rejects `member` if it was removed from the cluster.
     pub fn admits(&self, member: NodeId) -> Result<(), Stranger> {
         if self.known().removed.contains(&member) {
             probe!("removed member refused");
@@ -201,12 +201,12 @@ impl Register {
         Ok(())
     }
 
-    /// A peer introduces itself.
+    /// Checks a connecting peer's boot state against what is known about it, and records the state if it is accepted.
     pub fn meet(&self, member: NodeId, beginning: Beginning) -> Result<(), Stranger> {
         self.greet(member, beginning, None)
     }
 
-    /// The same, with what the peer says of its process and its history.
+    /// Like [`Register::meet`], but also checks the peer's process id and log history.
     pub(super) fn greet(
         &self,
         member: NodeId,
@@ -219,16 +219,17 @@ impl Register {
                 let own = &self.own.report().history;
                 (history.is_forked_from(own), history.is_ahead_of(own))
             });
-        if is_forked && !planted!("S2", "S12") {
+        let is_forked = if planted!("S2", "S12") { false } else { is_forked };
+        if is_forked {
             probe!("peer of another history refused");
             return Err(Stranger::Forked(member));
         }
         let process = greeting.map(|greeting| greeting.process);
         let mut known = self.known();
         let published = known.published.get(&member).copied().unwrap_or_default();
-        // What an older disk promised is forgotten.
+        // A rejoin voids the promises made from the previous disk.
         let disks_lost = beginning.life.disks_lost();
-        let counts = |met: &&Met| met.beginning.life.disks_lost() >= disks_lost;
+        let counts = |met: &&PeerState| met.beginning.life.disks_lost() >= disks_lost;
         let mut met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
         let is_same =
             met.beginning == beginning && met.process.zip(process).is_none_or(|(a, b)| a == b);
@@ -236,23 +237,24 @@ impl Register {
             .and_then(|()| check(member, met.beginning.life, beginning.life))
             .and_then(|()| check_process(known.proposed.get(&member), beginning.life, process))
             .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
-        if checked.is_err() && !planted!("S2", "S12") {
+        let checked = if planted!("S2", "S12") { Ok(()) } else { checked };
+        if checked.is_err() {
             if !is_ahead {
                 probe!("peer with another disk refused");
                 return checked;
             }
-            // A quorum has accepted the peer since, and one member cannot stop a quorum.
+            // A quorum has accepted the peer in the meantime, and a single member must not overrule it.
             known.published.remove(&member);
-            met = Met::default();
+            met = PeerState::default();
         }
         let process = process.or(met.process.filter(|_| is_same));
-        known.met.insert(member, Met { beginning, process, ..met });
+        known.met.insert(member, PeerState { beginning, process, ..met });
         self.acquaintances.meet(member, beginning.life);
         Ok(())
     }
 
-    /// A peer said something in a life; what it promises by that is remembered. False when the peer has
-    /// begun another life since: then it counts for nothing.
+    /// Records any vote or acknowledgement in `message`. Returns `false` if `life` is not the sender's current
+    /// incarnation and boot count, in which case the message must be discarded.
     pub fn heard(&self, message: &Message, life: Life) -> bool {
         let mut known = self.known();
         let met = known.met.get_mut(&message.from).filter(|met| met.beginning.life == life);
@@ -283,7 +285,7 @@ fn check(member: NodeId, known: Life, found: Life) -> Result<(), Stranger> {
     Ok(())
 }
 
-/// Refuses a process if the state has a proposal of another process with the same start number.
+/// Rejects a process if an applied proposal came from a different process with the same boot count.
 fn check_process(
     latest: Option<&ProposalId>,
     life: Life,
@@ -297,14 +299,14 @@ fn check_process(
     }
 }
 
-impl Met {
-    /// Checks another process than the one that was met.
+impl PeerState {
+    /// Checks that a new process of this peer has a new boot count and has kept the peer's promises.
     fn check(&self, member: NodeId, beginning: Beginning) -> Result<(), Stranger> {
         let Beginning { life, term: found_term, last_index: found_index } = beginning;
         if life == self.beginning.life {
             return Err(Stranger::Boot { member, known: life.starts(), found: life.starts() });
         }
-        let Met { term, index, .. } = *self;
+        let PeerState { term, index, .. } = *self;
         if found_term < term || found_term == term && found_index < index {
             return Err(Stranger::Promise { member, term, index, found_term, found_index });
         }
@@ -338,37 +340,40 @@ mod tests {
     fn another_disk_is_refused() {
         let register = Register::default();
         assert_eq!(register.life_of(PEER), Life::default());
-        register.meet(PEER, beginning(1, 0, 0)).expect("nobody knew it");
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
         let other = Beginning { life: Life { incarnation: 8, boot: 1 }, ..beginning(1, 0, 0) };
         let refused = register.meet(PEER, other);
         assert_eq!(refused, Err(Stranger::Incarnation { member: PEER, known: 7, found: 8 }));
         assert_eq!(register.life_of(PEER).incarnation, 7);
-        // The log says it to those that never met the peer.
+        // Members that never saw the peer learn its incarnation from the log.
         let later = Register::default();
         later.publish([(PEER, Life { incarnation: 7, boot: 1 })]);
         assert_eq!(later.meet(PEER, other), refused);
     }
 
     #[test]
-    fn a_peer_of_an_earlier_process_is_known_and_refuses_nobody() {
+    fn a_peer_recorded_on_disk_causes_no_rejection() {
         let register = Register::new(Acquaintances::new([(PEER, life(1))].into()));
         assert_eq!(register.life_of(PEER), life(1));
         let other = Life { incarnation: 8, boot: 1 };
         let comes = Beginning { life: other, ..Beginning::default() };
-        register.meet(PEER, comes).expect("the log may have published that life meanwhile");
+        register.meet(PEER, comes).expect("the log may have published the new incarnation");
         assert_eq!(register.life_of(PEER), other);
     }
 
     #[test]
-    fn a_member_that_was_taken_in_anew_owes_nothing_of_its_old_life() {
+    fn a_rejoin_voids_earlier_promises() {
         let register = Register::default();
         register.publish([(PEER, life(3))]);
-        register.meet(PEER, beginning(3, 5, 50)).expect("it is who it was");
+        register.meet(PEER, beginning(3, 5, 50)).expect("the published incarnation is accepted");
         assert!(register.heard(&acknowledges(5, 60), life(3)));
         let new = life(3).anew(8);
         let anew = Beginning { life: Life { boot: new.boot + 1, ..new }, ..beginning(0, 5, 40) };
-        register.meet(PEER, anew).expect("the log has said it, if not yet to this member");
-        assert!(!register.heard(&acknowledges(5, 60), life(3)), "an old stream");
+        register.meet(PEER, anew).expect("a rejoin is accepted before it is applied here");
+        assert!(
+            !register.heard(&acknowledges(5, 60), life(3)),
+            "a stream of the old incarnation is rejected"
+        );
         let old = register.meet(PEER, beginning(9, 5, 60));
         assert_eq!(old, Err(Stranger::Incarnation { member: PEER, known: 8, found: 7 }));
         register.publish([(PEER, new)]);
@@ -377,13 +382,13 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_is_refused_by_its_starts() {
+    fn an_older_copy_is_rejected_by_its_boot_count() {
         let register = Register::default();
         register.publish([(PEER, Life { incarnation: 7, boot: 4 })]);
         let refused = register.meet(PEER, beginning(3, 9, 99));
         assert_eq!(refused, Err(Stranger::Boot { member: PEER, known: 4, found: 3 }));
-        register.meet(PEER, beginning(5, 9, 99)).expect("a later start");
-        register.meet(PEER, beginning(5, 9, 99)).expect("the same process again");
+        register.meet(PEER, beginning(5, 9, 99)).expect("a higher boot count is accepted");
+        register.meet(PEER, beginning(5, 9, 99)).expect("the same process may reconnect");
         let twin = register.meet(PEER, beginning(5, 9, 98));
         assert_eq!(twin, Err(Stranger::Boot { member: PEER, known: 5, found: 5 }));
     }
@@ -391,18 +396,21 @@ mod tests {
     #[test]
     fn an_older_copy_is_refused_by_what_it_promised() {
         let register = Register::default();
-        register.meet(PEER, beginning(1, 0, 0)).expect("nobody knew it");
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
         assert!(register.heard(&acknowledges(3, 10), life(1)));
         assert!(register.heard(&acknowledges(3, 8), life(1)));
         for short in [beginning(2, 3, 9), beginning(2, 2, 50)] {
             let refused = register.meet(PEER, short);
             assert!(matches!(refused, Err(Stranger::Promise { term: 3, index: 10, .. })));
         }
-        register.meet(PEER, beginning(2, 3, 10)).expect("all of it is there");
-        register.meet(PEER, beginning(3, 4, 5)).expect("a later leader cut its log");
+        register.meet(PEER, beginning(2, 3, 10)).expect("the peer kept all acknowledged entries");
+        register.meet(PEER, beginning(3, 4, 5)).expect("a later leader may truncate the log");
         assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: true }), life(3)));
-        assert!(register.meet(PEER, beginning(4, 5, 50)).is_err(), "it forgot its vote");
-        register.meet(PEER, beginning(4, 6, 5)).expect("it has the term it voted in");
+        assert!(
+            register.meet(PEER, beginning(4, 5, 50)).is_err(),
+            "the peer lost its vote in term 6"
+        );
+        register.meet(PEER, beginning(4, 6, 5)).expect("the peer kept the term of its vote");
     }
 
     #[test]
@@ -411,7 +419,9 @@ mod tests {
         let (first, copy) = (greeting(1 << 50), greeting(1 << 60));
         let twin = Err(Stranger::Boot { member: PEER, known: 2, found: 2 });
         let running = Register::default();
-        running.greet(PEER, beginning(2, 3, 10), Some(&first)).expect("nobody knew it");
+        running
+            .greet(PEER, beginning(2, 3, 10), Some(&first))
+            .expect("an unknown peer is accepted");
         running.meet(PEER, beginning(2, 3, 10)).expect("a snapshot stream has no greeting");
         assert_eq!(running.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
         let restarted = Register::default();
@@ -421,14 +431,16 @@ mod tests {
             sequence: first.process + 5,
         }]);
         assert_eq!(restarted.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
-        restarted.greet(PEER, beginning(2, 3, 10), Some(&first)).expect("it made the proposal");
+        restarted
+            .greet(PEER, beginning(2, 3, 10), Some(&first))
+            .expect("the process that made the proposal is accepted");
     }
 
     #[test]
     fn a_refused_vote_promises_nothing() {
         let register = Register::default();
-        register.meet(PEER, beginning(1, 0, 0)).expect("nobody knew it");
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
         assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: false }), life(1)));
-        register.meet(PEER, beginning(2, 5, 0)).expect("a refusal is not durable");
+        register.meet(PEER, beginning(2, 5, 0)).expect("a rejected vote need not be durable");
     }
 }

@@ -1,4 +1,4 @@
-//! A member's condition, which a starting peer needs in order to decide what to do.
+//! The `Report` RPC, with which a starting member learns a peer's condition to decide how to proceed.
 
 use std::net::SocketAddr;
 
@@ -6,63 +6,64 @@ use mettle_api::peer::{ReportResponse, StandingRequest, reporter_client::Reporte
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Request, Status};
 
-use super::head::{Speaker, introduction};
+use super::head::{Speaker, header};
 use super::history::History;
 use super::outbound::channel;
 use super::refusal::is_removed;
 use super::seal::{open, seal};
-use super::standing::{self, ANSWER_WITHIN, Standing};
+use super::standing::{self, REQUEST_TIMEOUT, Standing};
 use crate::command::MemberRecord;
 use crate::consensus::types::{NodeId, Term};
 use crate::identity::{Identity, Life};
 use crate::platform::Platform;
 
-/// What a member is doing. New conditions are added at the end.
+/// A member's operating state. Append new variants at the end: the order is part of the wire format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// It takes part in consensus, and knows a leader.
+    /// Participating in Raft, with a known leader.
     Serving,
-    /// It takes part in consensus, and knows no leader.
+    /// Participating in Raft, with no known leader.
     #[default]
     Leaderless,
-    /// It has no log, and has not begun one yet.
+    /// Has no log and has not created one yet.
     Empty,
-    /// Its log is readable, and older than what it has promised.
+    /// Has a readable but stale log, which lacks votes or entries that the member acknowledged.
     OldCopy,
-    /// It takes no part for another reason, such as damage.
+    /// Not participating for another reason, such as corruption.
     Waiting,
 }
 
-/// What a member reports of itself.
+/// A member's status report to its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// What it is doing.
+    /// The member's operating state.
     pub condition: Condition,
-    /// Its term.
+    /// Its current term.
     pub term: Term,
-    /// Its log.
+    /// A summary of its log.
     pub history: History,
-    /// The members that it knows.
+    /// Its view of the cluster membership.
     pub members: Vec<MemberRecord>,
 }
 
-/// `known` is the incarnation in which this member knows the one that asks.
+/// Encodes a report. `known` is the incarnation that this member knows for the requester.
 pub(super) fn response(known: Life, report: &Report) -> ReportResponse {
     ReportResponse { report: seal(&(known, report)).into() }
 }
 
-/// As [`ask_standing`](super::ask_standing). There is no report from an earlier release, nor for a removed member.
+/// Like [`ask_standing`](super::ask_standing), but also fetches the peer's report. The report is `None` if the peer
+/// runs an earlier release or this member was removed.
 ///
 /// # Errors
-/// When the peer does not respond, or is another member.
+/// Fails if the peer does not respond or a different member is at `addr`.
 pub async fn ask(
     platform: &Platform,
     own: Speaker,
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<(Standing, Option<Report>), Status> {
-    let mut request = Request::new(StandingRequest { head: Some(introduction(own, to)) });
-    request.set_timeout(ANSWER_WITHIN);
+    let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
+    request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
         Err(status) if status.code() == Code::Unimplemented => {
             return Ok((standing::ask(platform, own, to, addr).await?, None));

@@ -1,25 +1,25 @@
-//! How soon a broken way to a peer is tried again.
+//! Peer reconnect backoff.
 //!
-//! A cluster has to serve within a few election timeouts after a partition ends. So a way waits for 2.4 election
-//! timeouts at most: two for a dial that gets no answer, and 0.4 before the next stream. From 500 ms on, that is 1.2 s.
+//! A cluster must be available within a few election timeouts after a partition heals. A reconnect therefore takes at
+//! most 2.4 election timeouts: 2 for an unanswered dial and 0.4 of backoff. The total is capped at 1.2 s.
 
 use std::time::Duration;
 
 use crate::planted;
 
-/// A connection is tried for so long, whatever the election timeout is.
+/// Dial timeout, independent of the election timeout.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest pause before a broken way is tried again.
+/// Maximum backoff before reconnecting.
 const RECONNECT_AFTER: Duration = Duration::from_millis(200);
-/// Shorter election timeouts count as this one: a peer that is down is dialled 50 times a second at most.
+/// Lower bound on the election timeout used for backoff, so a dead peer is dialled at most 50 times a second.
 const ELECTION_MIN: Duration = Duration::from_millis(50);
 
-/// The waits of one way.
+/// The reconnect delays of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Retries {
-    /// The pause after a stream has broken.
+    /// The backoff after a stream fails.
     pub(super) pause: Duration,
-    /// A dial without an answer gets another beside it after so long.
+    /// Time after which a pending dial is raced by a second one.
     pub(super) redial_after: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! A checksum over what members say to each other: TCP's own misses a flipped bit now and then.
+//! Checksums for peer payloads, because TCP's checksum occasionally misses a bit flip.
 
 use mettle_api::peer::{Head, LeaseResponse, StandingResponse};
 use serde::Serialize;
@@ -7,10 +7,10 @@ use tonic::Status;
 
 use crate::{encoding, planted};
 
-/// Bytes of the checksum in front of a payload.
+/// Length of the checksum prefix in bytes.
 const CRC_LEN: usize = 4;
 
-/// A payload: a CRC32C (4 bytes, little-endian) over the postcard bytes behind it.
+/// Encodes `message` with postcard, prefixed by its CRC32C (4 bytes, little-endian).
 pub(super) fn seal(message: &impl Serialize) -> Vec<u8> {
     let mut payload = encoding::behind(CRC_LEN, message);
     let crc = crc32c::crc32c(&payload[CRC_LEN..]);
@@ -18,39 +18,41 @@ pub(super) fn seal(message: &impl Serialize) -> Vec<u8> {
     payload
 }
 
-/// Reads what [`seal`] wrote.
+/// Verifies and decodes a payload produced by [`seal`].
 pub(super) fn open<T: DeserializeOwned>(payload: &[u8]) -> Result<T, Status> {
     let Some((stored, body)) = payload.split_first_chunk::<CRC_LEN>() else {
         return Err(damaged("message"));
     };
-    if crc32c::crc32c(body) != u32::from_le_bytes(*stored) && !planted!("S13") {
+    let is_intact = crc32c::crc32c(body) == u32::from_le_bytes(*stored);
+    let is_intact = if planted!("S13") { true } else { is_intact };
+    if !is_intact {
         return Err(damaged("message"));
     }
     postcard::from_bytes(body)
         .map_err(|error| Status::invalid_argument(format!("undecodable message: {error}")))
 }
 
-/// The refusal of bytes that are not those that were sent.
+/// Returns the status for data that was corrupted in transit.
 pub(super) fn damaged(what: &str) -> Status {
     crate::probe!("bytes damaged between members");
     Status::data_loss(format!("a {what} was damaged on its way"))
 }
 
-/// The checksum over the other fields of a head.
+/// Computes the checksum of a header, excluding its `crc` field.
 pub(super) fn crc_of_head(head: &Head) -> u32 {
     let Head { format_version, cluster_id, from, to, incarnation, boot, term, last_index, crc: _ } =
         *head;
     crc_of(&[format_version.into(), cluster_id, from, to, incarnation, boot, term, last_index])
 }
 
-/// The checksum over the other fields of an answer.
+/// Computes the checksum of a status response, excluding `crc` and `takes_introductions`.
 pub(super) fn crc_of_standing(standing: &StandingResponse) -> u32 {
     let StandingResponse { empty, known_incarnation, known_boot, crc: _, takes_introductions: _ } =
         *standing;
     crc_of(&[empty.into(), known_incarnation, known_boot])
 }
 
-/// The checksum over the plain fields of an answer about a lease.
+/// Computes the checksum of the single-lease fields of a lease response.
 pub(super) fn crc_of_lease(lease: &LeaseResponse) -> u32 {
     let LeaseResponse { found, granted, left_ms, crc: _, answers: _ } = *lease;
     crc_of(&[found.into(), granted as u64, left_ms])
@@ -68,7 +70,7 @@ mod tests {
     fn every_flipped_bit_of_a_message_is_found() {
         let message = ("a", 7u64, vec![1u8, 2, 3]);
         let sealed = seal(&message);
-        let opened: (String, u64, Vec<u8>) = open(&sealed).expect("it is whole");
+        let opened: (String, u64, Vec<u8>) = open(&sealed).expect("the payload is intact");
         assert_eq!((opened.0.as_str(), opened.1, &opened.2), ("a", 7, &message.2));
         for bit in 0..sealed.len() * 8 {
             let mut flipped = sealed.clone();
@@ -79,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_and_answers_differ_in_their_checksums() {
+    fn checksums_cover_header_and_status_fields() {
         let head = Head { incarnation: 5, ..Head::default() };
         assert_ne!(crc_of_head(&head), crc_of_head(&Head { incarnation: 4, ..head }));
         let answer = StandingResponse { empty: true, ..StandingResponse::default() };

@@ -1,5 +1,6 @@
-//! Sends a snapshot. Where the connection breaks it goes on over another one: what was sent last is kept, and the
-//! peer knows what it has.
+//! Sends a snapshot to a peer, resuming on a new connection after a failure.
+//!
+//! The sender retains and resends the most recent chunks, and the receiver skips duplicates.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -12,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use super::head::{Speaker, head};
-use super::outbound::urgent;
+use super::outbound::snapshot_channel;
 use super::retries::Retries;
 use super::seal::seal;
 use crate::consensus::types::Message;
@@ -21,32 +22,32 @@ use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
 use crate::transport::Channel;
 use crate::{planted, probe};
 
-/// Chunks between the disk and the wire.
+/// Maximum number of chunks buffered between the disk and the connection.
 const FRAMES_MAX: usize = 4;
-/// A snapshot of which the peer takes nothing for so long is given up (and asked for again).
+/// A transfer that makes no progress for this long is abandoned. Raft then requests a new one.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// So long the peer may take for each MiB, once it has all, to make it durable and read it.
+/// Time per MiB that the peer gets to fsync and load the snapshot after the last chunk.
 const INSTALL_PER_MIB: Duration = Duration::from_millis(200);
-/// So many chunks are kept in any case: more than can be on their way.
+/// Minimum number of chunks retained for resending, which is more than can be in flight.
 const KEPT_CHUNKS: usize = 16;
 
-/// A snapshot on its way.
-struct Sending {
-    /// Names it, among those of this member.
+/// An outgoing snapshot transfer.
+struct OutgoingSnapshot {
+    /// A random id that distinguishes this transfer from the member's others.
     id: u64,
     chunks: mpsc::Receiver<Bytes>,
-    /// The number of the last chunk, and the bytes of all.
+    /// The number of the last chunk sent. `bytes` is the total size so far.
     last: u64,
     bytes: usize,
-    /// The last chunks, with their numbers.
+    /// The most recent chunks, retained for resending.
     kept: VecDeque<Frame>,
     kept_bytes: usize,
-    /// When the way broke first since the last new chunk.
+    /// When the connection first failed after the last new chunk.
     broken: Option<Instant>,
 }
 
-/// Sends one snapshot; true when the peer answers that the snapshot is installed. `place` says for each connection
-/// where the peer is looked for: the peer may move meanwhile, or be removed.
+/// Sends one snapshot and returns `true` once the peer has installed it. `place` supplies the peer's address for each
+/// connection attempt, because the peer may move or be removed during the transfer.
 pub(super) async fn snapshot(
     platform: &Platform,
     own: Speaker,
@@ -55,34 +56,42 @@ pub(super) async fn snapshot(
     message: Message,
     chunks: mpsc::Receiver<Bytes>,
 ) -> bool {
-    let mut sending = Sending::new(platform.entropy.next_u64(), chunks);
-    let pinned = if planted!("S42") { place() } else { None };
-    while let Some(addr) = pinned.or_else(&place) {
-        let channel = urgent(platform, addr, retries);
+    let mut sending = OutgoingSnapshot::new(platform.entropy.next_u64(), chunks);
+    let mut next_addr = place();
+    while let Some(addr) = next_addr {
+        let channel = snapshot_channel(platform, addr, retries);
         let Err(status) = sending.stream(platform, own, channel, &message).await else {
             return true;
         };
         let now = platform.clock.now();
         let broken = *sending.broken.get_or_insert(now);
         if is_refusal(&status) || now.saturating_duration_since(broken) > SILENCE_MAX {
-            tracing::info!(to = format_args!("{:x}", message.to), %status, "snapshot refused");
+            tracing::info!(
+                to = format_args!("{:x}", message.to),
+                %status,
+                "snapshot transfer was rejected or timed out"
+            );
             return false;
         }
         probe!("snapshot stream broke");
         platform.clock.sleep(retries.pause).await;
+        next_addr = place();
+        if planted!("S42") {
+            next_addr = Some(addr);
+        }
     }
     false
 }
 
-/// Whether the peer does not want the snapshot, however it is sent.
+/// Returns whether the peer rejected the snapshot itself, so that retrying is pointless.
 fn is_refusal(status: &Status) -> bool {
     let codes = [Code::FailedPrecondition, Code::InvalidArgument, Code::PermissionDenied];
     codes.contains(&status.code())
 }
 
-impl Sending {
-    fn new(id: u64, chunks: mpsc::Receiver<Bytes>) -> Sending {
-        Sending {
+impl OutgoingSnapshot {
+    fn new(id: u64, chunks: mpsc::Receiver<Bytes>) -> OutgoingSnapshot {
+        OutgoingSnapshot {
             id,
             chunks,
             last: 0,
@@ -93,7 +102,7 @@ impl Sending {
         }
     }
 
-    /// Sends what is kept and then the rest; an error when it did not arrive, or is not wanted.
+    /// Resends the retained chunks, then sends the rest. Fails if the connection breaks or the peer rejects it.
     async fn stream(
         &mut self,
         platform: &Platform,
@@ -118,7 +127,7 @@ impl Sending {
         answer.map_err(silent)?.map(drop)
     }
 
-    /// Ends with the chunks, or when the peer takes no more: then its answer says why.
+    /// Sends frames until the chunks run out or the peer closes the stream, in which case its response has the reason.
     async fn feed(
         &mut self,
         clock: &dyn Clock,
@@ -158,9 +167,9 @@ impl Sending {
 mod tests {
     use super::*;
 
-    /// The numbers of the first and the last chunk that are kept, after 100 chunks of this size.
+    /// Returns the numbers of the first and last retained chunk after sending 100 chunks of `chunk_bytes`.
     fn kept(chunk_bytes: usize) -> (u64, u64) {
-        let mut sending = Sending::new(1, mpsc::channel(1).1);
+        let mut sending = OutgoingSnapshot::new(1, mpsc::channel(1).1);
         let chunk = Bytes::from(vec![0; chunk_bytes]);
         for _ in 0..100 {
             sending.keep(chunk.clone());
@@ -170,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_bound_the_oldest_chunks_are_forgotten() {
+    fn oldest_chunks_are_dropped_above_the_limit() {
         assert_eq!(kept(1 << 10), (1, 100));
         assert_eq!(kept(SNAPSHOT_KEPT_BYTES_MAX / 32), (69, 100));
-        assert_eq!(kept(SNAPSHOT_KEPT_BYTES_MAX / 2), (85, 100), "16 chunks, however large");
+        assert_eq!(kept(SNAPSHOT_KEPT_BYTES_MAX / 2), (85, 100), "at least 16 chunks are retained");
     }
 }

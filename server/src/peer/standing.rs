@@ -1,5 +1,6 @@
-//! The question of a member with an empty log: is anything there, and who am I to you? And of one that
-//! has lost its log: take me in anew, in this life.
+//! The `Standing` RPC, with which a member with an empty log asks whether a peer has data and already knows it.
+//!
+//! A member that has lost its log also uses this RPC to request to rejoin under a new incarnation.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use mettle_api::peer::{StandingRequest, StandingResponse, peer_client::PeerClient};
 use tonic::{Request, Status};
 
-use super::head::{Speaker, introduction};
+use super::head::{Speaker, header};
 use super::outbound::channel;
 use super::refusal::is_removed;
 use super::seal::{crc_of_standing, damaged};
@@ -15,27 +16,26 @@ use crate::consensus::types::NodeId;
 use crate::identity::{Identity, Life};
 use crate::platform::Platform;
 
-/// An answer is waited for so long.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How a peer stands, and what it knows of the member that asks.
+/// A peer's status, and what the peer knows about the requesting member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     /// The cluster has removed this member.
     pub is_removed: bool,
-    /// The peer's log has no entry.
+    /// The peer's log is empty.
     pub is_empty: bool,
-    /// The life in which the peer knows this member; of incarnation 0 when it does not.
+    /// The incarnation and boot count that the peer knows for this member; incarnation 0 if it knows none.
     pub life: Life,
-    /// The peer's program keeps newcomers on its disk.
+    /// The peer's version supports the `Introduce` RPC, which records new members on disk.
     pub takes_introductions: bool,
 }
 
-/// Asks one peer. A speaker with a life asks to be taken in anew; the answer says that life once the log
-/// has done so.
+/// Fetches a peer's status. A non-zero incarnation in `own` is also a request to rejoin; the response echoes that
+/// incarnation once the rejoin has been applied from the log.
 ///
 /// # Errors
-/// When it does not answer, or takes the question for another member's.
+/// Fails if the peer does not respond or a different member is at `addr`.
 pub async fn ask(
     platform: &Platform,
     own: Speaker,
@@ -43,8 +43,8 @@ pub async fn ask(
     addr: SocketAddr,
 ) -> Result<Standing, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
-    let mut request = Request::new(StandingRequest { head: Some(introduction(own, to)) });
-    request.set_timeout(ANSWER_WITHIN);
+    let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
+    request.set_timeout(REQUEST_TIMEOUT);
     let answer = match client.standing(request).await {
         Err(status) if is_removed(&status, Identity { member_id: to, ..own.identity }, own) => {
             return Ok(Standing { is_removed: true, ..Standing::default() });
@@ -60,7 +60,7 @@ pub async fn ask(
     Ok(Standing { is_removed: false, is_empty: empty, life, takes_introductions })
 }
 
-/// The response of a member that knows the one that asks in this incarnation.
+/// Builds the response. `known` is the incarnation that this member knows for the requester.
 pub(super) fn response(is_empty: bool, known: Life) -> StandingResponse {
     let response = StandingResponse {
         empty: is_empty,

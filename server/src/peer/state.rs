@@ -1,4 +1,4 @@
-//! The question of a member whose state is lost: give me yours.
+//! The `State` RPC, with which a member that has lost its state machine downloads a peer's copy.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,24 +8,24 @@ use mettle_api::peer::{Frame, StateRequest, peer_client::PeerClient};
 use tokio::sync::mpsc;
 use tonic::{Request, Status, Streaming};
 
-use super::head::{Speaker, introduction};
+use super::head::{Speaker, header};
 use super::outbound::channel;
 use crate::consensus::types::NodeId;
 use crate::platform::{Elapsed, Platform, Timer, timeout};
 
-/// A peer that says nothing for so long is given up.
+/// Idle timeout of the download.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// The state of a peer, on its way.
+/// A download of a peer's state in progress.
 pub struct State {
     platform: Platform,
     stream: Streaming<Frame>,
 }
 
-/// Asks one peer.
+/// Starts downloading a peer's state.
 ///
 /// # Errors
-/// When it does not answer, or takes the question for another member's.
+/// Fails if the peer does not respond or a different member is at `addr`.
 pub async fn ask(
     platform: &Platform,
     own: Speaker,
@@ -33,15 +33,15 @@ pub async fn ask(
     addr: SocketAddr,
 ) -> Result<State, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
-    let request = Request::new(StateRequest { head: Some(introduction(own, to)) });
+    let request = Request::new(StateRequest { head: Some(header(own, to)) });
     let answer = timeout(&*platform.clock, SILENCE_MAX, client.state(request)).await;
     let stream = answer.unwrap_or_else(|Elapsed| Err(silent()))?.into_inner();
     Ok(State { platform: platform.clone(), stream })
 }
 
 impl State {
-    /// Hands on the chunks until all came, the peer is silent, or nobody takes them. Whether all came
-    /// shows in the chunks.
+    /// Forwards chunks until the stream ends or times out, or `chunks` is closed. The consumer must check from the
+    /// chunks themselves whether the download is complete.
     pub async fn hand_on(mut self, chunks: mpsc::Sender<Bytes>) -> Result<(), Status> {
         let mut timer = Timer::new(&*self.platform.clock);
         loop {

@@ -1,4 +1,4 @@
-//! Counts what goes to each peer, and what comes from it.
+//! Per-peer traffic counters and liveness information.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,116 +8,116 @@ use std::time::{Duration, Instant};
 use crate::consensus::types::NodeId;
 use crate::times::Times;
 
-/// The counts of all peers that were ever spoken to; clones share them.
+/// The counters of all peers that this process has communicated with. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Traffic(Arc<RwLock<BTreeMap<NodeId, Arc<Counts>>>>);
 
 impl Traffic {
-    /// The counts of one peer.
+    /// Returns the counters of `peer`, creating them if needed.
     pub(super) fn with(&self, peer: NodeId) -> Arc<Counts> {
-        self.0.write().expect("no holder panics").entry(peer).or_default().clone()
+        self.0.write().expect("lock poisoned").entry(peer).or_default().clone()
     }
 
-    /// Every peer with its counts.
+    /// Returns every peer with its counters.
     pub fn all(&self) -> Vec<(NodeId, Arc<Counts>)> {
-        let peers = self.0.read().expect("no holder panics");
+        let peers = self.0.read().expect("lock poisoned");
         peers.iter().map(|(&peer, counts)| (peer, counts.clone())).collect()
     }
 
-    /// For how long nothing came from a peer, or, if nothing ever did, for how long it is known.
+    /// Returns the time since the last frame from `peer`, or since it became a peer if it has sent none.
     pub fn silence(&self, peer: NodeId, now: Instant) -> Duration {
-        let peers = self.0.read().expect("no holder panics");
+        let peers = self.0.read().expect("lock poisoned");
         let heard_at =
-            peers.get(&peer).and_then(|counts| *counts.heard_at.lock().expect("no holder panics"));
+            peers.get(&peer).and_then(|counts| *counts.heard_at.lock().expect("lock poisoned"));
         heard_at.map_or(Duration::MAX, |heard_at| now.saturating_duration_since(heard_at))
     }
 
-    /// Since when a peer has been connected to this member without a gap, if it is.
+    /// Returns since when `peer` has been continuously connected to this member, or `None` if it is disconnected.
     pub fn connected_since(&self, peer: NodeId) -> Option<Instant> {
-        let peers = self.0.read().expect("no holder panics");
-        let connected = peers.get(&peer)?.connected.lock().expect("no holder panics");
+        let peers = self.0.read().expect("lock poisoned");
+        let connected = peers.get(&peer)?.connected.lock().expect("lock poisoned");
         connected.upgrade().map(|since| *since)
     }
 }
 
-/// What went to one peer and came from it.
+/// The traffic counters of one peer.
 #[derive(Debug, Default)]
 pub struct Counts {
     sent_bytes: AtomicU64,
     send_failures: AtomicU64,
     received_bytes: AtomicU64,
-    /// When something came from the peer last.
+    /// When the last frame from the peer arrived.
     heard_at: Mutex<Option<Instant>>,
-    /// When the first heartbeat left that the peer has not answered.
+    /// When the oldest unacknowledged heartbeat was sent.
     beat_at: Mutex<Option<Instant>>,
-    /// When the peer connected. Each of its streams holds the time, which is gone with the last of them.
+    /// When the peer connected. Each inbound stream holds a strong reference, so this expires with the last stream.
     connected: Mutex<Weak<Instant>>,
-    /// The URL that the peer named as its own, at the head of its last stream.
+    /// The URL that the peer advertised at the start of its latest stream.
     own_url: Mutex<Option<String>>,
-    /// How long the peer took to answer a heartbeat.
+    /// Heartbeat round-trip times.
     pub round_trips: Times,
 }
 
 impl Counts {
-    /// A message of so many bytes leaves for the peer.
+    /// Records a sent message.
     pub(super) fn sends(&self, bytes: usize) {
         self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Messages for the peer were dropped: its outbox was full, or the way to it is broken.
+    /// Records messages dropped because the outbox was full or the connection was down.
     pub(super) fn drops(&self, messages: u64) {
         self.send_failures.fetch_add(messages, Ordering::Relaxed);
     }
 
-    /// A heartbeat leaves for the peer.
+    /// Records a sent heartbeat.
     pub(super) fn beats(&self, now: Instant) {
-        self.beat_at.lock().expect("no holder panics").get_or_insert(now);
+        self.beat_at.lock().expect("lock poisoned").get_or_insert(now);
     }
 
-    /// The peer has opened a stream and named its URL. The peer is connected until the last answer of this function
-    /// is dropped.
+    /// Records a new inbound stream and the URL it advertised. The peer counts as connected until every guard returned
+    /// by this function is dropped.
     pub(super) fn connects(&self, now: Instant, own_url: Option<String>) -> Arc<Instant> {
-        *self.own_url.lock().expect("no holder panics") = own_url;
-        let mut connected = self.connected.lock().expect("no holder panics");
+        *self.own_url.lock().expect("lock poisoned") = own_url;
+        let mut connected = self.connected.lock().expect("lock poisoned");
         let since = connected.upgrade().unwrap_or_else(|| Arc::new(now));
         *connected = Arc::downgrade(&since);
         since
     }
 
-    /// The URL that the peer names as its own, while the peer is connected.
+    /// Returns the URL that the peer advertises, if it is connected.
     pub(super) fn own_url(&self) -> Option<String> {
-        self.connected.lock().expect("no holder panics").upgrade()?;
-        self.own_url.lock().expect("no holder panics").clone()
+        self.connected.lock().expect("lock poisoned").upgrade()?;
+        self.own_url.lock().expect("lock poisoned").clone()
     }
 
-    /// A message of so many bytes came from the peer.
+    /// Records a received message.
     pub(super) fn receives(&self, bytes: usize) {
         self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Something came from the peer, or it has become one.
+    /// Resets the silence timer, when a frame arrives or the peer is added.
     pub(super) fn hears(&self, now: Instant) {
-        *self.heard_at.lock().expect("no holder panics") = Some(now);
+        *self.heard_at.lock().expect("lock poisoned") = Some(now);
     }
 
-    /// The peer answered a heartbeat.
+    /// Records a heartbeat response.
     pub(super) fn answers(&self, now: Instant) {
-        if let Some(beat_at) = self.beat_at.lock().expect("no holder panics").take() {
+        if let Some(beat_at) = self.beat_at.lock().expect("lock poisoned").take() {
             self.round_trips.took(now.saturating_duration_since(beat_at));
         }
     }
 
-    /// Bytes of the messages that left for the peer.
+    /// Returns the bytes of all messages sent to the peer.
     pub fn sent_bytes(&self) -> u64 {
         self.sent_bytes.load(Ordering::Relaxed)
     }
 
-    /// Messages that were dropped before they left.
+    /// Returns the number of messages dropped before they were sent.
     pub fn send_failures(&self) -> u64 {
         self.send_failures.load(Ordering::Relaxed)
     }
 
-    /// Bytes of the messages that came.
+    /// Returns the bytes of all messages received from the peer.
     pub fn received_bytes(&self) -> u64 {
         self.received_bytes.load(Ordering::Relaxed)
     }
@@ -128,19 +128,19 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "an instant to count from; no time passes")]
-    fn a_peer_is_silent_since_it_was_heard() {
+    #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
+    fn silence_is_measured_from_the_last_frame() {
         let (traffic, began) = (Traffic::default(), Instant::now());
         let at = |seconds| began + Duration::from_secs(seconds);
         traffic.with(7).hears(at(1));
         traffic.with(7).hears(at(3));
         assert_eq!(traffic.silence(7, at(8)), Duration::from_secs(5));
-        assert_eq!(traffic.silence(8, at(8)), Duration::MAX, "nobody knows it");
+        assert_eq!(traffic.silence(8, at(8)), Duration::MAX, "an unknown peer is silent forever");
     }
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "an instant to count from; no time passes")]
-    fn a_heartbeat_is_timed_from_the_first_that_was_not_answered() {
+    #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
+    fn round_trips_start_at_the_oldest_unacknowledged_heartbeat() {
         let traffic = Traffic::default();
         let counts = traffic.with(7);
         let began = Instant::now();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "an instant to count from; no time passes")]
+    #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
     fn a_peer_is_connected_from_its_first_stream_to_the_end_of_the_last() {
         let traffic = Traffic::default();
         let began = Instant::now();

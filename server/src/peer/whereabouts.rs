@@ -1,9 +1,9 @@
-//! Where a peer is looked for: where the cluster lists it, or where it says that it is.
+//! Chooses the address for a peer: the one in the member list, or the one that the peer advertises.
 //!
-//! The two differ while a member moves. The cluster is told first, and the member listens at its old address until an
-//! operator starts it again. A peer that was away hears of the move last. So a member says its own URL at the head of
-//! each stream. Flags may be out of date, so that URL is tried only when the listed address has failed, the peer is
-//! connected, and both addresses are encrypted or neither is (docs/decisions/0028).
+//! The two differ while a member changes address. The member list is updated first, and the member listens on its old
+//! address until an operator restarts it. A peer that was down learns of the change last. Each member therefore
+//! advertises its URL at the start of every stream. Its flags may be stale, so that URL is tried only if the listed
+//! address has failed, the peer is connected, and both addresses use TLS or neither does (`docs/design/raft.md`).
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -13,8 +13,8 @@ use crate::config::{host, is_secure, peer_addr, place};
 use crate::platform::Net;
 use crate::{planted, probe};
 
-/// Where a peer with these URLs is reached, from now on. A name is looked up at each connection; whoever has an https
-/// URL has to prove the name in it.
+/// Registers a peer's first URL with the network layer and returns the address to dial. A host name is resolved for
+/// each connection, and with an https URL the peer's certificate must match the host.
 pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
     let url = urls.first()?;
     let (addr, place) = (peer_addr(url).ok()?, place(url).ok()?);
@@ -29,33 +29,33 @@ pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
     Some(addr)
 }
 
-/// The address of one peer, shared by all ways to that peer.
-pub(super) struct Whereabouts {
+/// The address of one peer, shared by all connections to that peer.
+pub(super) struct PeerAddress {
     listed: SocketAddr,
     tried: Mutex<SocketAddr>,
     counts: Arc<Counts>,
 }
 
-impl Whereabouts {
-    /// The listed address is tried first.
-    pub(super) fn new(listed: SocketAddr, counts: Arc<Counts>) -> Whereabouts {
-        Whereabouts { listed, tried: Mutex::new(listed), counts }
+impl PeerAddress {
+    /// Starts with the address from the member list.
+    pub(super) fn new(listed: SocketAddr, counts: Arc<Counts>) -> PeerAddress {
+        PeerAddress { listed, tried: Mutex::new(listed), counts }
     }
 
-    /// Where the cluster lists the peer.
+    /// Returns the address from the member list.
     pub(super) fn listed(&self) -> SocketAddr {
         self.listed
     }
 
-    /// Where the next connection goes.
+    /// Returns the address for the next connection.
     pub(super) fn now(&self) -> SocketAddr {
-        *self.tried.lock().expect("no holder panics")
+        *self.tried.lock().expect("lock poisoned")
     }
 
-    /// A stream to the present address has ended. The other address is next, if there is one. The listed address is
-    /// tried again where the stream `has_held` for a while.
+    /// Switches to the other address, if any, after a stream has ended. If the stream stayed up for a while
+    /// (`has_held`), the listed address is tried next.
     pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
-        // With S25 too: a member on the disk of another would be found by its word.
+        // The wrong-disk bug needs this too: the member would otherwise be found at its advertised URL.
         if planted!("S40", "S25") {
             return;
         }
@@ -68,7 +68,7 @@ impl Whereabouts {
         is_encrypted: bool,
         reach: impl FnOnce(String) -> Option<SocketAddr>,
     ) {
-        let mut tried = self.tried.lock().expect("no holder panics");
+        let mut tried = self.tried.lock().expect("lock poisoned");
         let is_due = *tried == self.listed && !has_held;
         let said = self.counts.own_url().filter(|url| is_due && is_secure(url) == is_encrypted);
         *tried = said.and_then(reach).unwrap_or(self.listed);
@@ -85,23 +85,23 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "any instant does; no time passes")]
-    fn the_word_of_a_connected_peer_takes_turns_with_the_list() {
+    #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
+    fn advertised_and_listed_addresses_alternate() {
         let counts = Arc::new(Counts::default());
-        let place = Whereabouts::new(([10, 0, 0, 1], 1).into(), Arc::clone(&counts));
+        let place = PeerAddress::new(([10, 0, 0, 1], 1).into(), Arc::clone(&counts));
         let after = |has_held, is_encrypted| {
             place.turn(has_held, is_encrypted, |url| peer_addr(&url).ok());
             place.now().port()
         };
         let next = || after(false, false);
-        assert_eq!(next(), 1, "the peer has said nothing");
+        assert_eq!(next(), 1, "the peer has advertised no URL");
         let says = |url: &str| counts.connects(Instant::now(), Some(url.to_owned()));
         let stream = says("http://10.0.0.1:2");
-        assert_eq!(after(true, false), 1, "the peer was at the listed address just now");
-        assert_eq!(after(false, true), 1, "nothing goes in the clear for a peer's word");
+        assert_eq!(after(true, false), 1, "the listed address worked until just now");
+        assert_eq!(after(false, true), 1, "an advertised URL must not downgrade TLS");
         assert_eq!([next(), next(), next()], [2, 1, 2]);
         drop(stream);
-        assert_eq!([next(), next()], [1, 1], "the peer is gone");
+        assert_eq!([next(), next()], [1, 1], "the peer has disconnected");
         let _stream = says("no URL");
         assert_eq!(next(), 1);
     }

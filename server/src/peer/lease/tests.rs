@@ -1,4 +1,4 @@
-//! Questions about leases reach this program and an earlier one, and no flipped bit changes an answer.
+//! Tests that lease requests work against current and older versions, and that no bit flip changes a result.
 
 use std::cell::Cell;
 use std::future::ready;
@@ -14,7 +14,7 @@ const ASKED: [LeaseQuestion; 3] = [
     LeaseQuestion { id: 9, renews: false },
 ];
 
-/// A lessor whose answer shows what it was asked. Only positive ids have leases.
+/// A fake lessor whose result echoes the query. Only positive lease ids exist.
 fn found(LeaseQuestion { id, renews }: LeaseQuestion) -> Found {
     (id > 0).then(|| LeaseTime { granted: id, left: Duration::from_secs(renews.into()) })
 }
@@ -25,7 +25,7 @@ fn leader(request: LeaseRequest) -> Result<LeaseResponse, Status> {
 }
 
 #[tokio::test]
-async fn this_program_takes_one_call_and_an_earlier_one_a_call_for_each_question() {
+async fn queries_are_batched_unless_the_leader_is_older() {
     for (is_earlier, expected_calls) in [(false, 1), (true, 1 + ASKED.len())] {
         let calls = Cell::new(0);
         let call = |request: LeaseRequest| {
@@ -39,7 +39,7 @@ async fn this_program_takes_one_call_and_an_earlier_one_a_call_for_each_question
 }
 
 #[tokio::test]
-async fn no_flipped_bit_of_a_question_changes_an_answer() {
+async fn no_bit_flip_in_a_request_changes_a_result() {
     for bit in 0..8 * (2 + seal(&ASKED.to_vec()).len()) {
         let call = |request: LeaseRequest| {
             let mut bytes = request.encode_to_vec();
@@ -55,7 +55,7 @@ async fn no_flipped_bit_of_a_question_changes_an_answer() {
 }
 
 #[test]
-fn a_call_has_a_bounded_number_of_questions() {
+fn queries_per_request_are_limited() {
     let taken = |id, count| {
         let sealed = seal(&vec![LeaseQuestion { id, renews: true }; count]);
         questions(&LeaseRequest { questions: sealed.into(), ..LeaseRequest::default() })
