@@ -1,102 +1,105 @@
-//! Watchers that are behind catch up: from what the hub still has, or from the store.
+//! Catches up unsynced watchers, from the hub's cache of recent revisions or from the store.
 //!
-//! The store is read without the hub, which others need meanwhile: [`Hub::turn`] says what is missing,
-//! [`Missing::read`] reads it, and [`Hub::found`] hands it out to those who still want it.
+//! The store is read without holding the hub's lock: [`Hub::turn`] plans the reads, [`Missing::read`] performs them,
+//! and [`Hub::found`] delivers the events to the watchers that still exist.
 
 use super::hub::Hub;
 use super::message::WatchBody;
 use super::shared::{SharedChanges, SharedEvent, held_bytes};
-use super::synced::Name;
+use super::synced::WatcherKey;
 use super::watcher::Watcher;
 use crate::command::KeyRange;
 use crate::limits::WatchLimits;
 use crate::mvcc::{History, Readers, Store, StoreError};
 use crate::{planted, probe};
 
-/// What is read before it is handed out is such a part of what may wait for all streams.
+/// One batch of store reads is limited to the hub's total outbox limit divided by this number.
 const READ_PARTS: usize = 8;
 
-/// What some watchers missed and only the store has.
+/// The history that must be read from the store to catch up some unsynced watchers.
 #[derive(Debug)]
 pub struct Missing {
-    watchers: Vec<Behind>,
+    watchers: Vec<LaggingWatcher>,
     upto: i64,
     scan_changes: usize,
-    /// Bytes after which no more is read at a time.
+    /// Byte limit of one batch of reads.
     read_bytes: usize,
 }
 
-/// A watcher that is behind.
+/// An unsynced watcher that needs history from the store.
 #[derive(Debug)]
-struct Behind {
-    name: Name,
-    /// Another watcher of the same name has another number.
+struct LaggingWatcher {
+    name: WatcherKey,
+    /// The watcher's serial number, to detect that its watch id was reused.
     number: u64,
     range: KeyRange,
     next: i64,
-    /// The stream has room for so much.
-    room_bytes: usize,
+    /// Bytes of events that its stream can accept.
+    free_bytes: usize,
 }
 
-/// Watchers that are read for together, by the revision that is next for each.
-struct Together<'b> {
-    watchers: &'b [Behind],
-    /// What those that have begun can still take. The others begin when the scan comes to them.
-    room_bytes: Vec<usize>,
-    /// How many of these can take more.
-    hungry: usize,
+/// Watchers served by one history scan, sorted by their next revision.
+struct ScanGroup<'b> {
+    watchers: &'b [LaggingWatcher],
+    /// Remaining byte capacity of each active watcher. A watcher becomes active when the scan reaches its revision.
+    free_bytes: Vec<usize>,
+    /// Number of active watchers with capacity left.
+    not_full: usize,
 }
 
-impl<'b> Together<'b> {
-    /// The first one begins at once.
-    fn new(watchers: &'b [Behind]) -> Together<'b> {
-        let mut together = Together { watchers, room_bytes: Vec::new(), hungry: 0 };
-        together.begin(watchers.first().map_or(0, |first| first.next));
-        together
+impl<'b> ScanGroup<'b> {
+    /// Creates the group with the first watcher already active.
+    fn new(watchers: &'b [LaggingWatcher]) -> ScanGroup<'b> {
+        let mut group = ScanGroup { watchers, free_bytes: Vec::new(), not_full: 0 };
+        group.begin(watchers.first().map_or(0, |first| first.next));
+        group
     }
 
     fn begin(&mut self, revision: i64) {
-        let begun = self.room_bytes.len();
+        let begun = self.free_bytes.len();
         let begin = self.watchers[begun..].iter().take_while(|behind| behind.next <= revision);
-        self.room_bytes.extend(begin.map(|behind| behind.room_bytes.max(1)));
-        self.hungry += self.room_bytes.len() - begun;
+        self.free_bytes.extend(begin.map(|behind| behind.free_bytes.max(1)));
+        self.not_full += self.free_bytes.len() - begun;
     }
 }
 
-impl Readers for Together<'_> {
+impl Readers for ScanGroup<'_> {
     fn take(&mut self, revision: i64, key: &[u8], bytes: usize) -> bool {
         self.begin(revision);
         let mut is_taken = false;
-        for (behind, room_bytes) in self.watchers.iter().zip(&mut self.room_bytes) {
+        for (behind, free_bytes) in self.watchers.iter().zip(&mut self.free_bytes) {
             if !behind.range.contains(key) {
                 continue;
             }
             is_taken = true;
-            if *room_bytes > 0 {
-                *room_bytes = room_bytes.saturating_sub(bytes);
-                self.hungry -= usize::from(*room_bytes == 0);
+            if *free_bytes > 0 {
+                *free_bytes = free_bytes.saturating_sub(bytes);
+                self.not_full -= usize::from(*free_bytes == 0);
             }
         }
         is_taken
     }
 
     fn are_full(&self) -> bool {
-        self.hungry == 0 && !planted!("S24")
+        if planted!("S24") {
+            return false;
+        }
+        self.not_full == 0
     }
 }
 
-/// Stretches of history, each with the watchers that miss something of it.
+/// Spans of history read from the store, each with the watchers that need it.
 #[derive(Debug)]
-pub struct Found(Vec<(History, Vec<Behind>)>);
+pub struct Found(Vec<(History, Vec<LaggingWatcher>)>);
 
 impl Missing {
-    /// Whether nobody misses anything that the hub does not have.
+    /// Returns whether no watcher needs a store read.
     pub fn is_empty(&self) -> bool {
         self.watchers.is_empty()
     }
 
-    /// Reads a stretch of history for each watcher, until that is enough to be handed out: then some watchers are
-    /// left. One scan serves all ranges that begin within it.
+    /// Reads a span of history for each watcher until the batch's byte limit is reached. The remaining watchers stay in
+    /// `self` for the next call. One scan serves all range watchers whose next revision falls within it.
     pub fn read(&mut self, store: &Store) -> Result<Found, StoreError> {
         let Missing { watchers, upto, scan_changes, read_bytes } = self;
         let (upto, scan_changes) = (*upto, *scan_changes);
@@ -107,9 +110,9 @@ impl Missing {
             && let Some(behind) = keys.pop()
         {
             let (key, next) = (&behind.range.key, behind.next);
-            let readers = &mut Together::new(std::slice::from_ref(&behind));
+            let readers = &mut ScanGroup::new(std::slice::from_ref(&behind));
             let history = store.events_of_key(key, readers, next, upto, scan_changes)?;
-            // Whoever is refused, since that was compacted meanwhile, is told when it is its turn again.
+            // The revision was compacted in the meantime. The watcher is cancelled on its next turn.
             let Ok(history) = history else { continue };
             bytes += history_bytes(&history);
             found.push((history, vec![behind]));
@@ -119,7 +122,7 @@ impl Missing {
             && let Some(first) = ranges.first()
         {
             let from = first.next;
-            let readers = &mut Together::new(&ranges);
+            let readers = &mut ScanGroup::new(&ranges);
             let Ok(history) = store.events(readers, from, upto, scan_changes)? else {
                 probe!("compaction overtook a scan for watchers");
                 ranges.remove(0);
@@ -138,14 +141,15 @@ impl Missing {
 }
 
 impl Hub {
-    /// Whether somebody is behind and has room for more.
+    /// Returns whether any unsynced watcher's stream can accept more events.
     pub fn needs_sync(&self) -> bool {
-        self.unsynced.iter().any(|name| self.streams[&name.0].has_room(&self.limits))
+        self.unsynced.iter().any(|name| self.streams[&name.0].has_capacity(&self.limits))
     }
 
-    /// Gives some of the watchers that are behind what the hub still has, and says what else they miss.
-    /// History below `compacted` is gone. So is the value before a change of that revision, which the hub still
-    /// has: Kubernetes takes a watch that shows it for one that has missed nothing.
+    /// Serves a batch of unsynced watchers from the cache, and returns the store reads that the others in it need.
+    ///
+    /// History below `compacted` is gone, and so is the `prev_kv` of events at that revision. The cached `prev_kv` must
+    /// not be sent: Kubernetes would conclude from it that the watch has missed nothing.
     pub fn turn(&mut self, compacted: i64) -> Missing {
         let WatchLimits { scan_changes, waiting_bytes, .. } = self.limits;
         let read_bytes = (waiting_bytes / READ_PARTS).max(1);
@@ -167,7 +171,8 @@ impl Hub {
                     continue;
                 }
                 if planted!("X35") && self.unsynced.len() > self.limits.sync_watchers {
-                    let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
+                    let stream =
+                        self.streams.get_mut(&name.0).expect("the watcher's stream is open");
                     stream.push(name.1, self.revision, WatchBody::Compacted(compacted));
                     continue;
                 }
@@ -181,8 +186,8 @@ impl Hub {
             } else {
                 probe!("watcher is behind the recent changes");
                 let (number, range) = (watcher.number, watcher.request.range.clone());
-                let room_bytes = self.streams[&name.0].room_bytes(&self.limits, share);
-                missing.watchers.push(Behind { name, number, range, next, room_bytes });
+                let free_bytes = self.streams[&name.0].free_bytes(&self.limits, share);
+                missing.watchers.push(LaggingWatcher { name, number, range, next, free_bytes });
             }
         }
         self.recent = recent;
@@ -190,7 +195,7 @@ impl Hub {
         missing
     }
 
-    /// Hands out what the store had.
+    /// Delivers history read from the store to the watchers that need it.
     pub fn found(&mut self, found: Found) {
         for (history, watchers) in found.0 {
             let mut changes = Vec::with_capacity(history.changes.len());
@@ -204,39 +209,44 @@ impl Hub {
         self.check_after_call();
     }
 
-    /// Feeds watchers from a stretch of history that ends before the revision `end`.
-    fn hand_out(&mut self, changes: &[SharedChanges], end: i64, watchers: &[Behind]) {
-        for &Behind { name, number, next, .. } in watchers {
+    /// Delivers a span of history that ends before revision `end` to `watchers`.
+    fn hand_out(&mut self, changes: &[SharedChanges], end: i64, watchers: &[LaggingWatcher]) {
+        for &LaggingWatcher { name, number, next, .. } in watchers {
             let stream = self.streams.get(&name.0);
             let watcher = stream.and_then(|stream| stream.watchers.get(&name.1));
-            // The client may have left meanwhile, or cancelled the watcher.
+            // The client may have disconnected or cancelled the watcher in the meantime.
             let Some(watcher) = watcher.filter(|watcher| watcher.number == number) else {
                 probe!("watcher gone while its history was read");
                 continue;
             };
-            assert_eq!(watcher.next, next, "nobody else serves {name:?} meanwhile");
+            assert_eq!(watcher.next, next, "watcher {name:?} advanced during the store read");
             let told = changes.partition_point(|(revision, _)| *revision < next);
             self.feed(name, changes[told..].iter(), end);
         }
     }
 
-    /// Who is behind and has room, each in its turn.
-    fn next_in_turn(&mut self) -> Vec<Name> {
-        let last = self.stepped;
-        let later = |name: &&Name| last.is_none_or(|last| **name > last);
-        let turn: Vec<Name> = (self.unsynced.iter().filter(later))
+    /// Picks the next batch of unsynced watchers round-robin, skipping those whose stream is full.
+    fn next_in_turn(&mut self) -> Vec<WatcherKey> {
+        let last = self.last_served;
+        let later = |name: &&WatcherKey| last.is_none_or(|last| **name > last);
+        let turn: Vec<WatcherKey> = (self.unsynced.iter().filter(later))
             .chain(self.unsynced.iter().filter(|name| !later(name)))
             .copied()
-            .filter(|name| self.streams[&name.0].has_room(&self.limits))
+            .filter(|name| self.streams[&name.0].has_capacity(&self.limits))
             .take(self.limits.sync_watchers)
             .collect();
-        self.stepped = turn.last().copied();
+        self.last_served = turn.last().copied();
         turn
     }
 
-    /// Queues changes up to the revision `end`, several revisions to a response, as far as there is room.
-    fn feed<'e>(&mut self, name: Name, changes: impl Iterator<Item = &'e SharedChanges>, end: i64) {
-        let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
+    /// Queues changes before revision `end` until the stream is full, batching several revisions per response.
+    fn feed<'e>(
+        &mut self,
+        name: WatcherKey,
+        changes: impl Iterator<Item = &'e SharedChanges>,
+        end: i64,
+    ) {
+        let stream = self.streams.get_mut(&name.0).expect("the watcher's stream is open");
         if !stream.may_be_fed(&self.limits) {
             probe!("watcher not fed for want of room");
             return;
@@ -250,7 +260,7 @@ impl Hub {
             }
             match pending.peek() {
                 None => break end,
-                Some((revision, _)) if !stream.has_room(&self.limits) => {
+                Some((revision, _)) if !stream.has_capacity(&self.limits) => {
                     probe!("watch stream full in the middle of history");
                     break *revision;
                 }
@@ -260,10 +270,10 @@ impl Hub {
         self.advance(name, next);
     }
 
-    /// Everything before `next` is told; a watcher that has missed nothing more is synced.
-    fn advance(&mut self, name: Name, next: i64) {
-        let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
-        let watcher = stream.watchers.get_mut(&name.1).expect("only watchers are fed");
+    /// Records that everything before `next` is queued, and marks the watcher synced if it has caught up.
+    fn advance(&mut self, name: WatcherKey, next: i64) {
+        let stream = self.streams.get_mut(&name.0).expect("the watcher's stream is open");
+        let watcher = stream.watchers.get_mut(&name.1).expect("the watcher exists");
         watcher.next = watcher.next.max(next);
         if watcher.next > self.revision {
             watcher.synced = true;
@@ -278,22 +288,24 @@ fn history_bytes(history: &History) -> usize {
     history.changes.iter().flat_map(|(_, events)| events).map(held_bytes).sum()
 }
 
-/// What the watcher wants of the next revisions, until that is enough for one response.
+/// Collects the watcher's events from whole revisions until they reach `response_bytes`.
 fn take_response<'e>(
     pending: &mut std::iter::Peekable<impl Iterator<Item = &'e SharedChanges>>,
     watcher: &Watcher,
     response_bytes: usize,
 ) -> Vec<SharedEvent> {
-    let mut events = Vec::new();
+    let mut events: Vec<SharedEvent> = Vec::new();
     let mut bytes = 0;
     while bytes < response_bytes {
         let Some((_, changes)) = pending.next() else { break };
-        let all = planted!("M21");
         let inside = changes.iter().filter(|event| watcher.request.range.contains(&event.kv().key));
-        let wanted =
-            inside.filter_map(|event| watcher.filter(event).or_else(|| all.then(|| event.clone())));
         let before = events.len();
-        events.extend(wanted);
+        for event in inside {
+            let wanted = watcher.filter(event);
+            let wanted =
+                if planted!("M21") { wanted.or_else(|| Some(event.clone())) } else { wanted };
+            events.extend(wanted);
+        }
         bytes += events[before..].iter().map(SharedEvent::wire_bytes).sum::<usize>();
     }
     events
@@ -305,21 +317,24 @@ mod tests {
     use crate::watch::StreamId;
 
     #[test]
-    fn a_scan_ends_when_nobody_that_it_has_come_to_has_room() {
-        let behind = |key: &'static str, next, room_bytes| Behind {
+    fn a_scan_ends_when_all_active_watchers_are_full() {
+        let behind = |key: &'static str, next, free_bytes| LaggingWatcher {
             name: (StreamId(1), next),
             number: 1,
             range: KeyRange::single(key),
             next,
-            room_bytes,
+            free_bytes,
         };
         let watchers = [behind("a", 2, 10), behind("b", 2, 5), behind("a", 7, 0)];
-        let mut readers = Together::new(&watchers);
-        assert!(!readers.take(2, b"x", 100), "nobody wants it");
+        let mut readers = ScanGroup::new(&watchers);
+        assert!(!readers.take(2, b"x", 100), "no watcher matches the key");
         assert!(readers.take(3, b"b", 6) && !readers.are_full());
         assert!(readers.take(4, b"a", 9) && !readers.are_full());
         assert!(readers.take(5, b"a", 9) && readers.are_full());
-        assert!(!readers.take(7, b"x", 1) && !readers.are_full(), "the third begins");
+        assert!(
+            !readers.take(7, b"x", 1) && !readers.are_full(),
+            "the third watcher becomes active"
+        );
         assert!(readers.take(8, b"a", 1) && readers.are_full());
     }
 }

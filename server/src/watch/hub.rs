@@ -1,14 +1,14 @@
-//! The hub itself: requests and changes in, responses into outboxes.
+//! The watch hub, which turns client requests and store changes into queued responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
-use super::recent::Recent;
+use super::recent::RecentChanges;
 use super::shared::{SharedEvent, Sharing};
 use super::stream::{Stream, StreamId};
-use super::synced::{Name, Synced};
+use super::synced::{Synced, WatcherKey};
 use super::watcher::Watcher;
 use crate::limits::WatchLimits;
 use crate::mvcc::{Event, Store};
@@ -16,11 +16,11 @@ use crate::{planted, probe};
 
 /// All watchers of one member.
 ///
-/// Invariants
-/// - A watcher is synced or unsynced, and stands in the list of its kind, once.
-/// - An unsynced watcher wants a revision that the hub has passed.
-/// - A stream waits for progress only while that would not be true of all its watchers.
-/// - A stream's outbox takes as many bytes as its responses do, and all outboxes together take `waiting_bytes`.
+/// # Invariants
+/// - Every watcher is in exactly one of `synced` and `unsynced`.
+/// - An unsynced watcher's next revision is at most the hub's revision.
+/// - A progress request stays pending only while some watcher of the stream is unsynced or has not started.
+/// - Each outbox's byte counter matches its responses, and the counters sum to `waiting_bytes`.
 #[derive(Debug)]
 pub struct Hub {
     pub(super) limits: WatchLimits,
@@ -28,34 +28,34 @@ pub struct Hub {
     pub(super) revision: i64,
     pub(super) streams: BTreeMap<StreamId, Stream>,
     pub(super) streams_opened: u64,
-    /// Of the events that wait for all streams. The streams count.
+    /// Bytes of events queued across all streams. The streams update it.
     pub(super) waiting_bytes: Arc<AtomicUsize>,
     pub(super) synced: Synced,
-    pub(super) unsynced: BTreeSet<Name>,
-    /// What the last revisions changed.
-    pub(super) recent: Recent,
+    pub(super) unsynced: BTreeSet<WatcherKey>,
+    /// The cache of recent revisions.
+    pub(super) recent: RecentChanges,
     pub(super) sharing: Sharing,
-    /// The last revision with an event that [lacks the key before](Event::lacks_previous).
+    /// The last revision with an event whose [`prev_kv` was not loaded](Event::lacks_previous).
     pub(super) lacking: i64,
-    /// Watchers that ask for the key before.
+    /// Number of watchers that requested `prev_kv`.
     pub(super) want_previous: usize,
-    /// Watchers ever made.
-    pub(super) watchers_made: u64,
-    /// The watcher that was served last, so that every watcher has its turn.
-    pub(super) stepped: Option<Name>,
-    /// Streams that asked for progress and were not answered yet.
+    /// Number of watchers ever created.
+    pub(super) watchers_created: u64,
+    /// The round-robin cursor: the unsynced watcher that was served last.
+    pub(super) last_served: Option<WatcherKey>,
+    /// Streams with a pending progress request.
     pub(super) progress_wanted: BTreeSet<StreamId>,
-    /// Calls after which the invariants were checked.
+    /// Number of invariant checks so far, used to schedule full scans.
     pub(super) calls_checked: u32,
 }
 
 impl Hub {
-    /// A hub for a store at this revision.
+    /// Creates a hub with default limits for a store at `revision`.
     pub fn new(revision: i64) -> Hub {
         Hub::with_limits(revision, WatchLimits::default())
     }
 
-    /// The same with other limits.
+    /// Creates a hub with the given limits for a store at `revision`.
     pub fn with_limits(revision: i64, limits: WatchLimits) -> Hub {
         Hub {
             limits,
@@ -65,48 +65,48 @@ impl Hub {
             waiting_bytes: Arc::default(),
             synced: Synced::default(),
             unsynced: BTreeSet::new(),
-            recent: Recent::default(),
+            recent: RecentChanges::default(),
             sharing: Sharing::default(),
             lacking: 0,
             want_previous: 0,
-            watchers_made: 0,
-            stepped: None,
+            watchers_created: 0,
+            last_served: None,
             progress_wanted: BTreeSet::new(),
             calls_checked: 0,
         }
     }
 
-    /// The last revision the hub was notified of.
+    /// Returns the last revision that the hub was notified of.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Bytes of the events that wait for clients.
+    /// Returns the bytes of events queued for all clients.
     pub fn waiting_bytes(&self) -> usize {
         self.waiting_bytes.load(Ordering::Relaxed)
     }
 
-    /// How many watchers listen.
+    /// Returns the number of watchers.
     pub fn watchers(&self) -> usize {
         self.streams.values().map(|stream| stream.watchers.len()).sum()
     }
 
-    /// Whether one of them asks for the key before a change.
+    /// Returns whether any watcher requested `prev_kv`.
     pub fn wants_previous(&self) -> bool {
         self.want_previous > 0
     }
 
-    /// How many of them are behind.
+    /// Returns the number of unsynced watchers.
     pub fn slow_watchers(&self) -> usize {
         self.unsynced.len()
     }
 
-    /// How many events wait for clients to take them.
+    /// Returns the number of events queued for all clients.
     pub fn pending_events(&self) -> usize {
         self.streams.values().map(Stream::pending_events).sum()
     }
 
-    /// Opens a stream. `wake` is called, under the hub's lock, when its outbox stops being empty.
+    /// Opens a stream. `wake` is called, under the hub's lock, when the stream's outbox becomes non-empty.
     pub fn open(&mut self, wake: Box<dyn Fn() + Send>) -> StreamId {
         self.streams_opened += 1;
         let id = StreamId(self.streams_opened);
@@ -114,7 +114,7 @@ impl Hub {
         id
     }
 
-    /// Forgets a stream with all its watchers and whatever waits for it.
+    /// Closes a stream, dropping its watchers and queued responses.
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };
         self.progress_wanted.remove(&stream);
@@ -125,22 +125,25 @@ impl Hub {
         self.check_after_call();
     }
 
-    /// The next response for a stream's client. Taking some makes room, and so may asking when there is none; see
-    /// [`Hub::is_behind`].
+    /// Dequeues the next response for a stream's client. Any call, even one that returns `None`, may allow an unsynced
+    /// watcher to catch up; check [`Hub::is_behind`] afterwards.
     pub fn next(&mut self, stream: StreamId) -> Option<WatchResponse> {
         self.streams.get_mut(&stream)?.pop()
     }
 
-    /// Whether a watcher of the stream missed something, and there is room to tell it.
+    /// Returns whether the stream has an unsynced watcher and can accept more events.
     pub fn is_behind(&self, stream: StreamId) -> bool {
         let names = (stream, i64::MIN)..=(stream, i64::MAX);
-        self.unsynced.range(names).next().is_some() && self.streams[&stream].has_room(&self.limits)
+        self.unsynced.range(names).next().is_some()
+            && self.streams[&stream].has_capacity(&self.limits)
     }
 
-    /// Makes a watcher, or says why not.
+    /// Creates a watcher, and queues either a `Created` or a `Rejected` response.
     pub fn create(&mut self, stream: StreamId, request: WatchRequest) {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
-        let rejected = if request.start_revision < 0 && !planted!("X21") {
+        let is_negative = request.start_revision < 0;
+        let is_negative = if planted!("X21") { false } else { is_negative };
+        let rejected = if is_negative {
             Some(WatchRejected::NegativeRevision)
         } else if request.range.is_empty() {
             Some(WatchRejected::EmptyRange)
@@ -154,8 +157,9 @@ impl Hub {
             return;
         }
         let watch_id = if request.watch_id == 0 { opened.choose_id() } else { request.watch_id };
-        let told = self.revision + i64::from(planted!("M39"));
-        opened.push(watch_id, told, WatchBody::Created);
+        let revision = self.revision;
+        let revision = if planted!("M39") { revision + 1 } else { revision };
+        opened.push(watch_id, revision, WatchBody::Created);
         let start = request.start_revision;
         if start > self.revision + 1 {
             probe!("watcher begins in the future");
@@ -168,20 +172,20 @@ impl Hub {
             self.unsynced.insert((stream, watch_id));
         }
         self.want_previous += usize::from(request.prev_kv);
-        self.watchers_made += 1;
-        let number = self.watchers_made;
+        self.watchers_created += 1;
+        let number = self.watchers_created;
         opened.watchers.insert(watch_id, Watcher { number, request, next, synced, quiet: true });
         self.check_after_call();
     }
 
-    /// Ends a watcher and says so; an unknown one is ignored, as in etcd.
+    /// Cancels a watcher and queues a `Canceled` response. An unknown id is ignored, as in etcd.
     pub fn cancel(&mut self, stream: StreamId, watch_id: i64) {
         self.end(stream, watch_id, WatchBody::Canceled);
         self.check_after_call();
     }
 
-    /// The stream's client asks how far it is. Answered as soon as the answer is true of all its
-    /// watchers; several questions get one answer, and a stream without watchers gets none.
+    /// Handles a progress request. The response is sent once all watchers of the stream are synced and have started.
+    /// Pending requests share one response, and a stream without watchers gets none.
     pub fn progress(&mut self, stream: StreamId) {
         let Some(asked) = self.streams.get_mut(&stream) else { return };
         if planted!("R5") {
@@ -199,7 +203,7 @@ impl Hub {
         self.check_after_call();
     }
 
-    /// One round of periodic progress: for those who want it and were told nothing since the last.
+    /// Sends a periodic progress notification to each watcher that enabled them and was idle since the last round.
     pub fn progress_round(&mut self) {
         if planted!("M32") {
             return;
@@ -213,7 +217,7 @@ impl Hub {
                 }
             }
             for watch_id in due {
-                if stream.has_room(&self.limits) {
+                if stream.has_capacity(&self.limits) {
                     stream.push(watch_id, self.revision, WatchBody::Progress);
                 } else {
                     probe!("watch progress left out for want of room");
@@ -222,19 +226,19 @@ impl Hub {
         }
     }
 
-    /// Tells the hub of the next revision's changes. Before the proposal is answered, so that a
-    /// watcher created after the answer is not told of it.
+    /// Delivers the next revision's events. Must be called before responding to the proposal, so that a watcher created
+    /// after that response does not receive them.
     pub fn notify(&mut self, revision: i64, events: Vec<Event>) {
-        assert_eq!(revision, self.revision + 1, "revisions are notified in order");
+        assert_eq!(revision, self.revision + 1, "revisions must be notified in order");
         self.revision = revision;
         if events.iter().any(Event::lacks_previous) {
             self.lacking = revision;
         }
-        let mut told: BTreeMap<Name, Vec<SharedEvent>> = BTreeMap::new();
-        let (mut shared, mut names) = (Vec::with_capacity(events.len()), Vec::<Name>::new());
+        let mut told: BTreeMap<WatcherKey, Vec<SharedEvent>> = BTreeMap::new();
+        let (mut shared, mut names) = (Vec::with_capacity(events.len()), Vec::<WatcherKey>::new());
         for event in events {
             names.extend(self.synced.watching(&event.kv.key));
-            // Those that are behind may come for it.
+            // Unsynced watchers may read the event from the cache later.
             let event = self.sharing.share(event, names.len() + self.unsynced.len());
             for name in names.drain(..) {
                 let watcher = &self.streams[&name.0].watchers[&name.1];
@@ -249,7 +253,7 @@ impl Hub {
             waiting.retain(|stream| told.keys().any(|name| name.0 == *stream));
         }
         for (name, events) in told {
-            self.tell(name, revision, events);
+            self.deliver(name, revision, events);
         }
         for stream in waiting {
             self.answer_progress(stream);
@@ -258,21 +262,21 @@ impl Hub {
         self.check_after_call();
     }
 
-    fn tell(&mut self, name: Name, revision: i64, events: Vec<SharedEvent>) {
-        let stream = self.streams.get_mut(&name.0).expect("watchers belong to streams");
+    fn deliver(&mut self, name: WatcherKey, revision: i64, events: Vec<SharedEvent>) {
+        let stream = self.streams.get_mut(&name.0).expect("the watcher's stream is open");
         if events.is_empty() {
             return;
         }
         if self.lacking == revision && stream.watchers[&name.1].request.prev_kv {
-            // It was made while the revision was applied.
+            // The watcher was created while this revision was being applied, so `prev_kv` was not loaded.
             probe!("watcher reads the value before from the store");
-        } else if stream.has_room(&self.limits) {
+        } else if stream.has_capacity(&self.limits) {
             stream.push_events(name.1, revision, events, &self.limits);
             return;
         } else {
             probe!("watch stream is slow, its watcher becomes unsynced");
         }
-        let watcher = stream.watchers.get_mut(&name.1).expect("it was just found");
+        let watcher = stream.watchers.get_mut(&name.1).expect("the watcher exists");
         watcher.next = revision;
         if planted!("M23") {
             return;
@@ -282,53 +286,59 @@ impl Hub {
         self.unsynced.insert(name);
     }
 
-    /// The store was replaced by a snapshot: the hub stands at its revision, and who missed
-    /// something on the way reads it from there. Nobody is told anything twice, or before its
-    /// start.
+    /// Moves the hub to the revision of a store that was replaced by a snapshot. Watchers catch up on the gap from that
+    /// store. No watcher receives an event twice, or one before its start revision.
     pub fn restore(&mut self, store: &Store) {
         let (told, now) = (self.revision, store.revision());
         self.revision = now;
-        self.recent = Recent::default();
+        self.recent = RecentChanges::default();
         for (stream_id, stream) in &mut self.streams {
             for (watch_id, watcher) in &mut stream.watchers {
                 if !watcher.synced {
                     continue;
                 }
-                // A future start is kept, and what was told is not told again.
-                let next = if planted!("R6") { watcher.next } else { told + 1 };
-                let ahead = if planted!("R15") { 0 } else { watcher.next };
+                // Keep a future start revision, and do not resend events.
+                let next = told + 1;
+                let next = if planted!("R6") { watcher.next } else { next };
+                let ahead = watcher.next;
+                let ahead = if planted!("R15") { 0 } else { ahead };
                 watcher.next = next.max(ahead);
                 if watcher.next <= now {
                     probe!("watcher reads history after a snapshot");
                     let name = (*stream_id, *watch_id);
                     watcher.synced = false;
                     self.synced.remove(name, &watcher.request.range);
-                    if !planted!("X18") {
-                        self.unsynced.insert(name);
+                    if planted!("X18") {
+                        continue;
                     }
+                    self.unsynced.insert(name);
                 }
             }
         }
         self.check_after_call();
     }
 
-    pub(super) fn end(&mut self, stream: StreamId, watch_id: i64, last_word: WatchBody) {
+    pub(super) fn end(&mut self, stream: StreamId, watch_id: i64, final_response: WatchBody) {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
         let Some(watcher) = opened.watchers.remove(&watch_id) else { return };
-        if !(planted!("M42") && matches!(last_word, WatchBody::Canceled)) {
-            opened.push(watch_id, self.revision, last_word);
+        // The bug omits the response to a cancel request.
+        if planted!("M42") && matches!(final_response, WatchBody::Canceled) {
+            self.unlist((stream, watch_id), &watcher);
+            self.answer_progress(stream);
+            return;
         }
+        opened.push(watch_id, self.revision, final_response);
         self.unlist((stream, watch_id), &watcher);
         self.answer_progress(stream);
     }
 
-    fn unlist(&mut self, name: Name, watcher: &Watcher) {
+    fn unlist(&mut self, name: WatcherKey, watcher: &Watcher) {
         self.synced.remove(name, &watcher.request.range);
         self.unsynced.remove(&name);
         self.want_previous -= usize::from(watcher.request.prev_kv);
     }
 
-    /// Answers a stream's question, once the answer is true.
+    /// Responds to a stream's pending progress request, if all its watchers are synced and have started.
     pub(super) fn answer_progress(&mut self, stream: StreamId) {
         if !self.progress_wanted.contains(&stream) {
             return;

@@ -1,79 +1,81 @@
-//! The requests of clients to the hub, and the hub's responses.
+//! The request and response types of the watch hub.
 
 use super::shared::SharedEvent;
 use crate::command::KeyRange;
 
-/// The watch id of answers that belong to no watcher: refusals and asked-for progress.
+/// The watch id of responses not tied to a watcher: rejected creations and requested progress notifications.
 pub const NO_WATCHER: i64 = -1;
 
+/// A request to create a watcher.
+///
 /// # Source
 /// etcd `rpc.proto`, `WatchCreateRequest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchRequest {
-    /// What to watch.
+    /// The keys to watch.
     pub range: KeyRange,
-    /// The first revision to be told of; 0 for the next one.
+    /// The first revision to send; 0 means the next revision.
     pub start_revision: i64,
-    /// 0 lets the hub choose. Unique in the stream.
+    /// The watcher's id, unique within the stream; 0 lets the hub choose.
     pub watch_id: i64,
-    /// Whether quiet times are broken by progress.
+    /// Whether to send periodic progress notifications while idle.
     pub progress_notify: bool,
-    /// Leave out puts.
+    /// Whether to filter out put events.
     pub no_put: bool,
-    /// Leave out deletions.
+    /// Whether to filter out delete events.
     pub no_delete: bool,
-    /// With each event the key as it was before.
+    /// Whether each event includes the previous key-value pair.
     pub prev_kv: bool,
-    /// Large responses may come in pieces.
+    /// Whether large responses may be split into fragments.
     pub fragment: bool,
 }
 
-/// Something for the client of a stream.
+/// A response queued for a watch stream's client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchResponse {
-    /// The watcher, or -1.
+    /// The watcher's id, or [`NO_WATCHER`].
     pub watch_id: i64,
     /// The hub's revision when this was queued.
     pub revision: i64,
-    /// What there is to say.
+    /// The content of the response.
     pub body: WatchBody,
 }
 
-/// What a response says.
+/// The content of a watch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchBody {
-    /// The watcher is there.
+    /// The watcher was created.
     Created,
-    /// No watcher was made; the wire has this as created and canceled at once, with watch id -1.
+    /// The watcher was not created. On the wire this is both `created` and `canceled`, with watch id -1.
     Rejected(WatchRejected),
-    /// The watcher is gone, as the client wished.
+    /// The watcher was cancelled at the client's request.
     Canceled,
-    /// The watcher is gone: what it wants next was compacted at this revision.
+    /// The watcher was cancelled because its next revision is below this compact revision.
     Compacted(i64),
-    /// Everything up to `revision` was sent before.
+    /// A progress notification: all events up to the response's revision have been sent.
     Progress,
-    /// Changes, by revision.
+    /// Events from one or more revisions.
     Events {
-        /// In order.
+        /// The events, in revision order.
         events: Vec<SharedEvent>,
-        /// Whether more of the same response follows.
+        /// Whether more fragments of the same response follow.
         fragment: bool,
     },
 }
 
-/// Why a watcher was not made.
+/// The reason for rejecting a watch creation request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchRejected {
-    /// The stream has a watcher of that id.
+    /// The stream already has a watcher with that id.
     #[error("duplicate watch ID provided on the WatchStream")]
     DuplicateId,
-    /// No key can lie in the range.
+    /// The key range is empty.
     #[error("watcher range is empty")]
     EmptyRange,
-    /// A start below 0.
+    /// The start revision is negative.
     ///
     /// # Source
-    /// etcd since #20707; before, such a watcher read garbage.
+    /// etcd rejects this since #20707; in earlier versions such a watcher reads garbage.
     #[error("start revision is negative")]
     NegativeRevision,
 }

@@ -1,31 +1,28 @@
-//! The watch hub: its watchers, how far each has come, and the responses that wait for clients.
+//! The watch hub: tracks all watchers, their progress, and the responses queued for clients.
 //!
-//! The hub is pure: it is told of changes and of requests, and puts responses into outboxes. It
-//! never waits, reads no clock and knows no protobuf.
+//! The hub is a pure state machine: it takes store changes and client requests and puts responses into outboxes. It
+//! never blocks, reads no clock and does not depend on protobuf.
 //!
-//! A client *stream* carries many *watchers*. The hub's *revision* is the last one it was notified
-//! of.
+//! A client *stream* carries many *watchers*. The hub's *revision* is the last one it was notified of.
 //!
-//! - A **synced** watcher has been given everything up to the hub's revision; [`Hub::notify`] hands
-//!   it the next one.
-//! - An **unsynced** watcher started in the past or could not be given something because its
-//!   stream's outbox was full. It catches up in bounded steps ([`Hub::turn`]), from the last revisions
-//!   that the hub keeps, or from the store, which is read without the hub. When compaction overtakes
-//!   it, it is cancelled with the compact revision: never is anything skipped in silence.
-//! - Every watcher has a `next` revision: all before it has been queued, nothing from it on. It
-//!   never goes back, also when a snapshot replaces the store ([`Hub::restore`]).
+//! - A **synced** watcher has been sent everything up to the hub's revision; [`Hub::notify`] sends it the next one.
+//! - An **unsynced** watcher started in the past, or fell behind because its stream's outbox was full. It catches up in
+//!   bounded steps ([`Hub::turn`]), from the hub's cache of recent revisions or from the store, which is read without
+//!   the hub's lock. If compaction overtakes it, it is cancelled with the compact revision: events are never skipped
+//!   silently.
+//! - Every watcher has a `next` revision: everything before it has been queued, and nothing at or after it. It never
+//!   decreases, even when a snapshot replaces the store ([`Hub::restore`]).
 //!
-//! A slow stream costs others nothing: its outbox is bounded, its watchers become unsynced, and the
-//! store's history is the queue. All outboxes together are bounded too. Beyond that, a stream gets one small response
-//! at a time, when its client has taken the last: so everybody who reads makes progress.
+//! A slow stream does not affect the others: its outbox is bounded, its watchers become unsynced, and the store's
+//! history acts as the queue. The total size of all outboxes is limited too. Above that limit, a stream gets one small
+//! response each time its client drains the outbox, so every client that keeps reading makes progress.
 //!
-//! *Progress* at revision R promises that everything up to R was sent before. Periodic
-//! progress is given to synced watchers that had nothing else to say; asked-for progress (watch
-//! id -1) once all watchers of the stream are synced and none of them starts in the future.
+//! A *progress notification* at revision R guarantees that everything up to R has already been sent. Periodic ones go
+//! to idle synced watchers. Requested ones (watch id -1) are sent once all watchers of the stream are synced and none
+//! starts at a future revision.
 //!
-//! All changes of one revision travel in one response, unless the watcher asked for fragments.
-//! One response may carry several revisions. Watchers that are told of the same event hold it together
-//! ([`SharedEvent`]); it counts in the outbox of each.
+//! All events of one revision are sent in one response, unless the watcher allows fragments. One response may carry
+//! several revisions. Watchers of the same event share one copy ([`SharedEvent`]), which is charged to each outbox.
 
 mod behind;
 mod hub;

@@ -1,18 +1,18 @@
-//! The changes of the last revisions: who missed only these need not read the store.
+//! A cache of the most recent revisions, so that slightly lagging watchers need not read the store.
 
 use std::collections::VecDeque;
 
 use super::shared::{SharedChanges, SharedEvent};
 
-/// Whole revisions, one after the other, as many as fit.
+/// Consecutive, complete revisions, up to a byte limit.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
+pub(crate) struct RecentChanges {
     changes: VecDeque<SharedChanges>,
     bytes: usize,
 }
 
-impl Recent {
-    /// Adds the next revision; the oldest go when there are more than `bytes_max` bytes.
+impl RecentChanges {
+    /// Appends the next revision, then evicts the oldest ones until at most `bytes_max` bytes remain.
     pub(crate) fn push(&mut self, changes: SharedChanges, bytes_max: usize) {
         self.bytes += bytes(&changes);
         self.changes.push_back(changes);
@@ -22,7 +22,7 @@ impl Recent {
         }
     }
 
-    /// Everything from a revision on, if all of that is here.
+    /// Returns all changes from `revision` on, or `None` if some of them are not cached.
     pub(crate) fn from(&self, revision: i64) -> Option<impl Iterator<Item = &SharedChanges>> {
         let (first, _) = self.changes.front()?;
         let missed = usize::try_from(revision - first).ok()?;
@@ -51,18 +51,18 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_revisions_go_when_there_is_too_much() {
-        let mut recent = Recent::default();
+    fn oldest_revisions_are_evicted_above_the_limit() {
+        let mut recent = RecentChanges::default();
         assert!(recent.from(1).is_none());
         for revision in 5..9 {
             recent.push(changes(revision, 1000), 3000);
         }
-        assert!(recent.from(6).is_none(), "gone");
+        assert!(recent.from(6).is_none(), "revision 6 was evicted");
         let from = |revision| recent.from(revision).unwrap().map(|(revision, _)| *revision);
         assert!(from(7).eq([7, 8]));
-        assert_eq!(from(9).count(), 0, "nothing was missed");
+        assert_eq!(from(9).count(), 0, "a caught-up watcher has no changes to read");
         recent.push(changes(9, 10_000), 3000);
-        assert!(recent.from(9).is_none(), "larger than all together");
+        assert!(recent.from(9).is_none(), "a revision larger than the cache is not kept");
         recent.push(changes(10, 10), 3000);
         assert!(recent.from(10).is_some());
     }

@@ -1,4 +1,4 @@
-//! An event as the hub hands it out: all watchers that are told of it hold the same one.
+//! Reference-counted events, shared by all watchers that receive them.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use crate::mvcc::{Event, EventKind};
 /// A revision with all its events, in the order they were made.
 pub(crate) type SharedChanges = (i64, Vec<SharedEvent>);
 
-/// An [`Event`] of which a clone costs a reference count, and another one with the key before.
+/// A reference-counted [`Event`] that is cheap to clone.
 ///
-/// The key before is held by itself. So it does not stay in memory for a watcher that has not asked for it.
+/// `prev_kv` has its own reference count, so watchers that did not request it do not keep it in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedEvent {
     change: Arc<Change>,
@@ -24,14 +24,14 @@ struct Change {
     number: Option<u64>,
 }
 
-/// Numbers the events that go to several watchers.
+/// Assigns ids to events that go to several watchers, so that their encoding can be cached.
 #[derive(Debug, Default)]
 pub struct Sharing {
     numbered: u64,
 }
 
 impl Sharing {
-    /// Makes an event ready for at most so many watchers.
+    /// Wraps an event that will be sent to at most `watchers` watchers.
     pub fn share(&mut self, event: Event, watchers: usize) -> SharedEvent {
         let Event { kind, kv, prev_kv } = event;
         let number = (watchers > 1).then(|| {
@@ -44,47 +44,47 @@ impl Sharing {
 }
 
 impl SharedEvent {
-    /// Which way the key changed.
+    /// Returns whether the event is a put or a delete.
     pub fn kind(&self) -> EventKind {
         self.change.kind
     }
 
-    /// The key afterwards.
+    /// Returns the key-value pair after the change.
     pub fn kv(&self) -> &KeyValue {
         &self.change.kv
     }
 
-    /// The same event without the key before.
+    /// Returns the same event without `prev_kv`.
     #[must_use]
     pub fn without_previous(&self) -> SharedEvent {
         SharedEvent { change: Arc::clone(&self.change), prev_kv: None }
     }
 
-    /// The number of an event that may go to several watchers.
+    /// Returns the event's id, if it may be sent to several watchers.
     ///
     /// Events of one hub with the same number are equal. An event that was shared later has a higher number.
     pub fn number(&self) -> Option<u64> {
         self.change.number.map(|number| 2 * number + u64::from(self.prev_kv.is_some()))
     }
 
-    /// The event by itself.
+    /// Returns an owned copy of the event.
     pub fn to_event(&self) -> Event {
         let prev_kv = self.prev_kv.as_deref().cloned();
         Event { kind: self.kind(), kv: self.kv().clone(), prev_kv }
     }
 
-    /// What it takes on the wire, roughly.
+    /// Returns the approximate encoded size in bytes.
     pub fn wire_bytes(&self) -> usize {
         wire_bytes(self.kv(), self.prev_kv.as_deref())
     }
 
-    /// Bytes of memory that the event takes, if it is not shared.
+    /// Returns the memory used by the event in bytes, ignoring sharing.
     pub(crate) fn held_bytes(&self) -> usize {
         size_of::<Event>() + self.wire_bytes()
     }
 }
 
-/// What an event that is not shared yet takes in memory.
+/// Returns the memory used by an unshared event in bytes.
 pub(crate) fn held_bytes(event: &Event) -> usize {
     size_of::<Event>() + wire_bytes(&event.kv, event.prev_kv.as_ref())
 }

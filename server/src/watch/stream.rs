@@ -1,4 +1,4 @@
-//! A client's stream: the watchers on it, and the outbox of responses.
+//! A client's watch stream: its watchers and its outbox of responses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -11,10 +11,10 @@ use super::watcher::Watcher;
 use crate::limits::WatchLimits;
 use crate::planted;
 
-/// A small response is such a part of a large one.
+/// While the hub is full, the response size limit is divided by this number.
 const SMALL_PARTS: usize = 16;
 
-/// Names a stream.
+/// The id of a watch stream within a hub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StreamId(pub(crate) u64);
 
@@ -22,17 +22,17 @@ pub(crate) struct Stream {
     pub(crate) watchers: BTreeMap<i64, Watcher>,
     outbox: VecDeque<WatchResponse>,
     outbox_bytes: usize,
-    /// What waits for all streams of the hub.
+    /// Bytes queued across all streams of the hub.
     waiting_bytes: Arc<AtomicUsize>,
-    /// The client asked for a response last when there was none.
+    /// Whether the client's last poll found the outbox empty.
     wants_more: bool,
     next_watch_id: i64,
-    /// Called when the outbox stops being empty.
+    /// Called when the outbox becomes non-empty.
     wake: Box<dyn Fn() + Send>,
 }
 
 impl Stream {
-    /// `waiting_bytes` counts what waits for all streams of the hub.
+    /// Creates a stream. `waiting_bytes` is the hub-wide counter of queued bytes.
     pub(crate) fn new(wake: Box<dyn Fn() + Send>, waiting_bytes: &Arc<AtomicUsize>) -> Stream {
         Stream {
             watchers: BTreeMap::new(),
@@ -45,7 +45,7 @@ impl Stream {
         }
     }
 
-    /// The next free id.
+    /// Allocates the next unused watch id.
     pub(crate) fn choose_id(&mut self) -> i64 {
         while self.watchers.contains_key(&self.next_watch_id) {
             self.next_watch_id += 1;
@@ -54,31 +54,30 @@ impl Stream {
         self.next_watch_id - 1
     }
 
-    /// Whether events may be queued. Other responses always are: a client's own requests bound
-    /// them.
-    pub(crate) fn has_room(&self, limits: &WatchLimits) -> bool {
+    /// Returns whether events may be queued. Other responses always may, since the client's requests limit them.
+    pub(crate) fn has_capacity(&self, limits: &WatchLimits) -> bool {
         if self.is_hub_full(limits) {
             return self.wants_more && self.outbox.is_empty();
         }
         self.outbox.len() < limits.outbox_responses && self.outbox_bytes < limits.outbox_bytes
     }
 
-    /// Whether a watcher that has its turn is given something. Others may have filled the hub since the turn began:
-    /// then only those are served whose clients wait.
+    /// Returns whether a watcher picked for catch-up may be served. Other watchers may have filled the hub since it was
+    /// picked; then only streams whose clients are waiting are served.
     pub(crate) fn may_be_fed(&self, limits: &WatchLimits) -> bool {
         self.wants_more || !self.is_hub_full(limits)
     }
 
-    /// How many bytes of events are queued at a time, roughly: one response at least, and no more than this `share` of
-    /// what may wait for all streams, unless the response is a small one.
-    pub(crate) fn room_bytes(&self, limits: &WatchLimits, share: usize) -> usize {
+    /// Returns roughly how many event bytes to queue in one catch-up step: at least one response, but capped at the
+    /// stream's `share` of the hub's free capacity. One small response is always allowed.
+    pub(crate) fn free_bytes(&self, limits: &WatchLimits, share: usize) -> usize {
         let responses = limits.outbox_responses.saturating_sub(self.outbox.len());
         let bytes = limits.outbox_bytes.saturating_sub(self.outbox_bytes);
         let room = bytes.min(responses.saturating_mul(limits.response_bytes));
         room.max(limits.response_bytes).min(share).max(limits.response_bytes / SMALL_PARTS)
     }
 
-    /// Bytes of events after which history goes on in another response.
+    /// Returns the size in bytes at which a catch-up response is closed and the next one starts.
     pub(crate) fn response_bytes(&self, limits: &WatchLimits) -> usize {
         let parts = if self.is_hub_full(limits) { SMALL_PARTS } else { 1 };
         (limits.response_bytes / parts).max(1)
@@ -88,7 +87,7 @@ impl Stream {
         self.waiting_bytes.load(Ordering::Relaxed) >= limits.waiting_bytes
     }
 
-    /// Bytes of the events in the outbox.
+    /// Returns the bytes of the events in the outbox.
     pub(crate) fn outbox_bytes(&self) -> usize {
         self.outbox_bytes
     }
@@ -103,13 +102,13 @@ impl Stream {
         }
     }
 
-    /// Puts a response ahead of all others (planted bug R5).
+    /// Queues a response ahead of all others. Only a planted bug calls this.
     pub(crate) fn push_ahead(&mut self, watch_id: i64, revision: i64, body: WatchBody) {
         self.outbox.push_front(WatchResponse { watch_id, revision, body });
         (self.wake)();
     }
 
-    /// Queues events for a watcher, in fragments when it allows that and they are many.
+    /// Queues events for a watcher, split into fragments if they are large and the watcher allows it.
     pub(crate) fn push_events(
         &mut self,
         watch_id: i64,
@@ -117,30 +116,35 @@ impl Stream {
         events: Vec<SharedEvent>,
         limits: &WatchLimits,
     ) {
-        let watcher = self.watchers.get_mut(&watch_id).expect("events are for watchers");
+        let watcher = self.watchers.get_mut(&watch_id).expect("the watcher exists");
         watcher.quiet = false;
-        if !(watcher.request.fragment || planted!("M43")) {
+        let may_fragment = watcher.request.fragment;
+        let may_fragment = if planted!("M43") { true } else { may_fragment };
+        if !may_fragment {
             self.push(watch_id, revision, WatchBody::Events { events, fragment: false });
             return;
         }
-        let (mut piece, mut is_cut) = (Vec::new(), false);
+        let (mut pieces, mut piece) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         for event in events {
             let more = event.wire_bytes();
             if !piece.is_empty() && bytes + more > limits.fragment_bytes {
-                is_cut = true;
-                let events = std::mem::take(&mut piece);
-                self.push(watch_id, revision, WatchBody::Events { events, fragment: true });
+                pieces.push(std::mem::take(&mut piece));
                 bytes = 0;
             }
             bytes += more;
             piece.push(event);
         }
-        let fragment = planted!("M22") && is_cut;
-        self.push(watch_id, revision, WatchBody::Events { events: piece, fragment });
+        let last = pieces.len();
+        for (index, events) in pieces.into_iter().chain([piece]).enumerate() {
+            let fragment = index < last;
+            // The bug also marks the last of several fragments as incomplete.
+            let fragment = if planted!("M22") { last > 0 } else { fragment };
+            self.push(watch_id, revision, WatchBody::Events { events, fragment });
+        }
     }
 
-    /// How many events wait in the outbox.
+    /// Returns the number of events in the outbox.
     pub(crate) fn pending_events(&self) -> usize {
         let events = self.outbox.iter().map(|waiting| match &waiting.body {
             WatchBody::Events { events, .. } => events.len(),
@@ -149,10 +153,10 @@ impl Stream {
         events.sum()
     }
 
-    /// Asserts that the outbox takes as many bytes as its responses do.
+    /// Asserts that the outbox's byte counter matches its responses.
     pub(crate) fn check_invariants(&self) {
         let bytes: usize = self.outbox.iter().map(|waiting| body_bytes(&waiting.body)).sum();
-        assert_eq!(self.outbox_bytes, bytes, "bytes counted and bytes waiting in an outbox");
+        assert_eq!(self.outbox_bytes, bytes, "outbox byte counter differs from its responses");
     }
 
     pub(crate) fn pop(&mut self) -> Option<WatchResponse> {
@@ -193,8 +197,8 @@ mod tests {
     use super::*;
 
     #[test]
-    #[should_panic(expected = "bytes counted and bytes waiting in an outbox")]
-    fn bytes_that_nothing_takes_are_noticed() {
+    #[should_panic(expected = "outbox byte counter differs from its responses")]
+    fn a_wrong_outbox_byte_counter_is_detected() {
         let mut stream = Stream::new(Box::new(|| ()), &Arc::default());
         stream.push(0, 1, WatchBody::Created);
         stream.check_invariants();

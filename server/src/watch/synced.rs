@@ -1,7 +1,7 @@
-//! Which watchers want to hear of a key.
+//! An index from keys to the synced watchers that match them.
 //!
-//! An interval lies with the prefix that all its keys share. A key is looked up by each of its own
-//! prefixes that has a length in use, so watchers of other prefixes cost nothing.
+//! A range is indexed under the common prefix of its bounds. A lookup probes only the key's own prefixes, and only for
+//! prefix lengths in use, so watchers of other prefixes cost nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,18 +11,18 @@ use super::stream::StreamId;
 use crate::command::KeyRange;
 
 /// A watcher's stream and id.
-pub(crate) type Name = (StreamId, i64);
+pub(crate) type WatcherKey = (StreamId, i64);
 
-/// The synced watchers, by what they watch.
+/// The synced watchers, indexed by key or range.
 #[derive(Debug, Default)]
 pub(crate) struct Synced {
-    keys: BTreeMap<Bytes, BTreeSet<Name>>,
-    /// By the length of the shared prefix, then by the prefix.
-    ranges: BTreeMap<usize, BTreeMap<Bytes, BTreeMap<Name, KeyRange>>>,
+    keys: BTreeMap<Bytes, BTreeSet<WatcherKey>>,
+    /// Range watchers, by the length of the range's common prefix and then by the prefix.
+    ranges: BTreeMap<usize, BTreeMap<Bytes, BTreeMap<WatcherKey, KeyRange>>>,
 }
 
 impl Synced {
-    pub(crate) fn add(&mut self, name: Name, range: &KeyRange) {
+    pub(crate) fn add(&mut self, name: WatcherKey, range: &KeyRange) {
         if range.is_single() {
             self.keys.entry(range.key.clone()).or_default().insert(name);
             return;
@@ -32,7 +32,7 @@ impl Synced {
         of_length.entry(prefix).or_default().insert(name, range.clone());
     }
 
-    pub(crate) fn remove(&mut self, name: Name, range: &KeyRange) {
+    pub(crate) fn remove(&mut self, name: WatcherKey, range: &KeyRange) {
         if range.is_single() {
             remove_from(&mut self.keys, &range.key, BTreeSet::is_empty, |names| {
                 names.remove(&name);
@@ -47,15 +47,15 @@ impl Synced {
         });
     }
 
-    /// How many watchers are synced.
+    /// Returns the number of synced watchers.
     pub(crate) fn len(&self) -> usize {
         let ranges = self.ranges.values().flat_map(BTreeMap::values);
         ranges.map(BTreeMap::len).sum::<usize>()
             + self.keys.values().map(BTreeSet::len).sum::<usize>()
     }
 
-    /// The watchers of a key.
-    pub(crate) fn watching<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = Name> + 'a {
+    /// Returns the watchers whose range contains `key`.
+    pub(crate) fn watching<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = WatcherKey> + 'a {
         let ranges = self.ranges.range(..=key.len());
         let ranges = ranges.filter_map(|(&length, prefixes)| prefixes.get(&key[..length]));
         let ranges = ranges.flatten().filter(|(_, range)| range.contains(key));
@@ -63,14 +63,14 @@ impl Synced {
     }
 }
 
-/// What all keys of an interval begin with: what its ends have in common.
+/// Returns the common prefix of a range's bounds, which all keys in the range share.
 fn shared_prefix(range: &KeyRange) -> Bytes {
     let end = range.end().unwrap_or_default();
     let shared = range.key.iter().zip(end).take_while(|(one, other)| one == other).count();
     range.key.slice(..shared)
 }
 
-/// Changes a value, and takes it out when nothing is left of it.
+/// Applies `change` to a map entry, and removes the entry if it becomes empty.
 fn remove_from<K: Ord, V>(
     map: &mut BTreeMap<K, V>,
     key: &K,
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_heard_by_those_whose_interval_holds_it() {
+    fn a_key_matches_the_watchers_whose_range_contains_it() {
         let ranges = [
             ("a/1/", "a/10"),
             ("a/2/", "a/20"),
@@ -112,10 +112,10 @@ mod tests {
         }
         assert_eq!(synced.len(), ranges.len());
         for key in ["a/1/x", "a/1/", "a/2/x", "a", "b", "zz", "a/1/x0", "", "a0"] {
-            let mut heard: Vec<Name> = synced.watching(key.as_bytes()).collect();
+            let mut heard: Vec<WatcherKey> = synced.watching(key.as_bytes()).collect();
             heard.sort_unstable();
             let holds = |id: &usize| ranges[*id].contains(key.as_bytes());
-            let expected: Vec<Name> = (0..ranges.len()).filter(holds).map(name).collect();
+            let expected: Vec<WatcherKey> = (0..ranges.len()).filter(holds).map(name).collect();
             assert_eq!(heard, expected, "{key:?}");
         }
         for (id, range) in ranges.iter().enumerate() {

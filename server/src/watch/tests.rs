@@ -1,4 +1,4 @@
-//! Stories of watchers, and random ones against what each watcher must be told.
+//! Tests of the watch hub: scripted scenarios, invariant checks and property tests.
 
 mod figures;
 mod invariants;

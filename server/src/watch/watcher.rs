@@ -1,4 +1,4 @@
-//! A watcher: the request that made it, and the next revision to be told.
+//! The state of one watcher: its creation request and the next revision to send.
 
 use super::message::WatchRequest;
 use super::shared::SharedEvent;
@@ -7,36 +7,42 @@ use crate::planted;
 
 #[derive(Debug)]
 pub(crate) struct Watcher {
-    /// Counts the watchers ever made.
+    /// A hub-wide serial number, which distinguishes watchers that reuse a watch id.
     pub(crate) number: u64,
     pub(crate) request: WatchRequest,
-    /// Everything before this revision was queued, nothing from it on.
+    /// The next revision to queue. All earlier ones have been queued.
     pub(crate) next: i64,
-    /// Given each revision as it comes.
+    /// Whether the watcher is caught up and receives each revision as it is applied.
     pub(crate) synced: bool,
-    /// Nothing was queued since the last round of periodic progress.
+    /// Whether no events were queued since the last periodic progress round.
     pub(crate) quiet: bool,
 }
 
 impl Watcher {
-    /// What of an event the watcher is told.
+    /// Applies the watcher's filters and `prev_kv` option to an event. Returns `None` if the event is filtered out.
     pub(crate) fn filter(&self, event: &SharedEvent) -> Option<SharedEvent> {
         let unwanted = match event.kind() {
             EventKind::Put => self.request.no_put,
             EventKind::Delete => self.request.no_delete,
         };
-        let is_left_out = planted!("M37") && event.kind() == EventKind::Delete;
-        let with_previous = self.request.prev_kv && !is_left_out;
+        let with_previous = self.request.prev_kv;
+        let with_previous = if planted!("M37") {
+            with_previous && event.kind() != EventKind::Delete
+        } else {
+            with_previous
+        };
         (!unwanted).then(|| if with_previous { event.clone() } else { event.without_previous() })
     }
 
-    /// Whether progress at the hub's `revision` would be true, and not ahead of the watcher's
-    /// start.
+    /// Returns whether a progress notification at `revision` is allowed: the watcher is synced and has started.
     ///
     /// # Source
-    /// etcd #20221: a watcher that starts in the future is told of no revision before its start.
+    /// etcd #20221: a watcher that starts in the future must not see a revision before its start.
     pub(crate) fn may_progress(&self, revision: i64) -> bool {
-        let (forgets_lag, forgets_start) = (planted!("M24"), planted!("R14"));
-        (self.synced || forgets_lag) && (self.request.start_revision <= revision || forgets_start)
+        let is_synced = self.synced;
+        let is_synced = if planted!("M24") { true } else { is_synced };
+        let has_started = self.request.start_revision <= revision;
+        let has_started = if planted!("R14") { true } else { has_started };
+        is_synced && has_started
     }
 }

@@ -1,4 +1,4 @@
-//! What a hub tells whoever counts its watchers.
+//! Tests of the hub's metrics.
 
 use crate::command::KeyValue;
 use crate::mvcc::{Event, EventKind};
@@ -6,7 +6,7 @@ use crate::mvcc::{Event, EventKind};
 use super::invariants::hub;
 
 #[test]
-fn watchers_that_are_behind_and_events_that_wait_are_counted() {
+fn unsynced_watchers_and_pending_events_are_counted() {
     let (mut hub, stream) = hub();
     let count = |hub: &crate::watch::Hub| (hub.slow_watchers(), hub.pending_events());
     assert_eq!(count(&hub), (1, 0));

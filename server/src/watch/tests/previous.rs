@@ -1,4 +1,4 @@
-//! A watcher that asks for the value before a put gets it, also where the writer has left it in the file.
+//! Tests that a watcher receives `prev_kv` even if the write path did not load it from disk.
 
 use crate::apply::apply_batch;
 use crate::command::{Body, KeyRange};
@@ -8,7 +8,7 @@ use crate::mvcc::tests::{IDENTITY, UNCACHED, entry, put};
 use crate::watch::{Hub, WatchBody, WatchRequest};
 
 #[test]
-fn a_watcher_that_comes_during_a_put_or_after_it_is_told_the_value_before() {
+fn a_watcher_created_during_or_after_a_put_gets_prev_kv() {
     let store = Store::open(Disk::default().file(), IDENTITY, UNCACHED).unwrap();
     store.want_previous(false);
     let mut hub = Hub::new(store.revision());

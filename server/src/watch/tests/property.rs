@@ -1,4 +1,4 @@
-//! Every watcher is told exactly what it must be told, whatever the pace of its stream.
+//! Property test: every watcher receives exactly the expected events, however slowly its stream is read.
 
 use std::collections::BTreeMap;
 
@@ -38,9 +38,9 @@ enum Step {
     Round,
     Sync,
     Read(usize, usize),
-    /// The member applies no more.
+    /// Partitions the member, so that only the leader applies entries.
     Cut,
-    /// It takes a snapshot and applies again.
+    /// Installs the leader's snapshot on the member and ends the partition.
     Install,
 }
 
@@ -87,14 +87,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..120)
 }
 
-/// What a client knows of one watcher.
+/// The client's view of one watcher.
 struct Client {
     request: WatchRequest,
-    /// Everything told, in order.
+    /// All events received, in order.
     told: Vec<Event>,
-    /// Where it began to listen.
+    /// The first revision watched.
     first: i64,
-    /// Highest progress told.
+    /// The highest revision received in a progress notification.
     progress: i64,
     ended: bool,
 }
@@ -106,17 +106,17 @@ struct World {
     cut: bool,
     log: Vec<Entry>,
     hub: Hub,
-    /// Not read yet for watchers that are behind.
+    /// Pending store reads for unsynced watchers.
     missing: Option<Missing>,
-    /// Read for watchers that are behind, and not handed out yet: much may happen in between.
+    /// History that was read but not yet delivered. Other steps may run in between.
     found: Option<Found>,
     streams: Vec<StreamId>,
     clients: BTreeMap<WatcherName, Client>,
-    /// Created and not yet heard of, in order.
+    /// Per stream, the create requests that have no response yet, in order.
     asked: Vec<Vec<WatchRequest>>,
 }
 
-/// A watcher, by its stream and its id there.
+/// A watcher's stream and watch id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct WatcherName {
     stream: usize,
@@ -218,8 +218,14 @@ impl World {
                     for event in events {
                         let event = event.to_event();
                         let revision = event.kv.mod_revision;
-                        assert!(revision >= client.first, "told of something before its start");
-                        assert!(revision > client.progress, "progress came before {revision}");
+                        assert!(
+                            revision >= client.first,
+                            "received an event before the start revision"
+                        );
+                        assert!(
+                            revision > client.progress,
+                            "event at revision {revision} arrived after its progress notification"
+                        );
                         assert!(revision <= response.revision);
                         client.told.push(event);
                     }
@@ -238,7 +244,10 @@ impl World {
         for (name, client) in &mut self.clients {
             let meant = watch_id == NO_WATCHER || watch_id == name.id;
             if name.stream == stream && meant && !client.ended {
-                assert!(client.request.start_revision <= revision, "not started yet");
+                assert!(
+                    client.request.start_revision <= revision,
+                    "progress notification before the start revision"
+                );
                 client.progress = client.progress.max(revision);
             }
         }
@@ -256,8 +265,7 @@ impl World {
         self.clients.get_mut(&name).unwrap().ended = true;
     }
 
-    /// What was told is what must be told up to a revision, or (unless complete) the beginning of
-    /// it.
+    /// Asserts that the received events equal those expected up to `upto`, or are a prefix of them unless `complete`.
     fn compare(&self, name: WatcherName, upto: i64, complete: bool) {
         let client = &self.clients[&name];
         let must: Vec<Event> = must_tell(&self.model.changes, client, upto);
@@ -266,11 +274,14 @@ impl World {
         if complete {
             assert_eq!(told, must, "watcher {name:?}");
         } else {
-            assert!(must.starts_with(&told), "watcher {name:?}: {told:?} of {must:?}");
+            assert!(
+                must.starts_with(&told),
+                "watcher {name:?}: {told:?} is not a prefix of {must:?}"
+            );
         }
     }
 
-    /// Reads and syncs until nothing moves, then everything must have been told.
+    /// Reads and syncs until the hub is idle, then asserts that every event was delivered.
     fn settle(&mut self) {
         self.step(Step::Install);
         loop {
@@ -295,14 +306,17 @@ impl World {
         }
     }
 
-    /// The key before is there when it was asked for and existed, unless compaction took it.
+    /// Asserts that `prev_kv` is present exactly when it was requested and existed, unless it was compacted.
     fn prevs_are_right(&self, name: WatcherName) {
         let client = &self.clients[&name];
         let must = must_tell(&self.model.changes, client, i64::MAX);
         for (told, must) in client.told.iter().zip(&must) {
             let lost = told.prev_kv.is_none() && must.kv.mod_revision <= self.model.compacted;
             let wanted = must.prev_kv.as_ref().filter(|_| client.request.prev_kv);
-            assert!(lost || told.prev_kv.as_ref() == wanted, "{told:?} {must:?}");
+            assert!(
+                lost || told.prev_kv.as_ref() == wanted,
+                "wrong prev_kv: got {told:?}, expected {must:?}"
+            );
         }
     }
 }
@@ -330,7 +344,7 @@ proptest! {
     #![proptest_config(cases(100))]
 
     #[test]
-    fn every_watcher_is_told_everything_once_in_order(steps in steps()) {
+    fn every_watcher_receives_every_event_once_in_order(steps in steps()) {
         let mut world = World::new();
         for step in steps {
             world.step(step);

@@ -1,12 +1,15 @@
-//! Runs the stories of `watch/testscripts`.
+//! Runs the test scripts in `watch/testscripts`.
 //!
-//! A leader and a member apply the same log; watchers watch the member. Verbs: `put`, `delete`,
-//! `txn then=`, `compact` (as in `mvcc/testscripts`; the hub is told at once), `cut` (only the
-//! leader applies), `install` (the member takes the leader's snapshot, and is no longer cut), `remember`
-//! (the hub begins anew, and keeps the last changes), `crowd BYTES` (the hub begins anew, and has room for so many
-//! bytes of all streams), `open STREAM`, `watch STREAM RANGE [start= id=] [prev] [noput] [nodelete] [progress] [fragment]`,
-//! `cancel STREAM ID`, `ask STREAM`, `round`, `sync`, `read STREAM [COUNT]`, `close STREAM`,
-//! `state`.
+//! A leader and a member apply the same log, and watchers watch the member. Commands:
+//! - `put`, `delete`, `txn then=`, `compact`: as in `mvcc/testscripts`; the hub is notified immediately.
+//! - `cut`: partitions the member, so that only the leader applies entries.
+//! - `install`: installs the leader's snapshot on the member and ends the partition.
+//! - `remember`: resets the hub with the cache of recent revisions enabled.
+//! - `crowd BYTES`: resets the hub with this limit on the total size of all outboxes.
+//! - `open STREAM`, `close STREAM`, `read STREAM [COUNT]`.
+//! - `watch STREAM RANGE [start= id=] [prev] [noput] [nodelete] [progress] [fragment]`, `cancel STREAM ID`.
+//! - `ask STREAM`: requests a progress notification. `round`: sends the periodic ones.
+//! - `sync`: runs one catch-up step. `state`: prints the hub's state.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -24,7 +27,7 @@ use crate::mvcc::tests::words::{self, Said, has, named, number};
 use crate::mvcc::tests::{IDENTITY, entry, exported};
 use crate::watch::{Hub, StreamId, WatchBody, WatchRequest, WatchResponse};
 
-/// Small, so that stories get there.
+/// Limits small enough for short scripts to reach.
 const LIMITS: WatchLimits = WatchLimits {
     outbox_responses: 3,
     outbox_bytes: 1000,
@@ -36,7 +39,7 @@ const LIMITS: WatchLimits = WatchLimits {
     recent_bytes: 0,
 };
 
-struct Story {
+struct Script {
     leader: Store,
     member: Store,
     cut: bool,
@@ -45,13 +48,13 @@ struct Story {
     streams: BTreeMap<String, StreamId>,
 }
 
-impl Story {
-    fn new() -> Story {
+impl Script {
+    fn new() -> Script {
         let fresh =
             || Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap();
         let (leader, member) = (fresh(), fresh());
         let hub = Hub::with_limits(member.revision(), LIMITS);
-        Story { leader, member, cut: false, log: vec![], hub, streams: BTreeMap::new() }
+        Script { leader, member, cut: false, log: vec![], hub, streams: BTreeMap::new() }
     }
 
     fn apply(&mut self, body: Body) -> String {
@@ -80,7 +83,7 @@ impl Story {
     }
 
     fn stream(&self, words: &[String]) -> Said<StreamId> {
-        Ok(*self.streams.get(words.get(1).ok_or("which stream?")?).ok_or("no such stream")?)
+        Ok(*self.streams.get(words.get(1).ok_or("missing stream name")?).ok_or("no such stream")?)
     }
 
     fn sync(&mut self) -> Said<bool> {
@@ -127,7 +130,7 @@ impl Story {
         })
     }
 
-    /// Verbs about one stream.
+    /// Runs a command that targets one stream.
     fn ask(&mut self, words: &[String]) -> Said<String> {
         match words[0].as_str() {
             "open" => {
@@ -147,7 +150,7 @@ impl Story {
                 }
                 return Ok(if told.is_empty() { "nothing".to_owned() } else { told });
             }
-            other => return Err(format!("no such verb: {other}").into()),
+            other => return Err(format!("unknown command: {other}").into()),
         }
         Ok(String::new())
     }
@@ -196,15 +199,15 @@ fn tell(response: &WatchResponse) -> String {
     told
 }
 
-impl Runner for Story {
+impl Runner for Script {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Said<String> {
-        Story::run(self, &words::words(command)).map(words::in_lines)
+        Script::run(self, &words::words(command)).map(words::in_lines)
     }
 }
 
 #[test]
-fn every_story_is_told_the_same_way() {
-    words::tell_all("src/watch/testscripts", Story::new);
+fn scripts_match_their_expected_output() {
+    words::tell_all("src/watch/testscripts", Script::new);
 }

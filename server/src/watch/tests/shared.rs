@@ -1,11 +1,11 @@
-//! Watchers of one key hold the same event.
+//! Tests that watchers of the same key share one copy of an event.
 
 use crate::command::{KeyRange, KeyValue};
 use crate::mvcc::{Event, EventKind};
 use crate::watch::{Hub, SharedEvent, WatchBody, WatchRequest};
 
 #[test]
-fn an_event_is_held_once_and_numbered_when_several_are_told_of_it() {
+fn an_event_for_several_watchers_is_shared_and_numbered() {
     let mut hub = Hub::new(1);
     let stream = hub.open(Box::new(|| ()));
     for (key, prev_kv) in [("a", false), ("a", false), ("a", true), ("b", false)] {
