@@ -1,4 +1,4 @@
-//! What the services share: the header of an answer, and reading the store for one.
+//! Helpers shared by the services: response headers, and store reads that retry after a repair.
 
 use std::sync::Arc;
 
@@ -11,24 +11,26 @@ use crate::node::{Handle, NodeStatus};
 use crate::planted;
 use crate::platform::{reading, timeout};
 
-/// The header of an answer that speaks of this revision.
+/// Builds a response header for `revision`.
 pub(super) fn header(node: &Handle, revision: i64) -> ResponseHeader {
     header_in(node, &node.status(), revision)
 }
 
-/// The same, where the answer tells more of the member's status.
+/// Builds a response header from `status`, for responses that report other fields of the same status.
 pub(super) fn header_in(node: &Handle, status: &NodeStatus, revision: i64) -> ResponseHeader {
     let identity = node.identity();
-    let term = if planted!("S6") { status.term } else { status.told().0 };
+    let (term, _) = status.told();
+    let term = if planted!("S6") { status.term } else { term };
+    let term = if planted!("M35") { 1 } else { term };
     ResponseHeader {
         cluster_id: identity.cluster_id,
         member_id: identity.member_id,
         revision,
-        raft_term: if planted!("M35") { 1 } else { term },
+        raft_term: term,
     }
 }
 
-/// Reads the store beside its writer, and reads again after each repair of a damaged record.
+/// Runs a store read on a reader thread, retrying after each repair of a corrupt record.
 pub(super) async fn read<T: Send + 'static>(
     node: &Handle,
     mut work: impl Fn(&Arc<Store>) -> Applies<T> + Send + 'static,
@@ -43,7 +45,8 @@ pub(super) async fn read<T: Send + 'static>(
     }
 }
 
-/// Reads on in the state of an earlier moment, as [`trusted`]. That state keeps a damaged record after the repair.
+/// Continues reading from an older view of the store. Returns `None` after a repair, like [`trusted`], but does not
+/// retry, because the old view still contains the corrupt record.
 pub(super) async fn read_on<T: Send + 'static>(
     node: &Handle,
     work: impl FnOnce() -> Applies<T> + Send + 'static,
@@ -51,8 +54,8 @@ pub(super) async fn read_on<T: Send + 'static>(
     trusted(node, reading(&node.platform().disk, work).await).await
 }
 
-/// What the store answers; none if a record was damaged, and is mended now. A store that cannot be trusted stops the
-/// member.
+/// Unwraps a store result. On a corrupt record, waits for its repair and returns `None`. An unrecoverable store error
+/// stops the member.
 pub(super) async fn trusted<T>(node: &Handle, found: Applies<T>) -> Result<Option<T>, Refusal> {
     let error = match found {
         Ok(answer) => return Ok(Some(answer?)),

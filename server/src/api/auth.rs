@@ -1,7 +1,7 @@
-//! Users and passwords are not built: nobody has to log in, and whoever tries is told so.
+//! A stub of the Auth service. Authentication is not implemented and is reported as disabled.
 //!
-//! A client library that is given a user logs in before its first call. Where authentication is not enabled it goes on
-//! without a token, as with an etcd.
+//! A client library configured with a user authenticates before its first call. On the "not enabled" error it continues
+//! without a token, as it does against etcd.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -11,13 +11,13 @@ use mettle_api::etcdserverpb::auth_server;
 use tonic::{Request, Response, Status};
 
 use super::answer::header;
-use super::{Refusal, Unfit};
+use super::{ProtocolError, Refusal};
 use crate::node::Handle;
 
-/// The revision of users and roles before there are any.
+/// The auth revision of a cluster without users or roles.
 ///
 /// # Source
-/// etcd 3.5.30, asked with `etcdctl auth status`.
+/// The output of `etcdctl auth status` against etcd 3.5.30.
 const FIRST_REVISION: u64 = 1;
 
 /// The Auth service of a member.
@@ -31,17 +31,17 @@ impl Auth {
     }
 }
 
-type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send + 'a>>;
+type ResponseFuture<'a, T> = Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send + 'a>>;
 
-/// Methods that are refused in the words of grpc-go, as what [`tonic::async_trait`] makes of them.
+/// Defines methods that return grpc-go's "unknown method" error, in the form that [`tonic::async_trait`] expands to.
 macro_rules! unserved {
     ($($method:ident $name:literal: $request:ident -> $response:ident,)*) => {
-        $(fn $method<'a, 'b>(&'a self, _: Request<pb::$request>) -> Answer<'b, pb::$response>
+        $(fn $method<'a, 'b>(&'a self, _: Request<pb::$request>) -> ResponseFuture<'b, pb::$response>
         where
             'a: 'b,
             Self: 'b,
         {
-            let unfit = Unfit::Method { method: $name, service: auth_server::SERVICE_NAME };
+            let unfit = ProtocolError::Method { method: $name, service: auth_server::SERVICE_NAME };
             Box::pin(async move { Err(unfit.into()) })
         })*
     };

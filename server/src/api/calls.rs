@@ -1,8 +1,8 @@
-//! Counts the calls of clients, by method and by how they ended, and logs those that are slow.
+//! Counts client gRPC calls by method and status code, and logs slow ones.
 //!
 //! # Source
-//! go-grpc-prometheus, which etcd uses: the names, their labels, and codes as Go writes them. Every method is told
-//! of from the start, so that a rate sees its first call.
+//! go-grpc-prometheus, which etcd uses: metric names, labels and Go's spelling of status codes. Every method is
+//! exported from startup, so that `rate()` sees its first call.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,7 +26,7 @@ use crate::platform::{BoxFuture, Clock};
 use crate::probe;
 use crate::times::Times;
 
-/// How a call may end, in the order of their numbers.
+/// The names of the gRPC status codes, indexed by code.
 const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -49,10 +49,10 @@ const CODES: [&str; 17] = [
 const CANCELED: usize = 1;
 const UNKNOWN: usize = 2;
 
-/// The packages whose services clients call.
+/// The proto packages of the client-facing services.
 const PACKAGES: [&str; 2] = ["etcdserverpb", "grpc.health.v1"];
 
-/// The methods that are counted, each with its path.
+/// Returns the counted methods with their paths.
 fn methods() -> &'static [(String, MethodDescriptor)] {
     static ALL: OnceLock<Vec<(String, MethodDescriptor)>> = OnceLock::new();
     ALL.get_or_init(|| {
@@ -63,12 +63,12 @@ fn methods() -> &'static [(String, MethodDescriptor)] {
     })
 }
 
-/// The paths of the methods that are counted.
+/// Returns the paths of the counted methods.
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
     methods().iter().map(|(path, _)| path.as_str())
 }
 
-/// The counts of all methods.
+/// Call metrics for all client methods.
 #[derive(Debug)]
 pub struct Calls {
     methods: BTreeMap<&'static str, Arc<Method>>,
@@ -79,9 +79,9 @@ pub struct Calls {
 #[derive(Debug)]
 struct Method {
     path: &'static str,
-    /// One question, one answer: how long that takes is up to the server alone.
+    /// Whether the method is unary, in which case its latency depends only on the server.
     is_unary: bool,
-    /// Type, service and name, as they are told.
+    /// The formatted Prometheus labels for method, service and type.
     labels: String,
     started: AtomicU64,
     handled: [AtomicU64; CODES.len()],
@@ -112,14 +112,14 @@ impl Method {
 }
 
 impl Calls {
-    /// Nothing was called yet. A unary call that takes longer than `slow` is logged.
+    /// Creates zeroed metrics. Unary calls that take longer than `slow` are logged.
     pub(crate) fn new(slow: Duration) -> Calls {
         let methods = methods().iter().map(|(path, method)| Method::of(path, method));
         let methods = methods.map(|method| (method.path, Arc::new(method))).collect();
         Calls { methods, received_bytes: Arc::default(), slow }
     }
 
-    /// Whoever reads requests counts their bytes here.
+    /// Returns the counter of request bytes, which the size-limit layer updates.
     pub(super) fn received_bytes(&self) -> &Arc<AtomicU64> {
         &self.received_bytes
     }
@@ -133,15 +133,15 @@ impl Calls {
         Some(Call { method, clock, began, slow: self.slow, code: CANCELED })
     }
 
-    /// Writes all counts.
-    pub(super) fn tell(&self, page: &mut Page) {
+    /// Writes the call metrics to `page`.
+    pub(super) fn write_metrics(&self, page: &mut Page) {
         let name = "grpc_server_started_total";
-        page.family(name, "Calls that began.", "counter");
+        page.family(name, "Number of gRPC calls started.", "counter");
         for method in self.methods.values() {
             page.sample(name, &method.labels, method.started.load(Ordering::Relaxed));
         }
         let name = "grpc_server_handled_total";
-        page.family(name, "Calls that ended, by their code.", "counter");
+        page.family(name, "Number of gRPC calls completed, by status code.", "counter");
         for method in self.methods.values() {
             for (code, count) in CODES.iter().zip(&method.handled) {
                 let labels = format!("grpc_code=\"{code}\",{}", method.labels);
@@ -149,18 +149,18 @@ impl Calls {
             }
         }
         let name = "grpc_server_handling_seconds";
-        page.family(name, "How long calls took.", "histogram");
+        page.family(name, "Latency of gRPC calls, in seconds.", "histogram");
         for method in self.methods.values() {
             page.times(name, &method.labels, &method.times);
         }
         page.counter(
             "etcd_network_client_grpc_received_bytes_total",
-            "Bytes of messages from clients.",
+            "Bytes received from gRPC clients.",
             self.received_bytes.load(Ordering::Relaxed),
         );
         page.counter(
             "etcd_network_client_grpc_sent_bytes_total",
-            "Bytes of messages to clients.",
+            "Bytes sent to gRPC clients.",
             self.methods
                 .values()
                 .map(|method| method.sent_bytes.load(Ordering::Relaxed))
@@ -169,7 +169,7 @@ impl Calls {
     }
 }
 
-/// A call that goes on. It was cancelled if it is dropped before the status was sent.
+/// A call in flight. It counts as cancelled if it is dropped before its status is sent.
 struct Call {
     method: Arc<Method>,
     clock: Arc<dyn Clock>,
@@ -179,7 +179,7 @@ struct Call {
 }
 
 impl Call {
-    /// Looks for the status in the head of a response, or in what comes behind it.
+    /// Records the gRPC status from response headers or trailers. Returns whether there was one.
     fn look(&mut self, headers: &HeaderMap) -> bool {
         let Some(status) = headers.get("grpc-status") else { return false };
         let code = status.to_str().ok().and_then(|code| code.parse().ok());
@@ -194,7 +194,7 @@ impl Drop for Call {
         let took = self.clock.now().saturating_duration_since(self.began);
         self.method.times.took(took);
         if self.method.is_unary && took > self.slow {
-            // As etcd calls it (`v3rpc/interceptor.go`, `logExpensiveRequestStats`).
+            // The message matches etcd's (`v3rpc/interceptor.go`, `logExpensiveRequestStats`).
             tracing::warn!(
                 call = self.method.path,
                 took = ?took,
@@ -205,7 +205,7 @@ impl Drop for Call {
     }
 }
 
-/// A service whose calls are counted.
+/// Middleware that records metrics for each gRPC call.
 #[derive(Clone)]
 pub struct Counted<S> {
     inner: S,
@@ -241,18 +241,18 @@ where
             if call.look(response.headers()) {
                 return Ok(response);
             }
-            Ok(response.map(|body| Body::new(Followed { body, call })))
+            Ok(response.map(|body| Body::new(CountedBody { body, call })))
         })
     }
 }
 
-/// The body of a response, up to its status.
-struct Followed {
+/// A response body that counts the bytes sent and records the status from the trailers.
+struct CountedBody {
     body: Body,
     call: Call,
 }
 
-impl http_body::Body for Followed {
+impl http_body::Body for CountedBody {
     type Data = Bytes;
     type Error = Status;
 

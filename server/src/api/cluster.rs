@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and how that changes.
+//! The Cluster service: lists and changes the cluster's membership.
 
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -23,7 +23,7 @@ impl Cluster {
         Cluster { node }
     }
 
-    /// etcd's answers about the cluster carry no revision.
+    /// Builds a response header with revision 0, as etcd's Cluster responses have.
     fn header(&self) -> pb::ResponseHeader {
         header(&self.node, 0)
     }
@@ -44,7 +44,7 @@ impl Cluster {
     }
 }
 
-/// Where a member with these URLs is reached.
+/// Validates all peer URLs and returns the address of the first.
 fn first_addr(urls: &[String]) -> Result<SocketAddr, Refusal> {
     let all: Result<Vec<_>, _> = urls.iter().map(|url| peer_addr(url)).collect();
     all.ok().and_then(|all| all.first().copied()).ok_or(Refusal::BadMemberUrls)
@@ -70,7 +70,7 @@ impl cluster_server::Cluster for Cluster {
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
         let pb::MemberAddRequest { mut peer_urls, is_learner } = request.into_inner();
-        // etcd sorts the URLs of a member that comes, but not those of a member that moves.
+        // etcd sorts the URLs in `MemberAdd`, but not in `MemberUpdate`.
         peer_urls.sort();
         let peer_addr = first_addr(&peer_urls)?;
         let now = self.node.platform().clock.wall().duration_since(SystemTime::UNIX_EPOCH);
@@ -90,7 +90,7 @@ impl cluster_server::Cluster for Cluster {
         let removed = request.into_inner().id;
         self.change(MemberChangeKind::Remove(removed)).await?;
         let (header, mut members) = (Some(self.header()), self.members());
-        // Whoever was removed itself may not have heard of that through its log.
+        // If this member removed itself, it may not have applied the removal.
         members.retain(|member| member.id != removed);
         Ok(Response::new(pb::MemberRemoveResponse { header, members }))
     }
@@ -100,7 +100,7 @@ impl cluster_server::Cluster for Cluster {
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
         let pb::MemberUpdateRequest { id, peer_urls } = request.into_inner();
-        // etcd looks for the member first, and takes any URL of one that it finds.
+        // etcd looks up the member first, so "member not found" takes precedence over invalid URLs.
         let wrong = |refusal| {
             let is_known = self.node.members().iter().any(|member| member.id == id);
             if is_known { refusal } else { Refusal::MemberNotFound }

@@ -1,4 +1,4 @@
-//! Between the wire's messages and the types of `command`: requests inwards, answers outwards.
+//! Converts protobuf requests to `command` types, and `command` responses to protobuf.
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::compare::{
@@ -37,7 +37,7 @@ impl TryFrom<pb::RangeRequest> for RangeRequest {
     }
 }
 
-/// By key and in no order is the store's own order.
+/// Converts the sort options. Target `KEY` with order `NONE` is the store's native order and needs no sort.
 ///
 /// # Source
 /// etcd `txn/range.go`.
@@ -109,7 +109,7 @@ impl TryFrom<pb::RequestOp> for RequestOp {
             Some(Request::RequestPut(put)) => Ok(RequestOp::Put(put.into())),
             Some(Request::RequestDeleteRange(delete)) => Ok(RequestOp::DeleteRange(delete.into())),
             Some(Request::RequestTxn(txn)) => Ok(RequestOp::Txn(txn.try_into()?)),
-            // The text that etcd gives to an operation that is none.
+            // etcd returns this error for an empty operation.
             None => Err(Refusal::KeyNotFound),
         }
     }
@@ -118,7 +118,7 @@ impl TryFrom<pb::RequestOp> for RequestOp {
 impl TryFrom<pb::Compare> for Compare {
     type Error = Refusal;
 
-    /// A value that does not belong to the target counts as absent, and absent as zero, as in etcd.
+    /// As in etcd, a comparison value that is missing or does not match the target is treated as zero.
     fn try_from(wire: pb::Compare) -> Result<Self, Refusal> {
         let result = PbResult::try_from(wire.result).map_err(|_| Refusal::InvalidCompare)?;
         let target = PbTarget::try_from(wire.target).map_err(|_| Refusal::InvalidCompare)?;
@@ -172,15 +172,15 @@ impl From<Event> for mvccpb::Event {
     }
 }
 
-/// An answer as the wire has it, under this header.
-pub(super) trait Answer {
-    /// The wire's message.
+/// Conversion of a response to its protobuf message.
+pub(super) trait IntoProto {
+    /// The protobuf message type.
     type Wire;
-    /// Converts.
+    /// Converts the response and attaches `header`.
     fn under(self, header: pb::ResponseHeader) -> Self::Wire;
 }
 
-impl Answer for RangeResponse {
+impl IntoProto for RangeResponse {
     type Wire = pb::RangeResponse;
 
     fn under(self, header: pb::ResponseHeader) -> pb::RangeResponse {
@@ -193,7 +193,7 @@ impl Answer for RangeResponse {
     }
 }
 
-impl Answer for PutResponse {
+impl IntoProto for PutResponse {
     type Wire = pb::PutResponse;
 
     fn under(self, header: pb::ResponseHeader) -> pb::PutResponse {
@@ -201,7 +201,7 @@ impl Answer for PutResponse {
     }
 }
 
-impl Answer for DeleteRangeResponse {
+impl IntoProto for DeleteRangeResponse {
     type Wire = pb::DeleteRangeResponse;
 
     fn under(self, header: pb::ResponseHeader) -> pb::DeleteRangeResponse {
@@ -213,7 +213,7 @@ impl Answer for DeleteRangeResponse {
     }
 }
 
-impl Answer for TxnResponse {
+impl IntoProto for TxnResponse {
     type Wire = pb::TxnResponse;
 
     fn under(self, header: pb::ResponseHeader) -> pb::TxnResponse {
@@ -237,8 +237,8 @@ impl From<ResponseOp> for pb::ResponseOp {
     }
 }
 
-/// Inside a transaction a header has the revision and nothing else, as in etcd.
-fn inside<A: Answer>(revision: i64, answer: A) -> A::Wire {
+/// Converts a response nested in a transaction. As in etcd, its header contains only the revision.
+fn inside<A: IntoProto>(revision: i64, answer: A) -> A::Wire {
     answer.under(pb::ResponseHeader { revision, ..Default::default() })
 }
 

@@ -1,4 +1,4 @@
-//! A page is encoded by the thread that has read it. So the threads that answer all other calls only pass bytes on.
+//! Pre-encoded gRPC responses. Reader threads encode large Range results, so the async runtime only forwards bytes.
 
 use std::future::ready;
 
@@ -14,10 +14,10 @@ use tonic::body::Body;
 use super::Refusal;
 use crate::transport::PREFIX_BYTES;
 
-/// What follows a message that is whole: the status OK.
-const WHOLE: HeaderValue = HeaderValue::from_static("0");
+/// The `grpc-status` value for OK.
+const STATUS_OK: HeaderValue = HeaderValue::from_static("0");
 
-/// A whole answer as gRPC sends it, among the extensions of its response.
+/// A complete, framed gRPC message, passed to the body writer as a response extension.
 #[derive(Clone)]
 pub(super) struct Encoded(Bytes);
 
@@ -31,19 +31,21 @@ impl Encoded {
     }
 }
 
-/// The prefix of a message and its first fields. The other fields take `more_bytes`.
+/// Encodes a message's gRPC length prefix and first fields. `more_bytes` is the size of the fields still to come.
 pub(super) fn beginning(fields: &impl Message, more_bytes: usize) -> Bytes {
     let length = fields.encoded_len();
     let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
     bytes.put_u8(0);
-    bytes.put_u32(u32::try_from(length + more_bytes).expect("a longer answer is refused"));
-    fields.encode(&mut bytes).expect("the buffer grows");
+    bytes.put_u32(
+        u32::try_from(length + more_bytes).expect("oversized responses are rejected earlier"),
+    );
+    fields.encode(&mut bytes).expect("writing to a growable buffer cannot fail");
     bytes.into()
 }
 
-/// The pieces of one message, and then the status.
+/// Builds a body from the chunks of one message, followed by an OK status trailer.
 pub(super) fn body(pieces: impl Stream<Item = Result<Bytes, Refusal>> + Send + 'static) -> Body {
-    let status = Frame::trailers(HeaderMap::from_iter([(Status::GRPC_STATUS, WHOLE)]));
+    let status = Frame::trailers(HeaderMap::from_iter([(Status::GRPC_STATUS, STATUS_OK)]));
     let frames = pieces.map_ok(Frame::data).chain(stream::once(ready(Ok(status))));
     Body::new(StreamBody::new(frames.map_err(Status::from)))
 }

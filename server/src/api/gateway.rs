@@ -1,12 +1,11 @@
-//! The JSON gateway: `/v3/…` as JSON over HTTP, for whoever speaks no gRPC.
+//! The JSON gateway, which serves `/v3/…` as JSON over HTTP for clients without gRPC.
 //!
-//! A request is translated into the gRPC call that it stands for and handed to the service as though it had
-//! come from outside; the answer is translated back. So nothing here knows what a call does: the services'
-//! own descriptors say which fields there are.
+//! Each request is translated into a gRPC call and passed to the same services that external calls reach, and the
+//! response is translated back. The translation is driven by the protobuf descriptors and has no per-method logic.
 //!
 //! # Source
-//! Paths: the `google.api.http` options of etcd's `rpc.proto`. Forms: etcd 3.4.23, asked with curl: proto field
-//! names, 64-bit numbers as strings, bytes in base64, zero fields left out, unknown fields passed over.
+//! Paths: the `google.api.http` options of etcd's `rpc.proto`. JSON format: etcd 3.4.23, observed with curl: proto
+//! field names, 64-bit numbers as strings, bytes in base64, zero fields omitted, unknown fields ignored.
 
 mod answers;
 mod converter;
@@ -36,7 +35,7 @@ use crate::transport::Deadline;
 use answers::answer;
 use requests::Requests;
 
-/// A path below `/v3`, and the service and method that it stands for.
+/// Each path below `/v3`, with the gRPC service and method that it maps to.
 const PATHS: [(&str, &str, &str); 29] = [
     ("kv/range", "KV", "Range"),
     ("kv/put", "KV", "Put"),
@@ -69,31 +68,31 @@ const PATHS: [(&str, &str, &str); 29] = [
     ("maintenance/transfer-leadership", "Maintenance", "MoveLeader"),
 ];
 
-/// Bytes that are read of a request that nobody serves.
+/// Maximum number of bytes drained from the body of a rejected request.
 const DRAINED_MAX: usize = 1 << 20;
 
-/// What a page of another site needs to read the answer.
+/// The CORS response headers.
 const CROSS_ORIGIN: [(&str, &str); 3] = [
     ("access-control-allow-headers", "accept, content-type, authorization"),
     ("access-control-allow-methods", "POST, GET, OPTIONS, PUT, DELETE"),
     ("access-control-allow-origin", "*"),
 ];
 
-/// What the gateway takes.
+/// Request limits of the JSON gateway.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct GatewayLimits {
-    /// Most bytes of a request.
+    /// Maximum request size in bytes.
     pub(super) bytes: usize,
-    /// Most JSON values in a request.
+    /// Maximum number of JSON values in a request.
     pub(super) values: usize,
-    /// Most requests at a time; others wait. For etcd all requests are streams of one connection.
+    /// Maximum concurrent requests; the rest wait. In etcd, all gateway requests are streams of one connection.
     pub(super) requests: u32,
 }
 
-/// The gRPC services, which are held to what the caller's headers ask as over gRPC.
+/// The gRPC services, wrapped so that the deadline and require-leader headers apply as they do over gRPC.
 type Services = Deadline<RequireLeader<Routes>>;
 
-/// The routes, over these gRPC services. Those of etcd 3.3 begin with `/v3beta`.
+/// Builds the gateway's routes under `/v3`, and under `/v3beta` for etcd 3.3 clients.
 pub(super) fn routes(services: &Services, limits: GatewayLimits, disk: &Arc<dyn Disk>) -> Router {
     let places = (limits.requests as usize).min(Semaphore::MAX_PERMITS);
     let places = Arc::new(Semaphore::new(places));
@@ -109,11 +108,11 @@ pub(super) fn routes(services: &Services, limits: GatewayLimits, disk: &Arc<dyn 
         for (path, service, method) in PATHS {
             let (services, places, disk) = (services.clone(), places.clone(), disk.clone());
             let call = async move |request: Request<axum::body::Body>| {
-                let place = places.acquire_owned().await.expect("nobody closes it");
+                let place = places.acquire_owned().await.expect("the semaphore is never closed");
                 let called = called(services, Call::of(service, method), limits, disk, request);
                 called.await.map(|body| match body.size_hint().exact() {
                     Some(_) => body,
-                    // A stream keeps its place until it ends.
+                    // A streaming response holds its concurrency permit until it ends.
                     None => Body::new(body.map_frame(move |frame| (frame, &place).0)),
                 })
             };
@@ -123,46 +122,49 @@ pub(super) fn routes(services: &Services, limits: GatewayLimits, disk: &Arc<dyn 
     router
 }
 
-/// Reads what a request without an answer brought: curl takes a stream that is reset for an error.
+/// Drains the body of a rejected request, because curl reports a stream reset as an error.
 pub(super) async fn drain(request: Request<axum::body::Body>) {
     let _ = axum::body::to_bytes(request.into_body(), DRAINED_MAX).await;
 }
 
-/// A method, with the messages that it takes and those that it answers.
+/// A gRPC method's descriptors: one for parsing JSON requests and one for writing JSON responses.
 #[derive(Clone, Debug)]
 struct Call {
-    asked: MethodDescriptor,
-    told: MethodDescriptor,
+    for_requests: MethodDescriptor,
+    for_responses: MethodDescriptor,
 }
 
 impl Call {
     fn of(service: &str, method: &str) -> Call {
-        static TOLD: OnceLock<DescriptorPool> = OnceLock::new();
+        static FOR_RESPONSES: OnceLock<DescriptorPool> = OnceLock::new();
         let find = |pool: &DescriptorPool| {
             let service = pool.get_service_by_name(&format!("etcdserverpb.{service}"));
             let mut methods = service.iter().flat_map(prost_reflect::ServiceDescriptor::methods);
-            methods.find(|found| found.name() == method).expect("the protos have the method")
+            methods.find(|found| found.name() == method).expect("the method exists in the protos")
         };
-        Call { asked: find(descriptors()), told: find(TOLD.get_or_init(names::told)) }
+        Call {
+            for_requests: find(descriptors()),
+            for_responses: find(FOR_RESPONSES.get_or_init(names::for_responses)),
+        }
     }
 
     fn path(&self) -> String {
-        path(&self.asked)
+        path(&self.for_requests)
     }
 }
 
-/// Where gRPC has a method: `/etcdserverpb.KV/Range`.
+/// Returns a method's gRPC path, such as `/etcdserverpb.KV/Range`.
 pub(super) fn path(method: &MethodDescriptor) -> String {
     format!("/{}/{}", method.parent_service().full_name(), method.name())
 }
 
-/// All services and their messages, with fields as requests may call them.
+/// Returns the descriptors of all services, with the JSON field names that requests may use.
 pub(super) fn descriptors() -> &'static DescriptorPool {
-    static ASKED: OnceLock<DescriptorPool> = OnceLock::new();
-    ASKED.get_or_init(names::asked)
+    static FOR_REQUESTS: OnceLock<DescriptorPool> = OnceLock::new();
+    FOR_REQUESTS.get_or_init(names::for_requests)
 }
 
-/// A refusal that is none of the service's.
+/// Builds a plain-text HTTP error for a request that reaches no gRPC service.
 fn page(code: StatusCode) -> Response<Body> {
     let said = format!("{}\n", code.canonical_reason().unwrap_or_default());
     text(code, said).into_response().map(Body::new)
@@ -177,15 +179,15 @@ async fn called(
 ) -> Response<Body> {
     let mut response = if request.method() == Method::POST {
         let (head, body) = request.into_parts();
-        let requests = Requests::new(Body::new(body), &method.asked, limits, disk.clone());
+        let requests = Requests::new(Body::new(body), &method.for_requests, limits, disk.clone());
         let mut call = Request::new(Body::new(requests));
         *call.method_mut() = Method::POST;
-        *call.uri_mut() = method.path().parse().expect("names make a path");
+        *call.uri_mut() = method.path().parse().expect("a gRPC method path is a valid URI");
         *call.headers_mut() = head.headers;
-        let kind = "application/grpc".parse().expect("a header");
+        let kind = "application/grpc".parse().expect("a valid header value");
         call.headers_mut().insert(CONTENT_TYPE, kind);
         let Ok(answered) = services.call(call).await;
-        answer(answered, &method.told, disk).await
+        answer(answered, &method.for_responses, disk).await
     } else {
         page(StatusCode::METHOD_NOT_ALLOWED)
     };
@@ -193,7 +195,7 @@ async fn called(
     response
 }
 
-/// Lets pages of other sites read an answer.
+/// Adds the CORS headers that let pages from other origins read the response.
 pub(super) fn cross_origin(headers: &mut HeaderMap) {
     for (name, value) in CROSS_ORIGIN {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -221,7 +223,7 @@ mod tests {
             streams.extend(methods.map(|method| path(&method)));
         }
         for (path, service, method) in PATHS {
-            if Call::of(service, method).asked.is_client_streaming() {
+            if Call::of(service, method).for_requests.is_client_streaming() {
                 streams.extend([format!("/v3/{path}"), format!("/v3beta/{path}")]);
             }
         }

@@ -1,10 +1,10 @@
-//! gzip: a call that says `grpc-encoding: gzip` may send compressed messages, and gets compressed answers.
+//! gRPC gzip support: a call with `grpc-encoding: gzip` may send compressed messages and receives compressed responses.
 //!
-//! The services know nothing of it. Messages are changed on their way in and out, so watches and long answers, which
-//! tonic does not write, are treated like all others. A call without that header passes untouched, whatever it accepts.
+//! Compression is middleware on the HTTP bodies, so it also covers watch and streamed Range responses, which bypass
+//! tonic's encoder. A call without that header passes through unchanged, whatever encodings it accepts.
 //!
 //! # Source
-//! grpc-go `server.go`, `processUnaryRPC`: the answer has the encoding of the request, and the words for an unknown one.
+//! grpc-go `server.go`, `processUnaryRPC`: responses use the request's encoding; the error text for an unknown one.
 
 mod messages;
 
@@ -18,29 +18,29 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
-use super::Unfit;
+use super::ProtocolError;
 use crate::limits::INFLATED_BYTES_MAX;
 use crate::peer::Allowance;
 use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
-use messages::{Way, recoded};
+use messages::{Direction, recoded};
 
 const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 
-/// See the head of the file.
+/// Middleware that decompresses requests and compresses responses for calls that use gzip.
 #[derive(Clone)]
 pub struct Gzip<S> {
     inner: S,
-    /// What the requests of all calls may take once they are decompressed.
-    way_in: Way,
+    /// The size limit and shared memory budget for decompressed requests.
+    inbound: Direction,
 }
 
 impl<S> Gzip<S> {
-    /// A message of a request may have so many bytes once it is decompressed. The caller bounds its bytes on the wire.
+    /// Wraps `inner`, limiting each decompressed message to `request_bytes`. The caller limits the compressed size.
     pub(super) fn new(inner: S, request_bytes: usize) -> Self {
-        let room = Allowance::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
-        Gzip { inner, way_in: Way::In { bytes_max: request_bytes, room } }
+        let budget = Allowance::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
+        Gzip { inner, inbound: Direction::In { bytes_max: request_bytes, budget } }
     }
 }
 
@@ -63,8 +63,8 @@ where
         let Some(encoding) = encoding else { return Either::Left(self.inner.call(request)) };
         let answered: BoxFuture<'static, _> = if encoding == "gzip" {
             request.headers_mut().remove(ENCODING);
-            let way = self.way_in.clone();
-            let called = self.inner.call(request.map(|body| recoded(body, way)));
+            let direction = self.inbound.clone();
+            let called = self.inner.call(request.map(|body| recoded(body, direction)));
             Box::pin(async move { called.await.map(compressed) })
         } else {
             Box::pin(ready(Ok(unknown(encoding))))
@@ -74,18 +74,18 @@ where
 }
 
 fn compressed(mut response: Response<Body>) -> Response<Body> {
-    // A refusal has no messages, and neither has a page.
+    // Trailers-only errors and plain HTTP responses contain no gRPC messages.
     if response.body().is_end_stream() || !is_grpc(response.headers()) {
         return response;
     }
     response.headers_mut().insert(ENCODING, GZIP);
-    response.map(|body| recoded(body, Way::Out))
+    response.map(|body| recoded(body, Direction::Out))
 }
 
-/// The refusal of another encoding. It names the one that is taken.
+/// Builds the error for an unsupported encoding, advertising gzip as the supported one.
 fn unknown(encoding: &HeaderValue) -> Response<Body> {
     let name = String::from_utf8_lossy(encoding.as_bytes()).into_owned();
-    let mut refusal: Response<Body> = Status::from(Unfit::Encoding(name)).into_http();
+    let mut refusal: Response<Body> = Status::from(ProtocolError::Encoding(name)).into_http();
     refusal.headers_mut().insert("grpc-accept-encoding", GZIP);
     refusal
 }

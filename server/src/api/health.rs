@@ -1,10 +1,11 @@
-//! The health protocol of gRPC: a member serves while somebody leads and the member keeps up.
+//! The gRPC health service. A member is serving while it knows a leader and keeps up with the log.
 
 use std::pin::Pin;
 
 use futures_util::stream;
 use mettle_api::health::health_check_response::ServingStatus;
 use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_server};
+use tokio::sync::watch::Receiver;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
 
@@ -23,7 +24,7 @@ impl Health {
     }
 }
 
-/// The empty name asks for the server as a whole. Each service is as healthy as the whole.
+/// Returns whether the requested service exists. The empty name means the whole server; all share one status.
 fn known(request: &HealthCheckRequest) -> bool {
     request.service.is_empty() || SERVICES.contains(&request.service.as_str())
 }
@@ -31,6 +32,18 @@ fn known(request: &HealthCheckRequest) -> bool {
 fn response(serves: bool) -> HealthCheckResponse {
     let status = if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
     HealthCheckResponse { status: status.into() }
+}
+
+/// Waits for the serving status to change and returns the new value, or `None` if the member has stopped.
+async fn next_status(serves: &mut Receiver<bool>) -> Option<bool> {
+    serves.changed().await.ok()?;
+    // The bug never reports `NOT_SERVING`.
+    if planted!("M60") {
+        while !*serves.borrow() {
+            serves.changed().await.ok()?;
+        }
+    }
+    Some(*serves.borrow_and_update())
 }
 
 #[tonic::async_trait]
@@ -44,15 +57,16 @@ impl health_server::Health for Health {
         if !known(request.get_ref()) {
             return Err(Refusal::UnknownService.into());
         }
-        // What was told at the last tick may be over by now.
+        // `serves` is only updated on ticks and may be stale, so check the leader too.
         let status = self.node.status();
-        let leader = if planted!("S19") { status.leader } else { status.told().1 };
+        let (_, leader) = status.told();
+        let leader = if planted!("S19") { status.leader } else { leader };
         let serves = *self.node.serves().borrow() && leader != 0;
-        let serves = serves || planted!("M28");
+        let serves = if planted!("M28") { true } else { serves };
         Ok(Response::new(response(serves)))
     }
 
-    /// Tells the status at once, and each change of it.
+    /// Streams the current status and then every change.
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
@@ -65,11 +79,7 @@ impl health_server::Health for Health {
         let mut serves = self.node.serves();
         serves.mark_changed();
         let told = stream::unfold(serves, async |mut serves| {
-            serves.changed().await.ok()?;
-            while planted!("M60") && !*serves.borrow() {
-                serves.changed().await.ok()?;
-            }
-            let now = *serves.borrow_and_update();
+            let now = next_status(&mut serves).await?;
             Some((Ok(response(now)), serves))
         });
         Ok(Response::new(Box::pin(told)))

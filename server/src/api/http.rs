@@ -1,4 +1,4 @@
-//! What is asked without gRPC: health, version and metrics, on the same port.
+//! The plain HTTP endpoints for health, version and metrics, served on the client port.
 //!
 //! # Source
 //! etcd `api/etcdhttp`: paths, parameters, codes and texts.
@@ -20,16 +20,16 @@ use crate::command::{KeyRange, RangeRequest};
 use crate::node::Handle;
 use crate::platform::timeout;
 
-/// A check that takes longer has failed.
+/// Timeout of a health check's read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Answer = (StatusCode, [(http::HeaderName, &'static str); 1], String);
+type HttpResponse = (StatusCode, [(http::HeaderName, &'static str); 1], String);
 
-/// The routes for `node`.
+/// Builds the health, version and metrics routes for `node`.
 pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
     let calls = calls.clone();
     let metrics = move |node, _| {
-        let told = metrics::told(&node, &calls);
+        let told = metrics::render(&node, &calls);
         std::future::ready(text(StatusCode::OK, told))
     };
     let mut router = Router::new()
@@ -48,13 +48,13 @@ pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
     router
 }
 
-/// Hands on what may be asked: only `GET` is.
+/// Routes `GET` requests to `answer` and rejects all other methods.
 fn with<F>(
     node: &Handle,
     answer: impl Fn(Handle, Uri) -> F + Clone + Send + Sync + 'static,
 ) -> axum::routing::MethodRouter
 where
-    F: Future<Output = Answer> + Send + 'static,
+    F: Future<Output = HttpResponse> + Send + 'static,
 {
     let node = node.clone();
     any(move |method: Method, uri: Uri| {
@@ -68,30 +68,30 @@ where
     })
 }
 
-pub(super) fn text(code: StatusCode, said: String) -> Answer {
+pub(super) fn text(code: StatusCode, said: String) -> HttpResponse {
     (code, [(CONTENT_TYPE, "text/plain; charset=utf-8")], said)
 }
 
-fn json(code: StatusCode, said: String) -> Answer {
+fn json(code: StatusCode, said: String) -> HttpResponse {
     (code, [(CONTENT_TYPE, "application/json")], said)
 }
 
-fn version(node: &Handle) -> Answer {
+fn version(node: &Handle) -> HttpResponse {
     let Versions { cluster, storage } = Versions::of(node);
     let versions =
         format!(r#"{{"etcdserver":"{SERVER}","etcdcluster":"{cluster}","storage":"{storage}"}}"#);
     json(StatusCode::OK, versions)
 }
 
-/// The values of a parameter, in `a=1&a=2&b`.
+/// Returns all values of the query parameter `name`, in a query such as `a=1&a=2&b`.
 fn parameters<'a>(uri: &'a Uri, name: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = uri.query().unwrap_or_default().split('&');
     let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.filter(move |(found, _)| *found == name).map(|(_, value)| value)
 }
 
-/// `/health`: no alarm, a leader, and an answer to a read.
-async fn health(node: Handle, uri: Uri) -> Answer {
+/// Serves `/health`, which requires no active alarm, a known leader and a successful read.
+async fn health(node: Handle, uri: Uri) -> HttpResponse {
     let leaves_out = |kind| parameters(&uri, "exclude").any(|alarm| alarm == kind);
     let is_local = parameters(&uri, "serializable").any(|value| value == "true");
     let reason = if !leaves_out("NOSPACE") && !node.alarms().is_empty() {
@@ -112,7 +112,7 @@ async fn health(node: Handle, uri: Uri) -> Answer {
     json(code, format!(r#"{{"health":"{is_healthy}","reason":"{reason}"}}"#))
 }
 
-/// Whether a key is read in time, on the way that a client's range takes.
+/// Returns whether a test read succeeds in time, using the same path as a client's Range.
 async fn reads(node: &Handle, is_serializable: bool) -> bool {
     let is_read = async {
         if !is_serializable && node.read_index().await.is_err() {
@@ -125,7 +125,7 @@ async fn reads(node: &Handle, is_serializable: bool) -> bool {
     timeout(&*node.platform().clock, CHECK_TIMEOUT, is_read).await.unwrap_or(false)
 }
 
-/// A part of the member that may be well or not.
+/// One of the checks behind `/livez` and `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     DataCorruption,
@@ -148,7 +148,7 @@ impl Check {
         }
     }
 
-    /// Why the member is not well there. One with a damaged state ends: whoever answers has none.
+    /// Returns why the check fails, if it does. Fatal local corruption stops the member, so only the alarm is checked.
     async fn failure(self, node: &Handle) -> Option<&'static str> {
         match self {
             Check::LinearizableRead | Check::SerializableRead => {
@@ -163,8 +163,8 @@ impl Check {
     }
 }
 
-/// Answers `ok`, or tells of each check.
-async fn checked(node: &Handle, checks: &[Check], uri: &Uri) -> Answer {
+/// Runs `checks` and responds with `ok`. On failure or with `verbose`, lists the result of each check.
+async fn checked(node: &Handle, checks: &[Check], uri: &Uri) -> HttpResponse {
     let mut told = String::new();
     let mut code = StatusCode::OK;
     for check in checks {

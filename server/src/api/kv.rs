@@ -1,4 +1,4 @@
-//! Range and RangeStream, Put, DeleteRange, Txn and Compact.
+//! The KV service: `Range`, `RangeStream`, `Put`, `DeleteRange`, `Txn` and `Compact`.
 
 mod reads;
 
@@ -10,9 +10,9 @@ use prost::encoding::encoded_len_varint;
 use tonic::{Request, Response, Status};
 
 use super::answer::header;
-use super::convert::Answer;
+use super::convert::IntoProto;
 use super::range_stream::{self, Pieces};
-use super::room::PATIENCE_WITH_PIECES;
+use super::room::STREAM_CHUNK_TIMEOUT;
 use super::{Refusal, validate};
 use crate::command::{
     CompactRequest, DeleteRangeRequest, Proposable, PutRequest, RangeRequest, TxnRequest,
@@ -23,13 +23,13 @@ use crate::planted;
 /// The KV service of a member.
 pub(super) struct Kv {
     node: Handle,
-    /// Whoever writes the responses can write long answers, and encoded ones.
-    may_be_long: bool,
+    /// Whether the caller can write streamed and pre-encoded responses. The JSON gateway cannot.
+    can_stream: bool,
 }
 
 impl Kv {
-    pub(super) fn new(node: Handle, may_be_long: bool) -> Self {
-        Kv { node, may_be_long }
+    pub(super) fn new(node: Handle, can_stream: bool) -> Self {
+        Kv { node, can_stream }
     }
 
     fn bounded(&self, request: &impl Message) -> Result<(), Refusal> {
@@ -44,19 +44,19 @@ impl Kv {
         Ok(self.node.propose(request).await??)
     }
 
-    fn answer<A: Answer>(&self, revision: i64, answer: A) -> Response<A::Wire> {
+    fn answer<A: IntoProto>(&self, revision: i64, answer: A) -> Response<A::Wire> {
         Response::new(answer.under(header(&self.node, revision)))
     }
 }
 
-/// How many bytes etcd would propose for a request: it bounds those and not the request's own, so
-/// that a value of exactly the limit is too large by a few bytes, for clients of either.
+/// Returns the size of the Raft proposal that etcd would build for `request`. etcd applies the request size limit to
+/// the proposal, so this server does too, and both reject the same requests at the boundary.
 ///
 /// # Source
-/// etcd `raft_internal.proto` (`InternalRaftRequest` with `header` 100 and, below 16, the request),
+/// etcd `raft_internal.proto` (`InternalRaftRequest`: `header` is field 100, the request is a field below 16),
 /// `v3_server.go` `processInternalRaftRequestOnce`, `pkg/idutil`.
 fn proposed_len(request: &impl Message, member_id: u64) -> usize {
-    // The id of a proposal: 16 bits of the member's, then a time, whose length is what it is now.
+    // etcd's proposal id is 16 bits of the member id and then a timestamp; bit 47 stands in for the timestamp.
     let id = (member_id & 0xffff) << 48 | 1 << 47;
     let header = 2 + 1 + 1 + encoded_len_varint(id);
     let len = request.encoded_len();
@@ -76,12 +76,14 @@ impl kv_server::Kv for Kv {
         }
         let _share = self.admit_read(request.encoded_len())?;
         let request = RangeRequest::try_from(request)?;
-        if !request.serializable || planted!("M40") {
+        let is_linearizable = !request.serializable;
+        let is_linearizable = if planted!("M40") { true } else { is_linearizable };
+        if is_linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
-        let (found, along) = self.read_range(request).await?;
+        let (found, extensions) = self.read_range(request).await?;
         let mut response = self.answer(found.revision, found);
-        *response.extensions_mut() = along;
+        *response.extensions_mut() = extensions;
         Ok(response)
     }
 
@@ -100,7 +102,7 @@ impl kv_server::Kv for Kv {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
         let mut pieces = Response::new(range_stream::pieces(self.node.clone(), request));
-        pieces.extensions_mut().insert(PATIENCE_WITH_PIECES);
+        pieces.extensions_mut().insert(STREAM_CHUNK_TIMEOUT);
         Ok(pieces)
     }
 
@@ -134,14 +136,14 @@ impl kv_server::Kv for Kv {
         validate::txn(&request, self.node.config().max_txn_ops)?;
         self.bounded(&request)?;
         let (bytes, request) = (request.encoded_len(), TxnRequest::try_from(request)?);
-        let (done, along) = if request.is_read_only() {
+        let (done, extensions) = if request.is_read_only() {
             let _share = self.admit_read(bytes)?;
             self.read_txn(request).await?
         } else {
             (self.propose(request).await?, Extensions::new())
         };
         let mut response = self.answer(done.revision, done);
-        *response.extensions_mut() = along;
+        *response.extensions_mut() = extensions;
         Ok(response)
     }
 

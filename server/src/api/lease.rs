@@ -1,4 +1,4 @@
-//! Leases: granted, renewed, ended, and what they have left.
+//! The Lease service: grant, revoke, keep-alive, time-to-live and list.
 
 mod piles;
 
@@ -20,9 +20,9 @@ use crate::command::{LeaseGrant, LeaseRevoke, Rejected};
 use crate::node::Handle;
 use crate::planted;
 use crate::platform::BoxFuture;
-use piles::Piles;
+use piles::KeepAliveBatcher;
 
-/// The longest time that a lease is granted for (s).
+/// Maximum lease TTL, in seconds.
 ///
 /// # Source
 /// etcd `lease/lessor.go`, `MaxLeaseTTL`.
@@ -31,15 +31,15 @@ const TTL_MAX: i64 = 9_000_000_000;
 /// The Lease service of a member.
 pub(super) struct Lease {
     node: Handle,
-    piles: Piles,
+    piles: KeepAliveBatcher,
 }
 
 impl Lease {
     pub(super) fn new(node: Handle) -> Self {
-        Lease { node, piles: Piles::new() }
+        Lease { node, piles: KeepAliveBatcher::new() }
     }
 
-    /// Half as long again as an election timeout, in whole seconds: a lease outlives an election.
+    /// Returns the minimum TTL: 1.5 election timeouts, rounded up to seconds, so that a lease survives an election.
     ///
     /// # Source
     /// etcd `server.go`, `minTTL`.
@@ -48,7 +48,7 @@ impl Lease {
         (election * 3 / 2).as_millis().div_ceil(1000) as i64
     }
 
-    /// Grants a lease; without an id the server picks one.
+    /// Grants a lease. If `id` is 0, picks a random one.
     async fn grant(&self, id: i64, ttl: i64) -> Result<(LeaseGrant, i64), Refusal> {
         loop {
             let entropy = &self.node.platform().entropy;
@@ -60,9 +60,18 @@ impl Lease {
             }
         }
     }
+
+    /// Waits for a read index, so that the local store has the current keys of every lease.
+    async fn sync_leases(&self) -> Result<(), Refusal> {
+        if planted!("M50") {
+            return Ok(());
+        }
+        self.node.read_index().await?;
+        Ok(())
+    }
 }
 
-/// Answers a renewal; a lease that is not there has the time 0.
+/// Handles one keep-alive request. The response has TTL 0 if the lease does not exist.
 async fn renewal(
     node: Handle,
     asked: Result<pb::LeaseKeepAliveRequest, Status>,
@@ -104,7 +113,7 @@ impl lease_server::Lease for Lease {
     type LeaseKeepAliveStream =
         Pin<Box<dyn Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> + Send>>;
 
-    /// Answers renewals in their order, until nobody leads if the client asked for a leader.
+    /// Responds to keep-alives in order. With `hasleader`, the stream ends when the cluster loses its leader.
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
@@ -131,14 +140,14 @@ impl lease_server::Lease for Lease {
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let time = self.node.lease_time(id, false).await.map_err(Refusal::from)?;
-        // The leader knows the time, and any member the keys.
-        if !planted!("M50") {
-            self.node.read_index().await.map_err(Refusal::from)?;
-        }
+        // The TTL comes from the leader, and the keys from the local store.
+        self.sync_leases().await?;
         let store = self.node.store();
         let header = Some(header(&self.node, store.revision()));
-        // The lease may have ended since the leader responded, at or before the revision in the header.
-        let Some(time) = time.filter(|_| planted!("M50") || store.lease(id).is_some()) else {
+        // The lease may have been revoked since the leader responded, at or before the header's revision.
+        let exists = time.is_some() && store.lease(id).is_some();
+        let exists = if planted!("M50") { true } else { exists };
+        let Some(time) = time.filter(|_| exists) else {
             let gone = pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() };
             return Ok(Response::new(gone));
         };
@@ -156,7 +165,7 @@ impl lease_server::Lease for Lease {
         &self,
         _: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        // As etcd does, from the member's own state.
+        // Served from the local store without a read index, as in etcd.
         let store = self.node.store();
         let leases = store.leases().into_keys().map(|id| pb::LeaseStatus { id }).collect();
         let header = Some(header(&self.node, store.revision()));

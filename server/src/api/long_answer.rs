@@ -1,8 +1,7 @@
-//! A long answer to a range is written while it is read: nobody ever holds all of it.
+//! Streams a large Range response while reading it, so that it is never fully in memory.
 //!
-//! gRPC tells the length of a message before the message. So the range is read twice, both times as of one moment: for
-//! the length, and for the keys. Protobuf takes messages that lie one behind the other for one message with the fields
-//! of all: so the pieces of an answer are the answer.
+//! gRPC messages are length-prefixed, so the range is read twice from the same view of the store: once for the length
+//! and once for the keys. Protobuf merges concatenated messages, so the separately encoded chunks form one response.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -15,28 +14,28 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::answer::{header, read, read_on};
-use super::convert::Answer as _;
-use super::{Refusal, Unfit, encoded};
+use super::convert::IntoProto as _;
+use super::{ProtocolError, Refusal, encoded};
 use crate::command::{KeyValue, RangeRequest, RangeResponse};
 use crate::mvcc::{Moment, Piece, Rest};
 use crate::node::Handle;
 use crate::probe;
 
-/// No message is longer.
+/// Maximum size of a response message.
 ///
 /// # Source
 /// etcd `v3rpc/grpc.go`, `maxSendBytes`.
 pub(super) const BYTES_MAX: usize = i32::MAX as usize;
 
-/// An answer of which the length is known, among the extensions of its response.
+/// A streamed Range response of known length, passed to the body writer as a response extension.
 #[derive(Clone)]
-pub(super) struct LongAnswer {
+pub(super) struct StreamedRange {
     source: Source,
-    /// The length of the message, and all of the message but its keys.
+    /// The gRPC length prefix and all response fields except the keys.
     head: Bytes,
 }
 
-/// What the keys are read from.
+/// The request and the store view from which the keys are read.
 #[derive(Clone)]
 struct Source {
     node: Handle,
@@ -44,23 +43,23 @@ struct Source {
     request: RangeRequest,
 }
 
-impl LongAnswer {
-    /// Reads a range for the length of its answer. The keys come in their own order.
+impl StreamedRange {
+    /// Reads the range once to compute the response's length. The request must be in key order.
     pub(super) async fn measure(
         node: &Handle,
         request: RangeRequest,
-    ) -> Result<LongAnswer, Status> {
+    ) -> Result<StreamedRange, Status> {
         loop {
             let moment = read(node, |store| Arc::clone(store).moment().map(Ok)).await?;
             let source = Source { node: node.clone(), moment, request: request.clone() };
-            if let Some(answer) = LongAnswer::of(source).await? {
+            if let Some(answer) = StreamedRange::of(source).await? {
                 return Ok(answer);
             }
         }
     }
 
-    /// None if the moment has a damaged record. A later moment has that record whole.
-    async fn of(source: Source) -> Result<Option<LongAnswer>, Status> {
+    /// Measures the response. Returns `None` if the view contains a corrupt record; a newer view has the repaired one.
+    async fn of(source: Source) -> Result<Option<StreamedRange>, Status> {
         let (mut length, mut count, mut last) = (0, None, RangeResponse::default());
         let mut next = Some(Rest::from(source.request.clone()));
         while let Some(rest) = next {
@@ -78,10 +77,10 @@ impl LongAnswer {
             return Err(too_long(whole));
         }
         probe!("range answered while it is read");
-        Ok(Some(LongAnswer { source, head: encoded::beginning(&rest, length) }))
+        Ok(Some(StreamedRange { source, head: encoded::beginning(&rest, length) }))
     }
 
-    /// Reads the range for its keys, each piece when the client can take it.
+    /// Returns a body that reads the range again, one chunk each time the client can accept more.
     pub(super) fn into_body(self) -> Body {
         let pieces = self.source.pieces();
         let pieces = pieces.map_ok(|piece| Bytes::from(keys(piece.kvs).encode_to_vec()));
@@ -96,7 +95,7 @@ impl Source {
         read_on(&self.node, move || moment.piece(rest, bytes)).await
     }
 
-    /// A damaged record ends them with a refusal: the length of this moment's answer is told already.
+    /// Streams the chunks. A corrupt record fails the stream, because the length for this view has already been sent.
     fn pieces(self) -> impl Stream<Item = Result<RangeResponse, Refusal>> + Send {
         stream::try_unfold(Some(Rest::from(self.request.clone())), move |rest| {
             let source = self.clone();
@@ -108,12 +107,12 @@ impl Source {
     }
 }
 
-/// A part of an answer that has nothing but keys.
+/// Builds a partial response that contains only keys.
 fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {
     pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() }
 }
 
-/// The refusal of an answer with so many bytes.
+/// Returns the error for a response of `bytes` bytes, which exceeds [`BYTES_MAX`].
 pub(super) fn too_long(bytes: usize) -> Status {
-    Unfit::LongAnswer { bytes, bytes_max: BYTES_MAX }.into()
+    ProtocolError::ResponseTooLarge { bytes, bytes_max: BYTES_MAX }.into()
 }

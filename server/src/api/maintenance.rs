@@ -1,4 +1,4 @@
-//! The Maintenance service: how a member stands, and what an operator does to it.
+//! The Maintenance service: member status, hashes, alarms, snapshots and other operator actions.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::etcd_file::Writer;
 use crate::node::Handle;
 use crate::planted;
 
-/// The version of the file that Maintenance.Snapshot sends.
+/// The storage version of the file that `Maintenance.Snapshot` sends.
 const STORAGE_VERSION: &str = "3.5.0";
 
-/// Of what a store holds, the least: revision and members are there without any key. Where JSON is asked for, a field
-/// that is 0 would be missing.
-const LEAST_BYTES: u64 = 4096;
+/// Minimum reported `db_size_in_use`. Even an empty store holds its revision and members, and the JSON gateway would
+/// omit the field if it were 0.
+const SIZE_IN_USE_MIN: u64 = 4096;
 
-/// With it the checksum of an empty store is a number, too.
-const HASH_OF_NOTHING: u32 = 0x6b65_7973;
+/// XOR mask for `HashKV`, so that the hash of an empty store is non-zero.
+const HASH_MASK: u32 = 0x6b65_7973;
 
 /// The Maintenance service of a member.
 pub(super) struct Maintenance {
@@ -43,7 +43,7 @@ impl maintenance_server::Maintenance for Maintenance {
     type SnapshotStream = Pin<Box<dyn Stream<Item = Result<pb::SnapshotResponse, Status>> + Send>>;
 
     /// # Source
-    /// etcd 3.6 `v3rpc/maintenance.go`, `Status`: `downgrade_info` is there without a downgrade, too.
+    /// etcd 3.6 `v3rpc/maintenance.go`, `Status`: `downgrade_info` is set even when no downgrade is enabled.
     async fn status(
         &self,
         _: Request<pb::StatusRequest>,
@@ -56,24 +56,24 @@ impl maintenance_server::Maintenance for Maintenance {
         if leader == 0 {
             errors.push(Refusal::NoLeader.code_and_text().1.to_owned());
         }
-        // etcd prints the alarm as protobuf's text has it, with a space at the end.
+        // etcd formats the alarm in protobuf text format, including the trailing space.
         errors.extend(alarms(&self.node, pb::AlarmType::None).into_iter().map(|alarm| {
             format!("memberID:{} alarm:{} ", alarm.member_id, alarm.alarm().as_str_name())
         }));
-        let own = self.node.identity().member_id;
-        let (mut size, mut in_use) =
-            (store.size() as i64, store.size_in_use().max(LEAST_BYTES) as i64);
-        if planted!("M44") {
-            (size, in_use) = (in_use, size);
-        }
+        let sizes = (store.size() as i64, store.size_in_use().max(SIZE_IN_USE_MIN) as i64);
+        let sizes = if planted!("M44") { (sizes.1, sizes.0) } else { sizes };
+        let (size, in_use) = sizes;
+        let leader = if planted!("M36") { self.node.identity().member_id } else { leader };
+        let raft_index = status.commit_index;
+        let raft_index = if planted!("M58") { status.applied_index } else { raft_index };
         let versions = Versions::of(&self.node);
         Ok(Response::new(pb::StatusResponse {
             raft_term: header.raft_term,
             header: Some(header),
             version: versions::SERVER.to_owned(),
             db_size: size,
-            leader: if planted!("M36") { own } else { leader },
-            raft_index: if planted!("M58") { status.applied_index } else { status.commit_index },
+            leader,
+            raft_index,
             raft_applied_index: status.applied_index,
             errors,
             db_size_in_use: in_use,
@@ -101,7 +101,7 @@ impl maintenance_server::Maintenance for Maintenance {
         let found = read(&self.node, move |store| store.hash_kv(revision)).await?;
         Ok(Response::new(pb::HashKvResponse {
             header: Some(header(&self.node, found.revision)),
-            hash: found.hash ^ HASH_OF_NOTHING,
+            hash: found.hash ^ HASH_MASK,
             compact_revision: found.compact_revision,
             hash_revision: found.hash_revision,
         }))
@@ -115,7 +115,7 @@ impl maintenance_server::Maintenance for Maintenance {
         let (kind, member) = (request.alarm(), request.member_id);
         let alarms = match request.action() {
             AlarmAction::Get => {
-                // etcd asks its log, too: without a quorum there is no answer.
+                // etcd also routes this through Raft, so it fails without a quorum.
                 self.node.read_index().await.map_err(Refusal::from)?;
                 alarms(&self.node, kind)
             }
@@ -144,7 +144,7 @@ impl maintenance_server::Maintenance for Maintenance {
         if !self.node.defragment().await.map_err(Refusal::from)? {
             return Err(Refusal::NoSpace.into());
         }
-        // etcd's answer has no header.
+        // etcd's response has no header.
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
@@ -152,7 +152,7 @@ impl maintenance_server::Maintenance for Maintenance {
         &self,
         _: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        // etcd sends its own state as well, however far behind.
+        // Like etcd, send the local state without a read index, however stale it is.
         let began = self.node.platform().clock.now();
         let writer = read(&self.node, |store| Writer::begin(Arc::clone(store)).map(Ok)).await?;
         let whole = (self.node.clone(), writer, began);
@@ -168,7 +168,7 @@ impl maintenance_server::Maintenance for Maintenance {
                 return Ok(None);
             };
             let version = STORAGE_VERSION.to_owned();
-            // etcd's answers have no header.
+            // etcd's responses have no header.
             let answer = pb::SnapshotResponse { header: None, remaining_bytes, blob, version };
             Ok::<_, Status>(Some((answer, (node, writer, began))))
         });
@@ -180,7 +180,7 @@ impl maintenance_server::Maintenance for Maintenance {
         request: Request<pb::MoveLeaderRequest>,
     ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
         self.node.move_leader(request.into_inner().target_id).await.map_err(Refusal::from)?;
-        // etcd's answer has no header.
+        // etcd's response has no header.
         Ok(Response::new(pb::MoveLeaderResponse::default()))
     }
 
@@ -195,7 +195,7 @@ impl maintenance_server::Maintenance for Maintenance {
     }
 }
 
-/// The alarms that are raised: those of a kind, or all.
+/// Returns the active alarms of type `kind`, or all of them for `AlarmType::None`.
 fn alarms(node: &Handle, kind: pb::AlarmType) -> Vec<pb::AlarmMember> {
     let raised =
         [(pb::AlarmType::Nospace, node.alarms()), (pb::AlarmType::Corrupt, node.corrupt_members())];

@@ -1,4 +1,4 @@
-//! Metrics in Prometheus' text format, under the names that etcd's dashboard and alerts ask for.
+//! Metrics in the Prometheus text format, under the names that etcd's dashboards and alerts use.
 
 mod damage;
 mod page;
@@ -13,48 +13,53 @@ use crate::peer::Counts;
 
 pub(super) use page::Page;
 
-/// All metrics of a member, and of the calls to it.
-pub(super) fn told(node: &Handle, calls: &Calls) -> String {
+/// Renders all metrics of a member, including its gRPC call metrics.
+pub(super) fn render(node: &Handle, calls: &Calls) -> String {
     let mut page = Page::default();
-    tell_of_the_cluster(&mut page, node);
-    tell_of_the_state(&mut page, node);
-    tell_of_watchers(&mut page, node);
-    tell_of_work(&mut page, node);
-    tell_of_peers(&mut page, node);
-    damage::tell(&mut page, node.metrics());
-    calls.tell(&mut page);
+    write_cluster(&mut page, node);
+    write_store(&mut page, node);
+    write_watchers(&mut page, node);
+    write_counters(&mut page, node);
+    write_peers(&mut page, node);
+    damage::write_metrics(&mut page, node.metrics());
+    calls.write_metrics(&mut page);
     #[cfg(all(target_os = "linux", not(madsim)))]
-    process::tell(&mut page);
+    process::write_metrics(&mut page);
     page.text()
 }
 
-fn tell_of_the_cluster(page: &mut Page, node: &Handle) {
+fn write_cluster(page: &mut Page, node: &Handle) {
     let status = node.status();
     let own = node.identity().member_id;
     let leads = status.leader == own;
     let committed = status.commit_index;
     let behind = committed.saturating_sub(status.applied_index);
-    page.gauge("etcd_server_has_leader", "1 if somebody leads.", u8::from(status.leader != 0));
-    page.gauge("etcd_server_is_leader", "1 if this member leads.", u8::from(leads));
+    page.gauge("etcd_server_has_leader", "1 if a leader is known.", u8::from(status.leader != 0));
+    page.gauge("etcd_server_is_leader", "1 if this member is the leader.", u8::from(leads));
     page.gauge(
         "etcd_server_is_learner",
         "1 if this member is a learner.",
         u8::from(node.is_learner()),
     );
-    page.gauge("etcd_server_proposals_committed_total", "Entries committed.", committed);
-    page.gauge("etcd_server_proposals_applied_total", "Entries applied.", status.applied_index);
-    page.gauge("etcd_server_proposals_pending", "Entries committed and not applied.", behind);
+    page.gauge("etcd_server_proposals_committed_total", "Raft commit index.", committed);
+    page.gauge("etcd_server_proposals_applied_total", "Raft applied index.", status.applied_index);
+    page.gauge("etcd_server_proposals_pending", "Entries committed but not yet applied.", behind);
     for (name, about, label, value) in [
-        ("etcd_server_id", "1 for the id of this member.", "server_id", format!("{own:x}")),
+        (
+            "etcd_server_id",
+            "Always 1; the label is the member id.",
+            "server_id",
+            format!("{own:x}"),
+        ),
         (
             "etcd_server_version",
-            "1 for the version of the API that is served.",
+            "Always 1; the label is the etcd API version of this member.",
             "server_version",
             versions::SERVER.to_owned(),
         ),
         (
             "etcd_cluster_version",
-            "1 for the version that all members serve.",
+            "Always 1; the label is the cluster version.",
             "cluster_version",
             Versions::of(node).short_cluster().to_owned(),
         ),
@@ -64,130 +69,122 @@ fn tell_of_the_cluster(page: &mut Page, node: &Handle) {
     }
 }
 
-fn tell_of_the_state(page: &mut Page, node: &Handle) {
+fn write_store(page: &mut Page, node: &Handle) {
     let store = node.store();
     page.gauge(
         "etcd_server_quota_backend_bytes",
-        "Size of the state above which writes are refused.",
+        "Backend size in bytes above which writes are rejected.",
         node.config().quota_backend_bytes,
     );
-    // Dashboards from before etcd 3.4 know the second name alone.
+    // Dashboards written before etcd 3.4 use only the second name.
     for name in ["etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes"] {
-        page.gauge(name, "Bytes that the state's file takes.", store.size());
+        page.gauge(name, "Size of the backend on disk, in bytes.", store.size());
     }
     page.gauge(
         "etcd_mvcc_db_total_size_in_use_in_bytes",
-        "Bytes of all records that can be read.",
+        "Size of the live records in the backend, in bytes.",
         store.size_in_use(),
     );
     page.gauge("etcd_debugging_mvcc_keys_total", "Keys in the store.", store.keys());
-    page.gauge("etcd_debugging_mvcc_current_revision", "The store's revision.", store.revision());
+    page.gauge("etcd_debugging_mvcc_current_revision", "Current store revision.", store.revision());
     page.gauge(
         "etcd_debugging_mvcc_compact_revision",
-        "History below this cannot be read.",
+        "Revision of the last compaction.",
         store.compact_revision(),
     );
 }
 
-fn tell_of_watchers(page: &mut Page, node: &Handle) {
+fn write_watchers(page: &mut Page, node: &Handle) {
     let (watchers, slow, pending) = {
-        let hub = node.hub().lock().expect("no holder panics");
+        let hub = node.hub().lock().expect("lock poisoned");
         (hub.watchers(), hub.slow_watchers(), hub.pending_events())
     };
-    page.gauge("etcd_debugging_mvcc_watcher_total", "Watchers of clients.", watchers);
-    page.gauge("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are behind.", slow);
+    page.gauge("etcd_debugging_mvcc_watcher_total", "Number of watchers.", watchers);
+    page.gauge("etcd_debugging_mvcc_slow_watcher_total", "Number of unsynced watchers.", slow);
     page.gauge(
         "etcd_debugging_mvcc_pending_events_total",
-        "Events that wait for clients to take them.",
+        "Watch events queued for clients.",
         pending,
     );
 }
 
-/// What the member has done since it started, and how long that took.
-fn tell_of_work(page: &mut Page, node: &Handle) {
+/// Writes the operation counters and latency histograms.
+fn write_counters(page: &mut Page, node: &Handle) {
     let metrics = node.metrics();
     for (name, about, count) in [
-        ("etcd_mvcc_put_total", "Keys put.", &metrics.puts),
-        ("etcd_mvcc_delete_total", "Keys deleted.", &metrics.deletes),
-        ("etcd_mvcc_range_total", "Ranges read, in transactions too.", &metrics.ranges),
-        ("etcd_mvcc_txn_total", "Transactions that did more than one thing.", &metrics.txns),
+        ("etcd_mvcc_put_total", "Number of puts.", &metrics.puts),
+        ("etcd_mvcc_delete_total", "Number of keys deleted.", &metrics.deletes),
+        ("etcd_mvcc_range_total", "Range reads, including those in transactions.", &metrics.ranges),
+        ("etcd_mvcc_txn_total", "Transactions with more than one operation.", &metrics.txns),
         ("etcd_debugging_lease_granted_total", "Leases granted.", &metrics.leases_granted),
         (
             "etcd_debugging_lease_renewed_total",
-            "Renewals of leases by this member, as leader.",
+            "Leases renewed by this member as leader.",
             &metrics.leases_renewed,
         ),
         (
             "etcd_debugging_lease_revoked_total",
-            "Leases that were revoked or ran out.",
+            "Leases revoked or expired.",
             &metrics.leases_revoked,
         ),
         (
             "etcd_server_leader_changes_seen_total",
-            "Changes of leader that this member has seen.",
+            "Leader changes seen by this member.",
             &metrics.leader_changes,
         ),
         (
             "etcd_server_heartbeat_send_failures_total",
-            "Heartbeats of this member, as leader, that left an interval late or later.",
+            "Leader heartbeats sent at least one heartbeat interval late.",
             &metrics.late_heartbeats,
         ),
         (
             "etcd_server_proposals_failed_total",
-            "Proposals that got no answer from the log.",
+            "Proposals that ended without a result from Raft.",
             &metrics.proposals_failed,
         ),
-        (
-            "etcd_server_health_success",
-            "Questions for this member's health that it answered well.",
-            &metrics.healthy,
-        ),
-        (
-            "etcd_server_health_failures",
-            "Questions for this member's health that it answered otherwise.",
-            &metrics.unhealthy,
-        ),
+        ("etcd_server_health_success", "Successful /health checks.", &metrics.healthy),
+        ("etcd_server_health_failures", "Failed /health checks.", &metrics.unhealthy),
         (
             "etcd_server_slow_apply_total",
-            "Groups of entries that took more than 100 ms to apply.",
+            "Batches of entries that took more than 100 ms to apply.",
             &metrics.slow_applies,
         ),
         (
             "etcd_server_slow_read_indexes_total",
-            "Reads that no quorum confirmed in time.",
+            "Read index requests that timed out waiting for a quorum.",
             &metrics.slow_reads,
         ),
         (
             "etcd_server_read_indexes_failed_total",
-            "Reads that were given up for another reason.",
+            "Read index requests that failed for a reason other than a timeout.",
             &metrics.failed_reads,
         ),
     ] {
         page.counter(name, about, count.get());
     }
-    tell_of_times(page, metrics);
+    write_latencies(page, metrics);
 }
 
-fn tell_of_times(page: &mut Page, metrics: &Metrics) {
+fn write_latencies(page: &mut Page, metrics: &Metrics) {
     for (name, about, times) in [
         (
             "etcd_disk_wal_fsync_duration_seconds",
-            "Time to make a group of log entries durable.",
+            "Latency of WAL fsyncs, in seconds.",
             &metrics.log_syncs,
         ),
         (
             "etcd_disk_backend_commit_duration_seconds",
-            "Time to make the state durable.",
+            "Latency of durable backend commits, in seconds.",
             &metrics.state_syncs,
         ),
         (
             "etcd_disk_backend_defrag_duration_seconds",
-            "Time to write the state into a new file.",
+            "Duration of backend defragmentation, in seconds.",
             &metrics.defragmentations,
         ),
         (
             "etcd_disk_backend_snapshot_duration_seconds",
-            "Time to send the whole state to a client or a peer.",
+            "Time to send a snapshot to a client or a peer, in seconds.",
             &metrics.snapshots,
         ),
     ] {
@@ -196,7 +193,7 @@ fn tell_of_times(page: &mut Page, metrics: &Metrics) {
     }
 }
 
-fn tell_of_peers(page: &mut Page, node: &Handle) {
+fn write_peers(page: &mut Page, node: &Handle) {
     let own = node.identity().member_id;
     let mut told = |name: &str, about: &str, value: &dyn Fn(u64) -> u8| {
         page.family(name, about, "gauge");
@@ -204,37 +201,37 @@ fn tell_of_peers(page: &mut Page, node: &Handle) {
             page.sample(name, &format!("Local=\"{own:x}\",Remote=\"{peer:x}\""), value(peer));
         }
     };
-    told("etcd_network_known_peers", "1 for each other member.", &|_| 1);
-    told("etcd_network_active_peers", "1 while a member is connected to this one.", &|peer| {
+    told("etcd_network_known_peers", "Always 1; one series per known peer.", &|_| 1);
+    told("etcd_network_active_peers", "1 while the peer is connected to this member.", &|peer| {
         u8::from(node.traffic().connected_since(peer).is_some())
     });
     let peers = node.traffic().all();
-    let mut tell = |name: &str, about: &str, label: &str, value: fn(&Counts) -> u64| {
+    let mut write_metrics = |name: &str, about: &str, label: &str, value: fn(&Counts) -> u64| {
         page.family(name, about, "counter");
         for (peer, counts) in &peers {
             page.sample(name, &format!("{label}=\"{peer:x}\""), value(counts));
         }
     };
-    tell(
+    write_metrics(
         "etcd_network_peer_sent_bytes_total",
-        "Bytes of messages to a peer.",
+        "Bytes sent to a peer.",
         "To",
         Counts::sent_bytes,
     );
-    tell(
+    write_metrics(
         "etcd_network_peer_received_bytes_total",
-        "Bytes of messages from a peer.",
+        "Bytes received from a peer.",
         "From",
         Counts::received_bytes,
     );
-    tell(
+    write_metrics(
         "etcd_network_peer_sent_failures_total",
-        "Messages to a peer that were dropped.",
+        "Messages to a peer that were dropped before sending.",
         "To",
         Counts::send_failures,
     );
     let name = "etcd_network_peer_round_trip_time_seconds";
-    page.family(name, "Time until a peer answered a heartbeat of this member.", "histogram");
+    page.family(name, "Heartbeat round-trip time to a peer, in seconds.", "histogram");
     for (peer, counts) in &peers {
         page.times(name, &format!("To=\"{peer:x}\""), &counts.round_trips);
     }

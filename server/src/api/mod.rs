@@ -1,19 +1,18 @@
-//! The gRPC services of etcd, one file each: the only rooms that know protobuf.
+//! etcd's client gRPC services, one per file. This layer converts between protobuf and the server's own types.
 //!
-//! A request walks through them in four steps: the wire's message becomes a type of
-//! [`command`](crate::command) (`convert`), what etcd refuses before it asks the cluster is refused
-//! here (`validate`), the [node](crate::node::Handle) proposes or confirms a read index, and the answer
-//! goes back with a header of `{cluster_id, member_id, revision, raft_term}`. Whatever is not an
-//! answer is a [`Refusal`], and `status` is the one table that gives it a code and etcd's exact text. Bytes that are no
-//! call at all are refused from the table in `unfit`.
+//! A request takes four steps: the protobuf message is converted to a [`command`](crate::command) type (`convert`),
+//! etcd's request checks are applied (`validate`), the [node](crate::node::Handle) proposes it or confirms a read
+//! index, and the response is returned with a header of `{cluster_id, member_id, revision, raft_term}`. A failure is a
+//! [`Refusal`], which `status` maps to a gRPC code and etcd's exact error text. Protocol-level errors, such as
+//! malformed or oversized messages, are defined in `unfit`.
 //!
-//! - **Range** and a Txn that only reads wait for a read index and then read the local store;
-//!   serializable ones read it at once. All other changes are proposed.
-//! - **Watch** is a stream of requests and a stream of answers over the hub of the `watch` room.
-//! - **Lease**: the log grants and ends leases; the leader knows what each has left.
+//! - **Range** and read-only Txn wait for a read index and then read the local store; serializable ones read it
+//!   immediately. All writes are proposed.
+//! - **Watch** is a bidirectional stream backed by the hub in the `watch` module.
+//! - **Lease** grants and revocations go through the log; only the leader tracks the remaining TTLs.
 //! - The **gateway** translates JSON over HTTP into calls to these same services.
-//! - **Reflection** tells a client without protos which services and messages there are.
-//! - **Auth** says that it is not enabled. Its other calls are answered `Unimplemented`.
+//! - **Reflection** describes the services and messages to clients that have no proto files.
+//! - **Auth** reports that authentication is disabled. Its other methods return `Unimplemented`.
 
 mod answer;
 mod auth;
@@ -71,9 +70,9 @@ pub use pages::Pages;
 pub use require_leader::RequireLeader;
 pub use short_way::ShortWay;
 pub use status::Refusal;
-use unfit::Unfit;
+use unfit::ProtocolError;
 
-/// What a message on the wire may have beyond [`Config::max_request_bytes`].
+/// Bytes by which a gRPC message may exceed [`Config::max_request_bytes`].
 ///
 /// # Source
 /// etcd `grpcOverheadBytes`.
@@ -81,7 +80,7 @@ use unfit::Unfit;
 /// [`Config::max_request_bytes`]: crate::config::Config::max_request_bytes
 const OVERHEAD_BYTES: usize = 512 << 10;
 
-/// The paths whose requests are streams: a client may be silent on them for as long as it likes.
+/// The paths with client-streaming requests, on which a client may stay idle indefinitely.
 pub(crate) const STREAMS: &[&str] = &[
     "/etcdserverpb.Lease/LeaseKeepAlive",
     "/etcdserverpb.Watch/Watch",
@@ -93,7 +92,7 @@ pub(crate) const STREAMS: &[&str] = &[
     "/v3beta/watch",
 ];
 
-/// Whether a call at this path runs until the client ends it. A stopping member does not wait for such a call.
+/// Returns whether a call at `path` runs until the client ends it. Shutdown does not wait for such calls.
 pub(crate) fn is_endless(path: &str) -> bool {
     STREAMS.contains(&path) || path == "/grpc.health.v1.Health/Watch"
 }
@@ -111,34 +110,34 @@ const SERVICES: [&str; 9] = [
     v1alpha::server_reflection_server::SERVICE_NAME,
 ];
 
-/// The probe of each error text that a member gives to clients.
+/// Returns the coverage probe name of every error that a member can return to clients.
 pub fn refusal_probes() -> impl Iterator<Item = &'static str> {
     let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
-    texts.into_iter().chain(Unfit::probes()).chain(transport::REFUSAL_PROBES)
+    texts.into_iter().chain(ProtocolError::probes()).chain(transport::REFUSAL_PROBES)
 }
 
-/// The path of each method that clients can call. A member passes the probe of that name at the method's first call.
+/// Returns the path of every client method. Each is also a coverage probe, hit on the method's first call.
 pub fn method_probes() -> impl Iterator<Item = &'static str> {
     calls::paths().chain([reflection::PATH, reflection::ALPHA_PATH])
 }
 
-/// All services of a member, each call counted, and held to its deadline and to a size.
+/// Builds all client services of a member, wrapped with metrics, deadlines and message size limits.
 pub fn routes(
     node: &Handle,
     calls: &Arc<Calls>,
 ) -> Counted<Deadline<RequireLeader<Limit<Gzip<ShortWay>>>>> {
-    // The layer refuses before tonic would, whose own limit has other words.
+    // `LimitLayer` rejects oversized messages before tonic does, because tonic's error text differs from etcd's.
     let limit = node.config().max_request_bytes.saturating_add(OVERHEAD_BYTES);
-    let kv = |may_be_long| {
-        KvServer::new(kv::Kv::new(node.clone(), may_be_long)).max_decoding_message_size(limit)
+    let kv = |can_stream| {
+        KvServer::new(kv::Kv::new(node.clone(), can_stream)).max_decoding_message_size(limit)
     };
-    let watch = watch::Served::new(node.clone(), limit);
+    let watch = watch::WatchService::new(node.clone(), limit);
     let cluster = ClusterServer::new(cluster::Cluster::new(node.clone()));
     let maintenance = MaintenanceServer::new(maintenance::Maintenance::new(node.clone()));
     let lease = LeaseServer::new(lease::Lease::new(node.clone()));
     let health = HealthServer::new(health::Health::new(node.clone()));
     let reflection = reflection::service().max_decoding_message_size(limit);
-    // JSON is made of whole answers.
+    // The JSON gateway needs fully materialized responses, so this KV service does not stream them.
     let routes = Routes::new(kv(false))
         .add_service(watch)
         .add_service(cluster.max_decoding_message_size(limit))
@@ -149,7 +148,7 @@ pub fn routes(
         .add_service(reflection::Alpha(reflection.clone()))
         .add_service(reflection)
         .into_axum_router();
-    // In base64 a value takes a third more.
+    // Base64 makes values a third larger.
     let limits = gateway::GatewayLimits {
         bytes: limit.saturating_mul(2),
         values: JSON_VALUES_MAX.max(node.config().max_txn_ops.saturating_mul(JSON_VALUES_PER_OP)),
@@ -170,10 +169,10 @@ pub fn routes(
     Counted::new(DeadlineLayer::new(clock.clone()).layer(routes), calls.clone(), clock.clone())
 }
 
-/// What a browser asks before it sends JSON, and a balancer to see whether anybody is there.
+/// Responds to `OPTIONS` requests: CORS preflights from browsers and liveness checks from load balancers.
 ///
 /// # Source
-/// etcd `embed/serve.go`, `accessController`: every `OPTIONS` is fine.
+/// etcd `embed/serve.go`, `accessController`: every `OPTIONS` request succeeds.
 async fn options(request: Request<axum::body::Body>, next: Next) -> Response<axum::body::Body> {
     if request.method() != Method::OPTIONS {
         return next.run(request).await;
@@ -183,7 +182,7 @@ async fn options(request: Request<axum::body::Body>, next: Next) -> Response<axu
     fine
 }
 
-/// The refusal of a service that is not built, in the words of grpc-go; of a page, in Go's.
+/// Handles an unknown path: grpc-go's "unknown service" error for gRPC, and Go's 404 page for plain HTTP.
 ///
 /// # Source
 /// grpc-go `server.go`, `handleStream`.
@@ -193,7 +192,7 @@ pub(crate) async fn unserved(request: Request<axum::body::Body>) -> Response<Bod
         gateway::drain(request).await;
         return no_page();
     }
-    Status::from(Unfit::Service(service(&path).to_owned())).into_http()
+    Status::from(ProtocolError::Service(service(&path).to_owned())).into_http()
 }
 
 fn no_page() -> Response<Body> {
@@ -202,7 +201,7 @@ fn no_page() -> Response<Body> {
     missing
 }
 
-/// The service that the path of a gRPC call names.
+/// Returns the service name in a gRPC path.
 fn service(path: &str) -> &str {
     path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }

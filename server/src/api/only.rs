@@ -1,9 +1,9 @@
-//! Keeps an address to one protocol: `--listen-client-http-urls` parts gRPC from JSON, health and metrics.
+//! Restricts a listener to one protocol, so that `--listen-client-http-urls` separates gRPC from plain HTTP.
 //!
-//! The content type and the path both count. The routes go by the path alone, so a wrong content type would get past.
+//! Both the content type and the path are checked. Routing uses only the path, so a wrong content type would get past.
 //!
 //! # Source
-//! etcd `embed/serve.go`, `serve`: such an address has a server of grpc-go or one of `net/http`, and not the other.
+//! etcd `embed/serve.go`, `serve`: such a listener runs either a grpc-go server or a `net/http` server, not both.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -14,17 +14,17 @@ use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
-use super::unfit::Unfit;
+use super::unfit::ProtocolError;
 use super::{SERVICES, gateway, no_page, service, unserved};
 use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
 
-/// What clients speak.
+/// The protocol that a client listener accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// The services of etcd.
+    /// etcd's gRPC services.
     Grpc,
-    /// The JSON gateway and the pages.
+    /// The JSON gateway and the health, version and metrics endpoints.
     Http,
 }
 
@@ -42,7 +42,7 @@ impl Protocol {
         let request = request.map(axum::body::Body::new);
         match (self, is_grpc(request.headers())) {
             (Protocol::Grpc, true) | (Protocol::Http, false) => unserved(request).await,
-            // The request may be a stream that never ends, so nobody reads it.
+            // Do not drain the request: it may be an endless stream.
             (Protocol::Http, true) => no_page(),
             (Protocol::Grpc, false) => {
                 gateway::drain(request).await;
@@ -52,15 +52,17 @@ impl Protocol {
     }
 }
 
+/// Builds the error for a plain HTTP request to a gRPC-only listener.
+///
 /// # Source
-/// grpc-go `internal/transport/http2_server.go`, `operateHeaders`: the two codes for another content type.
+/// grpc-go `internal/transport/http2_server.go`, `operateHeaders`: the HTTP and gRPC codes for a wrong content type.
 fn no_call() -> Response<Body> {
-    let mut refusal: Response<Body> = Status::from(Unfit::NoCall).into_http();
+    let mut refusal: Response<Body> = Status::from(ProtocolError::NoCall).into_http();
     *refusal.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
     refusal
 }
 
-/// See the head of the file.
+/// Middleware that rejects requests of the protocol that a listener does not serve.
 #[derive(Clone)]
 pub struct Only<S> {
     protocol: Option<Protocol>,
@@ -68,7 +70,7 @@ pub struct Only<S> {
 }
 
 impl<S> Only<S> {
-    /// Without a protocol every request passes.
+    /// Restricts `inner` to `protocol`. With `None`, all requests pass.
     pub fn new(protocol: Option<Protocol>, inner: S) -> Self {
         Only { protocol, inner }
     }

@@ -1,7 +1,7 @@
-//! What an address of `--listen-metrics-urls` answers, from the moment it is bound.
+//! The service behind `--listen-metrics-urls`, which responds as soon as the address is bound.
 //!
-//! A start may take long: a founder waits for its peers, and a damaged member for its state. A restart does not help
-//! then. So the member lives, and is not ready.
+//! Startup can be slow: an initial member waits for its peers, and a corrupt member for a copy of the state. A restart
+//! would not help, so the member reports itself as live but not ready in the meantime.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -18,12 +18,12 @@ use super::Calls;
 use crate::node::Handle;
 use crate::platform::BoxFuture;
 
-/// What is asked without gRPC, alone. All clones are opened together.
+/// Serves only the health, version and metrics endpoints. [`Pages::open`] affects all clones.
 #[derive(Clone, Default)]
 pub struct Pages(Arc<OnceLock<Routes>>);
 
 impl Pages {
-    /// The member has started: it answers from now on, also on connections that are open.
+    /// Switches from the startup responses to the real endpoints, including on open connections.
     pub fn open(&self, node: &Handle, calls: &Arc<Calls>) {
         self.0.get_or_init(|| Routes::from(super::http::routes(node, calls)).prepare());
     }
@@ -47,7 +47,7 @@ impl Service<Request<Body>> for Pages {
     }
 }
 
-/// The answer of a member that has not started yet.
+/// Returns the response for `path` while the member is still starting.
 fn starting(path: &str) -> Response<Body> {
     const TEXT: &str = "text/plain; charset=utf-8";
     const UNHEALTHY: &str = r#"{"health":"false","reason":"RAFT NO LEADER"}"#;

@@ -1,11 +1,11 @@
-//! RangeStream: a range in pieces, all of one revision, so that neither side holds all of it.
+//! The `RangeStream` RPC, which returns a range in chunks at one revision, so neither side holds all of it in memory.
 //!
-//! The last piece alone has header, `more` and `count`; all pieces merged are what Range answers. Whoever reads slowly
-//! holds little here: each piece is read when it is wanted. When compaction overtakes the stream, the stream ends with
-//! etcd's refusal for that.
+//! Only the last chunk has the header, `more` and `count`; merging all chunks gives the Range response. Chunks are read
+//! on demand, so a slow client holds little server memory. If compaction overtakes the stream, the stream ends with
+//! etcd's "compacted" error.
 //!
 //! # Source
-//! etcd 3.7, KEP-5966: the fields of each piece, what is refused, and pieces of about a megabyte.
+//! etcd 3.7, KEP-5966: the fields of each chunk, the rejected options, and the chunk size of about one megabyte.
 
 use std::pin::Pin;
 
@@ -15,17 +15,17 @@ use tonic::Status;
 
 use super::Refusal;
 use super::answer::{header, read};
-use super::convert::Answer as _;
-use super::room::Room;
+use super::convert::IntoProto as _;
+use super::room::ResponsePermit;
 use crate::command::{RangeRequest, SortOrder, SortTarget};
 use crate::mvcc::Rest;
 use crate::node::Handle;
 
-/// The pieces of an answer.
+/// The stream of response chunks.
 pub(super) type Pieces =
     Pin<Box<dyn Stream<Item = Result<pb::RangeStreamResponse, Status>> + Send>>;
 
-/// Refuses what cannot be told in the order of keys.
+/// Rejects sort orders and revision filters, which cannot be streamed in key order.
 pub(super) fn check(request: &RangeRequest) -> Result<(), Refusal> {
     if !matches!(request.sort, None | Some((SortTarget::Key, SortOrder::Ascend))) {
         return Err(Refusal::StreamSorted);
@@ -42,35 +42,36 @@ pub(super) fn check(request: &RangeRequest) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Reads the range from what is applied here.
+/// Streams the range from the local store.
 pub(super) fn pieces(node: Handle, mut request: RangeRequest) -> Pieces {
-    // Whoever asks for the present is told the revision that all pieces are of, though others may have come since.
+    // For a read at the current revision, pin that revision and report it in the header, even if writes follow.
     let present = (request.revision <= 0).then(|| node.store().revision());
     request.revision = present.unwrap_or(request.revision);
-    let begun = Begun { node, rest: request.into(), revision: present, count: None, room: None };
+    let begun =
+        RangeCursor { node, rest: request.into(), revision: present, count: None, room: None };
     Box::pin(stream::try_unfold(Some(begun), async |begun| match begun {
         Some(begun) => Ok(Some(begun.piece().await?)),
         None => Ok(None),
     }))
 }
 
-/// A stream of which more is to come.
-struct Begun {
+/// The state of a stream that has more chunks to send.
+struct RangeCursor {
     node: Handle,
     rest: Rest,
-    /// What the header will say, once that is known.
+    /// The revision for the header, once known.
     revision: Option<i64>,
-    /// How many keys the whole range has, once that is known.
+    /// The number of keys in the whole range, once known.
     count: Option<i64>,
-    /// Room for the pieces behind the first.
-    room: Option<Room>,
+    /// The memory permit for the chunks after the first.
+    room: Option<ResponsePermit>,
 }
 
-impl Begun {
-    async fn piece(mut self) -> Result<(pb::RangeStreamResponse, Option<Begun>), Refusal> {
+impl RangeCursor {
+    async fn piece(mut self) -> Result<(pb::RangeStreamResponse, Option<RangeCursor>), Refusal> {
         let bytes = self.node.config().limits.watch.response_bytes as u64;
         if self.count.is_some() && self.room.is_none() {
-            self.room = Some(Room::wait(&self.node, bytes).await?);
+            self.room = Some(ResponsePermit::wait(&self.node, bytes).await?);
         }
         let rest = self.rest;
         let (mut found, rest) =
@@ -82,6 +83,6 @@ impl Begun {
             piece = pb::RangeResponse { kvs: piece.kvs, ..pb::RangeResponse::default() };
         }
         let piece = pb::RangeStreamResponse { range_response: Some(piece) };
-        Ok((piece, rest.map(|rest| Begun { rest, ..self })))
+        Ok((piece, rest.map(|rest| RangeCursor { rest, ..self })))
     }
 }

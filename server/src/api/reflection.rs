@@ -1,10 +1,10 @@
-//! gRPC reflection: a client without protos, such as grpcurl, asks which services and messages there are.
+//! gRPC server reflection, which lets clients without proto files, such as grpcurl, discover services and messages.
 //!
-//! Messages and stubs are those of tonic-reflection. Its service is not used: it spawns a task that the simulator cannot
-//! run, and it ends the stream at a name that it does not know.
+//! The messages and stubs come from tonic-reflection, but its service is not used: it spawns a task that the simulator
+//! cannot run, and it ends the stream on an unknown name.
 //!
 //! # Source
-//! gRPC's `reflection.proto`: a file comes with all that it imports, and an unknown name is answered within the stream.
+//! gRPC's `reflection.proto`: a file is sent with all its imports, and an unknown name is an in-stream error response.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,22 +26,22 @@ use tonic_reflection::pb::v1::server_reflection_server::{
 use tonic_reflection::pb::{v1, v1alpha};
 use tower_service::Service;
 
-use super::{SERVICES, Unfit};
+use super::{ProtocolError, SERVICES};
 use crate::platform::BoxFuture;
 use crate::probe;
 
-/// The one method, in either version.
+/// The path of the only reflection method. `ALPHA_PATH` is its `v1alpha` equivalent.
 pub(super) const PATH: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
 pub(super) const ALPHA_PATH: &str =
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
 
-/// Members alone speak it, on another port.
+/// The peer protocol's package, which is hidden from clients because it is served on another port.
 const PEER_PACKAGE: &str = "mettle.peer.v1";
 
 /// The Reflection service of a member.
 pub(super) struct Reflection;
 
-/// Version 1.
+/// Returns the `v1` reflection service.
 pub(super) fn service() -> ServerReflectionServer<Reflection> {
     ServerReflectionServer::new(Reflection)
 }
@@ -60,7 +60,7 @@ impl ServerReflection for Reflection {
     }
 }
 
-/// Version 1 under its earlier name. Both have the same messages.
+/// The `v1alpha` reflection service, which forwards to `v1`. Both use the same messages.
 #[derive(Clone)]
 pub(super) struct Alpha(pub(super) ServerReflectionServer<Reflection>);
 
@@ -88,7 +88,7 @@ impl Service<http::Request<Body>> for Alpha {
 
 fn answer(asked: v1::ServerReflectionRequest) -> Result<v1::ServerReflectionResponse, Status> {
     let Some(question) = &asked.message_request else {
-        return Err(Unfit::EmptyReflection.into());
+        return Err(ProtocolError::EmptyReflection.into());
     };
     let Protos { files, symbols } = protos();
     let told = match question {
@@ -126,7 +126,7 @@ fn not_found(what: &str) -> MessageResponse {
     })
 }
 
-/// The file first, and behind it each file that it needs.
+/// Builds a response with `file` followed by its transitive imports.
 fn with_imports(file: &FileDescriptor) -> MessageResponse {
     let mut files = vec![file.clone()];
     let mut file_descriptor_proto = Vec::new();
@@ -141,22 +141,22 @@ fn with_imports(file: &FileDescriptor) -> MessageResponse {
     MessageResponse::FileDescriptorResponse(v1::FileDescriptorResponse { file_descriptor_proto })
 }
 
-/// The files that clients may ask for.
+/// The proto files that clients may request.
 struct Protos {
-    /// By their names.
+    /// Files by file name.
     files: BTreeMap<String, FileDescriptor>,
-    /// By the full name of all that they declare.
+    /// Files by the full name of each symbol that they declare.
     symbols: BTreeMap<String, FileDescriptor>,
 }
 
-/// The first question reads them.
+/// Returns the proto index, building it on first use.
 fn protos() -> &'static Protos {
     static PROTOS: OnceLock<Protos> = OnceLock::new();
     PROTOS.get_or_init(|| {
         let mut pool = DescriptorPool::new();
         for set in [mettle_api::DESCRIPTORS, v1::FILE_DESCRIPTOR_SET, v1alpha::FILE_DESCRIPTOR_SET]
         {
-            pool.decode_file_descriptor_set(set).expect("the protos were compiled");
+            pool.decode_file_descriptor_set(set).expect("the embedded descriptors are valid");
         }
         let mut files: BTreeMap<String, FileDescriptor> =
             pool.files().map(|file| (file.name().to_owned(), file)).collect();

@@ -1,8 +1,8 @@
-//! `hasleader`: who asks for a leader is refused while there is none, and told when it is gone.
+//! Implements the `hasleader` request metadata, which fails a call while the cluster has no leader.
 //!
 //! # Source
-//! etcd `v3rpc/interceptor.go`: unary calls and new streams are refused at once, open streams end after
-//! three looks, an election timeout apart, that found no leader.
+//! etcd `v3rpc/interceptor.go`: unary calls and new streams are rejected immediately. Open streams end after three
+//! consecutive checks, one election timeout apart, find no leader.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -18,25 +18,29 @@ use crate::node::Handle;
 use crate::transport::is_grpc;
 use crate::{planted, probe};
 
-/// Looks that find no leader before a stream ends.
-const LOOKS: u32 = 3;
+/// Number of consecutive leaderless checks after which a stream ends.
+const LEADERLESS_CHECKS: u32 = 3;
 
-/// Whether a call asks for a leader (clientv3's `WithRequireLeader`).
+/// Returns whether a call requires a leader (clientv3's `WithRequireLeader`).
 pub(super) fn asks(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|value| value == "true")
 }
 
-/// Completes when nobody has led for some time.
+/// Completes once [`LEADERLESS_CHECKS`] consecutive checks have found no leader.
 pub(super) async fn leader_lost(node: Handle) {
-    let mut looks = 0;
-    while looks < LOOKS {
+    let mut checks = 0;
+    while checks < LEADERLESS_CHECKS {
         node.platform().clock.sleep(node.config().election_timeout).await;
-        let before = if planted!("M51") { looks } else { 0 };
-        looks = if node.status().leader == 0 { looks + 1 } else { before };
+        let has_leader = node.status().leader != 0;
+        // The bug does not reset the count when a leader returns.
+        if planted!("M51") && has_leader {
+            continue;
+        }
+        checks = if has_leader { 0 } else { checks + 1 };
     }
 }
 
-/// Refuses calls that ask for a leader while there is none.
+/// Middleware that rejects calls that require a leader while there is none.
 #[derive(Clone)]
 pub struct RequireLeader<S> {
     inner: S,

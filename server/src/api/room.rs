@@ -1,8 +1,8 @@
-//! Room for answers: the bytes that clients have asked for and not taken yet are bounded, those of all clients together.
+//! Limits the total memory of responses that clients have requested but not yet received.
 //!
-//! A read waits until there is room for its answer, and the answer keeps the room until the client has taken it. A
-//! small answer needs none: so small ones go on, whatever slow clients do. A client that takes nothing for a while gives
-//! the room back by losing its connection.
+//! A read waits for a memory permit, and its response holds the permit until the client has received it. Small
+//! responses need no permit, so slow clients cannot block them. A client that stops reading is disconnected, which
+//! releases its permits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,56 +13,58 @@ use tonic::body::Body;
 
 use super::Refusal;
 use super::encoded::Encoded;
-use super::long_answer::LongAnswer;
+use super::long_answer::StreamedRange;
 use crate::node::Handle;
 use crate::peer::{Allowance, Share};
 use crate::platform::timeout;
 use crate::transport::Patience;
 
-/// A client takes the next piece of a large answer within this time. Whoever waits for room does so for longer.
-pub(super) const PATIENCE: Patience = Patience(Duration::from_secs(5));
+/// Time within which a client must accept the next chunk of a large response. Reads wait longer than this for a permit.
+pub(super) const CHUNK_TIMEOUT: Patience = Patience(Duration::from_secs(5));
 
-/// Whoever is given a range in pieces may think about each for longer.
-pub(super) const PATIENCE_WITH_PIECES: Patience = Patience(Duration::from_secs(30));
+/// The same timeout for `RangeStream`, whose clients may process each chunk before reading the next.
+pub(super) const STREAM_CHUNK_TIMEOUT: Patience = Patience(Duration::from_secs(30));
 
-/// The room that an answer takes, among the extensions of its response until somebody writes it.
+/// A response's memory permit, passed to the body writer as a response extension.
 #[derive(Clone, Debug)]
-pub(super) struct Room {
+pub(super) struct ResponsePermit {
     _share: Arc<Share>,
 }
 
-impl Room {
-    /// So many bytes of room, if nobody has to wait for them.
-    pub(super) fn take(answers: &Allowance, bytes: u64) -> Option<Room> {
+impl ResponsePermit {
+    /// Acquires a permit for `bytes` without waiting, or returns `None`.
+    pub(super) fn take(answers: &Allowance, bytes: u64) -> Option<ResponsePermit> {
         let share = answers.take(usize::try_from(bytes).ok()?)?;
-        Some(Room { _share: Arc::new(share) })
+        Some(ResponsePermit { _share: Arc::new(share) })
     }
 
-    /// Waits for so many bytes of room. Whoever wants more than all gets all.
+    /// Waits for a permit for `bytes`. A request larger than the whole budget takes the whole budget.
     ///
     /// # Errors
-    /// [`Refusal::TooManyRequests`] when other answers keep the room for as long as a request may take.
-    pub(super) async fn wait(node: &Handle, bytes: u64) -> Result<Room, Refusal> {
+    /// Returns [`Refusal::TooManyRequests`] if the memory does not become available within the request timeout.
+    pub(super) async fn wait(node: &Handle, bytes: u64) -> Result<ResponsePermit, Refusal> {
         let share = node.answers().wait(usize::try_from(bytes).unwrap_or(usize::MAX));
         let share = timeout(&*node.platform().clock, node.request_timeout(), share).await;
         let share = share.map_err(|_| Refusal::TooManyRequests)?;
-        Ok(Room { _share: Arc::new(share) })
+        Ok(ResponsePermit { _share: Arc::new(share) })
     }
 }
 
-/// Writes what a service left among the extensions of its response: a long or an encoded answer, and room that is kept
-/// until the client has taken the answer.
+/// Finalizes a response from its extensions: swaps in a streamed or pre-encoded body, and ties the memory permit to the
+/// body so that it is released once the client has received the response.
 pub(super) fn written(mut response: Response<Body>) -> Response<Body> {
     let extensions = response.extensions_mut();
     if extensions.is_empty() {
         return response;
     }
-    let (room, long) = (extensions.remove::<Room>(), extensions.remove::<LongAnswer>());
+    let (room, long) =
+        (extensions.remove::<ResponsePermit>(), extensions.remove::<StreamedRange>());
     if room.is_some() || long.is_some() {
-        extensions.insert(PATIENCE);
+        extensions.insert(CHUNK_TIMEOUT);
     }
     let encoded = extensions.remove::<Encoded>().map(Encoded::into_body);
-    let response = response.map(|body| encoded.or(long.map(LongAnswer::into_body)).unwrap_or(body));
+    let response =
+        response.map(|body| encoded.or(long.map(StreamedRange::into_body)).unwrap_or(body));
     match room {
         Some(room) => response.map(|body| Body::new(body.map_frame(move |frame| (frame, &room).0))),
         None => response,

@@ -1,5 +1,4 @@
-//! The short way to the KV service: nearly all calls are for it, and a look at the path tells. Everything else
-//! goes through the router.
+//! A fast path that dispatches KV calls, which are most of the traffic, by path prefix and bypasses the router.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -16,13 +15,12 @@ use super::kv::Kv;
 use super::room::written;
 use crate::platform::BoxFuture;
 
-/// Where the calls of the KV service go.
+/// The path prefix of the KV service.
 const KV: &str = "/etcdserverpb.KV/";
 
-/// How a call ends.
 type Answered = Result<Response<Body>, Infallible>;
 
-/// See the head of the file.
+/// Sends KV calls directly to the KV service and all other requests to the router.
 #[derive(Clone)]
 pub struct ShortWay {
     kv: KvServer<Kv>,
@@ -30,7 +28,7 @@ pub struct ShortWay {
 }
 
 impl ShortWay {
-    /// `routes` lead to everything, to the KV service too.
+    /// Creates the service. `routes` must cover all services, including KV.
     pub(super) fn new(kv: KvServer<Kv>, routes: Routes) -> ShortWay {
         ShortWay { kv, routes }
     }

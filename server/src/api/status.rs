@@ -1,4 +1,4 @@
-//! The one table from a refusal to its gRPC code and etcd's exact text; clients match on both.
+//! Maps each client-facing error to its gRPC code and etcd's exact text. Clients match on both.
 
 use tonic::Code::{
     DataLoss, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
@@ -17,100 +17,100 @@ const NOT_ENOUGH_STARTED: &str =
 const STREAM_SORTED: &str = "RangeStream does not support custom sort orders";
 const STREAM_FILTERED: &str = "RangeStream does not support revision filters";
 
-/// Why a request has no answer but this.
+/// An error returned to a client.
 ///
 /// # Source
-/// etcd `rpctypes/error.go`, for codes and texts alike.
+/// etcd `rpctypes/error.go`, for both codes and texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// A key is empty.
     EmptyKey,
-    /// `ignore_value` or `ignore_lease` without a key that is there, or an operation that is none.
+    /// `ignore_value` or `ignore_lease` is set for a missing key, or a transaction operation is empty.
     KeyNotFound,
-    /// `ignore_value` with a value.
+    /// `ignore_value` is set, but a value was provided.
     ValueProvided,
-    /// `ignore_lease` with a lease.
+    /// `ignore_lease` is set, but a lease was provided.
     LeaseProvided,
-    /// A sort order or target that does not exist.
+    /// The sort order or sort target is unknown.
     InvalidSortOption,
-    /// A comparison whose target or result does not exist. etcd itself lets these through.
+    /// A comparison has an unknown target or result. etcd does not reject these.
     InvalidCompare,
-    /// A transaction longer or deeper than allowed.
+    /// A transaction has too many operations, counting nested ones.
     TooManyOps,
-    /// A transaction that changes a key twice.
+    /// A transaction modifies the same key twice.
     DuplicateKey,
-    /// More bytes than a request may have.
+    /// The request exceeds the size limit.
     RequestTooLarge,
-    /// The revision asked for is gone.
+    /// The requested revision has been compacted.
     Compacted,
-    /// The revision asked for is not there yet.
+    /// The requested revision is in the future.
     FutureRevision,
-    /// The lease to attach to does not exist.
+    /// The lease does not exist.
     LeaseNotFound,
-    /// A lease with this id is there already.
+    /// A lease with this id already exists.
     LeaseExists,
-    /// A lease for longer than any may be.
+    /// The requested TTL exceeds the maximum.
     LeaseTooLong,
-    /// A member with this id is there already.
+    /// A member with this id already exists.
     MemberExists,
     /// Another member has one of these peer URLs.
     PeerUrlExists,
-    /// Peer URLs that are none.
+    /// The peer URLs are missing or invalid.
     BadMemberUrls,
-    /// No such member.
+    /// The member does not exist.
     MemberNotFound,
-    /// The member to promote votes already.
+    /// The member to promote is already a voter.
     NotALearner,
-    /// The learner to promote does not keep up.
+    /// The learner to promote has not caught up with the leader.
     LearnerNotReady,
-    /// As many learners as there may be.
+    /// The cluster already has the maximum number of learners.
     TooManyLearners,
-    /// The change of members could cost the quorum.
+    /// The membership change would leave too few started members for a quorum.
     NotEnoughStarted,
-    /// Too many members are silent.
+    /// Too many members are unreachable for a safe membership change.
     Unhealthy,
-    /// A stream has the order of keys.
+    /// `RangeStream` was called with a sort order other than ascending by key.
     StreamSorted,
-    /// A stream leaves nothing out.
+    /// `RangeStream` was called with a revision filter.
     StreamFiltered,
     /// The backend is over its quota.
     NoSpace,
-    /// A member is said to have a damaged state.
+    /// A `CORRUPT` alarm is active.
     Corrupt,
-    /// Nobody leads.
+    /// The member knows no leader.
     NoLeader,
-    /// Another member leads.
+    /// This member is not the leader.
     NotLeader,
-    /// A member that cannot lead.
+    /// The target of a leadership transfer is not a voting member.
     BadTransferee,
-    /// The other member did not take leadership in time.
+    /// The leadership transfer timed out.
     TransferTimeout,
-    /// A version that has another form than `3.5`.
+    /// The downgrade target is not a version of the form `3.5`.
     BadVersionFormat,
-    /// A version that the cluster cannot go back to.
+    /// The cluster cannot be downgraded to the target version.
     BadDowngradeTarget,
-    /// There is no downgrade to be cancelled.
+    /// There is no downgrade to cancel.
     NoDowngrade,
-    /// A downgrade is enabled already.
+    /// A downgrade is already enabled.
     DowngradeUnderWay,
-    /// An action of a downgrade that does not exist.
+    /// The downgrade action is unknown.
     UnknownMethod,
-    /// No answer from the cluster in time.
+    /// The request timed out.
     Timeout,
     /// The member is stopping.
     Stopped,
-    /// More is waiting than the member takes.
+    /// The member is overloaded.
     TooManyRequests,
-    /// Somebody logs in where nobody has to.
+    /// A client tried to authenticate, but authentication is disabled.
     AuthNotEnabled,
-    /// The health of a service that is not known was asked for.
+    /// A health check named an unknown service.
     UnknownService,
-    /// The call is part of the API but not done yet.
+    /// The call is part of etcd's API but is not implemented.
     Unimplemented,
 }
 
 impl Refusal {
-    /// All of them. Clients match on their codes and texts: change one only when etcd does.
+    /// All variants. Clients match on their codes and texts, so change one only when etcd does.
     pub const ALL: [Refusal; 42] = [
         Refusal::EmptyKey,
         Refusal::KeyNotFound,
@@ -156,7 +156,7 @@ impl Refusal {
         Refusal::Unimplemented,
     ];
 
-    /// The code and the text.
+    /// Returns the gRPC status code and error text.
     pub const fn code_and_text(self) -> (Code, &'static str) {
         match self {
             Refusal::EmptyKey => (InvalidArgument, "etcdserver: key is not provided"),
@@ -194,7 +194,7 @@ impl Refusal {
             Refusal::TooManyLearners => {
                 (FailedPrecondition, "etcdserver: too many learner members in cluster")
             }
-            // etcd declares FailedPrecondition for this text, but sends the text without a code.
+            // etcd declares `FailedPrecondition` for this error but actually returns it as `Unknown`.
             Refusal::NotEnoughStarted => (Code::Unknown, NOT_ENOUGH_STARTED),
             Refusal::Unhealthy => (Unavailable, "etcdserver: unhealthy cluster"),
             Refusal::StreamSorted => (Code::Unimplemented, STREAM_SORTED),
@@ -204,7 +204,7 @@ impl Refusal {
             Refusal::NoLeader => (Unavailable, "etcdserver: no leader"),
             Refusal::NotLeader => (FailedPrecondition, "etcdserver: not leader"),
             Refusal::BadTransferee => (FailedPrecondition, "etcdserver: bad leader transferee"),
-            // etcd has no code for it.
+            // etcd assigns no gRPC code to this error.
             Refusal::TransferTimeout => {
                 (Code::Unknown, "etcdserver: request timed out, leader transfer took too long")
             }
@@ -232,7 +232,7 @@ impl Refusal {
 }
 
 impl From<Refusal> for Status {
-    /// Each text is the name of a probe, so that a sweep knows which refusals no member gave.
+    /// Also hits a coverage probe named after the text, so that a simulator sweep can report errors never returned.
     fn from(refusal: Refusal) -> Status {
         let (code, text) = refusal.code_and_text();
         probe::reached(text);

@@ -1,17 +1,18 @@
-//! The table of refusals that do not depend on the store: the bytes of a call, or of its answer, are unfit to be served.
+//! Protocol-level errors, such as malformed or oversized messages, which do not depend on the store.
 //!
-//! Most of these texts name a value. So each has a probe under a name of its own, and a sweep knows which no member gave.
+//! Most of these error texts contain a value, so each error has a separately named coverage probe. A simulator sweep
+//! uses the probes to report which errors were never returned.
 
 use tonic::{Code, Status};
 
 use crate::probe;
 
-/// Why the bytes of a call, or of its answer, cannot be served.
+/// A protocol-level reason why a request or its response cannot be processed.
 ///
 /// # Source
-/// grpc-go `server.go` and `rpc_util.go`, for the texts that begin with `unknown` or `grpc:`, but for the cut message.
+/// grpc-go `server.go` and `rpc_util.go`, for the texts that start with `unknown` or `grpc:`, except `CutMessage`.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unfit {
+pub(super) enum ProtocolError {
     #[error("unknown service {0}")]
     Service(String),
     #[error("unknown method {method} for service {service}")]
@@ -25,7 +26,7 @@ pub(super) enum Unfit {
     #[error("grpc: received message after decompression larger than max ({bytes} vs. {bytes_max})")]
     Inflated { bytes: usize, bytes_max: usize },
     #[error("grpc: trying to send message larger than max ({bytes} vs. {bytes_max})")]
-    LongAnswer { bytes: usize, bytes_max: usize },
+    ResponseTooLarge { bytes: usize, bytes_max: usize },
     #[error("a watch response of {bytes} bytes is too long: ask for fragments")]
     LongWatchResponse { bytes: usize },
     #[error("the request is larger than {bytes_max} bytes of JSON")]
@@ -40,23 +41,23 @@ pub(super) enum Unfit {
     NoCall,
 }
 
-impl Unfit {
-    /// The probes of all.
+impl ProtocolError {
+    /// Returns the coverage probe name of every variant.
     pub(super) fn probes() -> [&'static str; 13] {
         let one_of_each = [
-            Unfit::Service(String::new()),
-            Unfit::Method { method: "", service: "" },
-            Unfit::Encoding(String::new()),
-            Unfit::CutMessage,
-            Unfit::NoGzip(String::new()),
-            Unfit::Inflated { bytes: 0, bytes_max: 0 },
-            Unfit::LongAnswer { bytes: 0, bytes_max: 0 },
-            Unfit::LongWatchResponse { bytes: 0 },
-            Unfit::LongJson { bytes_max: 0 },
-            Unfit::NoJson(String::new()),
-            Unfit::NoJsonAnswer(String::new()),
-            Unfit::EmptyReflection,
-            Unfit::NoCall,
+            ProtocolError::Service(String::new()),
+            ProtocolError::Method { method: "", service: "" },
+            ProtocolError::Encoding(String::new()),
+            ProtocolError::CutMessage,
+            ProtocolError::NoGzip(String::new()),
+            ProtocolError::Inflated { bytes: 0, bytes_max: 0 },
+            ProtocolError::ResponseTooLarge { bytes: 0, bytes_max: 0 },
+            ProtocolError::LongWatchResponse { bytes: 0 },
+            ProtocolError::LongJson { bytes_max: 0 },
+            ProtocolError::NoJson(String::new()),
+            ProtocolError::NoJsonAnswer(String::new()),
+            ProtocolError::EmptyReflection,
+            ProtocolError::NoCall,
         ];
         one_of_each.map(|unfit| unfit.code_and_probe().1)
     }
@@ -64,25 +65,31 @@ impl Unfit {
     fn code_and_probe(&self) -> (Code, &'static str) {
         use Code::{Internal, InvalidArgument, ResourceExhausted, Unimplemented};
         match self {
-            Unfit::Service(_) => (Unimplemented, "refused a service that is not built"),
-            Unfit::Method { .. } => (Unimplemented, "refused a method that is not built"),
-            Unfit::Encoding(_) => (Unimplemented, "refused an unknown encoding"),
-            Unfit::CutMessage => (Internal, "refused a message that is cut"),
-            Unfit::NoGzip(_) => (Internal, "refused a message that is no gzip"),
-            Unfit::Inflated { .. } => (ResourceExhausted, "refused to inflate too far"),
-            Unfit::LongAnswer { .. } => (ResourceExhausted, "refused to answer 2 GiB"),
-            Unfit::LongWatchResponse { .. } => (ResourceExhausted, "refused to tell 4 GiB at once"),
-            Unfit::LongJson { .. } => (ResourceExhausted, "refused too much JSON"),
-            Unfit::NoJson(_) => (InvalidArgument, "refused malformed JSON"),
-            Unfit::NoJsonAnswer(_) => (Internal, "refused to tell an answer as JSON"),
-            Unfit::EmptyReflection => (InvalidArgument, "refused an empty question to reflection"),
-            Unfit::NoCall => (InvalidArgument, "refused HTTP at an address for gRPC"),
+            ProtocolError::Service(_) => (Unimplemented, "refused a service that is not built"),
+            ProtocolError::Method { .. } => (Unimplemented, "refused a method that is not built"),
+            ProtocolError::Encoding(_) => (Unimplemented, "refused an unknown encoding"),
+            ProtocolError::CutMessage => (Internal, "refused a message that is cut"),
+            ProtocolError::NoGzip(_) => (Internal, "refused a message that is no gzip"),
+            ProtocolError::Inflated { .. } => (ResourceExhausted, "refused to inflate too far"),
+            ProtocolError::ResponseTooLarge { .. } => {
+                (ResourceExhausted, "refused to answer 2 GiB")
+            }
+            ProtocolError::LongWatchResponse { .. } => {
+                (ResourceExhausted, "refused to tell 4 GiB at once")
+            }
+            ProtocolError::LongJson { .. } => (ResourceExhausted, "refused too much JSON"),
+            ProtocolError::NoJson(_) => (InvalidArgument, "refused malformed JSON"),
+            ProtocolError::NoJsonAnswer(_) => (Internal, "refused to tell an answer as JSON"),
+            ProtocolError::EmptyReflection => {
+                (InvalidArgument, "refused an empty question to reflection")
+            }
+            ProtocolError::NoCall => (InvalidArgument, "refused HTTP at an address for gRPC"),
         }
     }
 }
 
-impl From<Unfit> for Status {
-    fn from(unfit: Unfit) -> Status {
+impl From<ProtocolError> for Status {
+    fn from(unfit: ProtocolError) -> Status {
         let (code, name) = unfit.code_and_probe();
         probe::reached(name);
         Status::new(code, unfit.to_string())

@@ -1,4 +1,4 @@
-//! What etcd refuses before it asks the cluster, in etcd's order, and so on the wire's messages.
+//! etcd's stateless request checks. They run on the protobuf messages so that errors have the same precedence.
 //!
 //! # Source
 //! etcd `v3rpc/key.go`, with its order of checks.
@@ -33,14 +33,16 @@ pub(super) fn delete_range(request: &DeleteRangeRequest) -> Result<(), Refusal> 
     key_given(&request.key)
 }
 
-/// Checks a transaction with those inside it.
+/// Validates a transaction, including nested ones.
 pub(super) fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
-    shape(request, ops_max + usize::from(planted!("M18")))?;
-    // Only one branch runs: both may change the same key.
+    let ops_max = if planted!("M18") { ops_max + 1 } else { ops_max };
+    shape(request, ops_max)?;
+    // Only one branch runs, so both may modify the same key.
     changes(&request.success)?;
-    if !planted!("M29") {
-        changes(&request.failure)?;
+    if planted!("M29") {
+        return Ok(());
     }
+    changes(&request.failure)?;
     Ok(())
 }
 
@@ -48,7 +50,7 @@ fn key_given(key: &Bytes) -> Result<(), Refusal> {
     if key.is_empty() { Err(Refusal::EmptyKey) } else { Ok(()) }
 }
 
-/// The longest of the three lists counts, and a transaction inside has what that leaves.
+/// Checks each operation and the size limit. The longest list counts, and nested transactions get what remains.
 fn shape(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     let ops_left = ops_max.checked_sub(ops).ok_or(Refusal::TooManyOps)?;
@@ -61,7 +63,7 @@ fn shape(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
             Some(Request::RequestPut(request)) => put(request)?,
             Some(Request::RequestDeleteRange(request)) => delete_range(request)?,
             Some(Request::RequestTxn(request)) => shape(request, ops_left)?,
-            // The text that etcd gives to an operation that is none.
+            // etcd returns this error for an empty operation.
             None => return Err(Refusal::KeyNotFound),
         }
     }
@@ -84,10 +86,10 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// Keys that are deleted: single ones, and intervals from start to end that do not meet.
+/// The deleted keys: single keys, and disjoint half-open intervals.
 ///
-/// To etcd the end `\0` ("every key from here on") is an end like any other here, which makes an
-/// empty interval: "delete everything, then put" is allowed in one transaction.
+/// Like etcd, this check treats the range end `\0` ("all following keys") as a literal key, which makes the interval
+/// empty. A transaction may therefore delete everything and then put a key.
 #[derive(Default)]
 struct Deletes<'a> {
     keys: BTreeSet<&'a [u8]>,
@@ -114,7 +116,7 @@ impl<'a> Deletes<'a> {
         if start >= end {
             return;
         }
-        // From the last one that begins at or before the end, backwards as long as they meet.
+        // Merge backwards from the last interval that starts at or before `end`, while intervals overlap or touch.
         while let Some((&other_start, &other_end)) = self.intervals.range(..=end).next_back()
             && other_end >= start
         {
@@ -131,10 +133,10 @@ impl<'a> Deletes<'a> {
     }
 }
 
-/// Refuses a branch that puts a key twice, or puts and deletes it.
+/// Rejects a branch that puts a key twice, or both puts and deletes it.
 ///
-/// Deletes of this level come first, then each transaction inside with both of its branches, then
-/// puts of this level. A later transaction's deletes are not held against an earlier one's puts.
+/// The order is this level's deletes, then each nested transaction with both its branches, then this level's puts. A
+/// nested transaction's deletes are not checked against the puts of an earlier sibling.
 fn changes(ops: &[RequestOp]) -> Result<Changes<'_>, Refusal> {
     let mut all = Changes::default();
     for op in ops {

@@ -1,7 +1,7 @@
-//! The versions that a member tells, and the call Downgrade, which changes them (docs/decisions/0036).
+//! The versions that a member reports, and the `Downgrade` RPC that changes them (`docs/design/storage.md`).
 //!
 //! # Source
-//! etcd 3.6 `etcdserver/version/manager.go` and `v3_server.go`. `server/COMPATIBILITY.md` says where this server differs.
+//! etcd 3.6 `etcdserver/version/manager.go` and `v3_server.go`. `docs/compatibility.md` lists the differences.
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
@@ -9,36 +9,36 @@ use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use super::Refusal;
 use crate::node::Handle;
 
-/// The version of etcd whose API this server speaks.
+/// The etcd version whose API this server implements.
 ///
-/// Kubernetes asks for progress of a watch only from 3.5.13 on, and for streamed ranges from 3.7 on.
+/// Kubernetes uses watch progress requests only from 3.5.13, and `RangeStream` only from 3.7.
 pub(super) const SERVER: &str = etcd_version!();
 
-/// Names the storage of the earlier program, whose log has no recycled segments.
-const EARLIER: &str = "3.6.0";
+/// The downgrade target. It stands for the storage format of the previous release, without recycled WAL segments.
+const DOWNGRADE_TARGET: &str = "3.6.0";
 
-/// The versions that a downgrade changes, each with three numbers.
+/// The versions that a downgrade changes, as `major.minor.patch`.
 pub(super) struct Versions {
     pub(super) cluster: &'static str,
-    /// Of this member's files.
+    /// The format version of this member's files.
     pub(super) storage: &'static str,
 }
 
 impl Versions {
     pub(super) fn of(node: &Handle) -> Versions {
         let is_enabled = node.store().cluster().downgrade().is_enabled();
-        let cluster = if is_enabled { EARLIER } else { SERVER };
+        let cluster = if is_enabled { DOWNGRADE_TARGET } else { SERVER };
         Versions { cluster, storage: if node.status().is_downgraded { cluster } else { SERVER } }
     }
 
-    /// The first two numbers of the cluster's version.
+    /// Returns the cluster version as `major.minor`.
     pub(super) fn short_cluster(&self) -> &'static str {
         self.cluster.rsplit_once('.').map_or(self.cluster, |(short, _)| short)
     }
 
     pub(super) fn downgrade_info(&self) -> pb::DowngradeInfo {
-        let enabled = self.cluster == EARLIER;
-        let target_version = if enabled { EARLIER } else { "" }.to_owned();
+        let enabled = self.cluster == DOWNGRADE_TARGET;
+        let target_version = if enabled { DOWNGRADE_TARGET } else { "" }.to_owned();
         pb::DowngradeInfo { enabled, target_version }
     }
 }
@@ -66,12 +66,12 @@ pub(super) async fn downgrade(
 fn check_target(text: &str) -> Result<(), Refusal> {
     match major_and_minor(text) {
         None => Err(Refusal::BadVersionFormat),
-        target if target == major_and_minor(EARLIER) => Ok(()),
+        target if target == major_and_minor(DOWNGRADE_TARGET) => Ok(()),
         Some(_) => Err(Refusal::BadDowngradeTarget),
     }
 }
 
-/// Reads `3.5` or `3.5.1`.
+/// Parses a version such as `3.5` or `3.5.1`.
 fn major_and_minor(text: &str) -> Option<(u32, u32)> {
     let numbers: Option<Vec<u32>> = text.split('.').map(|part| part.parse().ok()).collect();
     match numbers?[..] {

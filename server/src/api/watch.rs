@@ -1,8 +1,8 @@
-//! Watch: a stream of wishes in, a stream of answers out, with the hub in between.
+//! The Watch service, which connects a client's bidirectional stream to the watch hub.
 //!
-//! Each poll of the answers takes at most one wish and gives at most one answer. So a client that
-//! does not read is not read from either, which bounds what its own wishes can queue; and a flood
-//! of events does not keep a wish waiting.
+//! Each poll of the response stream handles at most one request and yields at most one response. A client that stops
+//! reading therefore gets backpressure on its requests, which limits the responses they can queue, and a flood of
+//! events cannot starve requests.
 
 mod pieces;
 mod ring;
@@ -36,29 +36,29 @@ use crate::node::Handle;
 use crate::platform::BoxFuture;
 use crate::watch::{StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use crate::{planted, probe};
-use pieces::{Answer, Pieces, Writing};
+use pieces::{ChunkedBody, PendingResponse, WriteState};
 
-/// The Watch service of a member. tonic reads the wishes, and [`Pieces`] writes the answers.
+/// The Watch service of a member. tonic decodes the requests, and [`ChunkedBody`] encodes the responses.
 #[derive(Clone)]
-pub(super) struct Served(WatchServer<Watch>);
+pub(super) struct WatchService(WatchServer<Watch>);
 
-/// The body of a response, among its extensions until it takes the place of tonic's.
+/// A response body, passed as a response extension to replace the body that tonic builds.
 #[derive(Clone)]
 struct Written(Arc<Mutex<Body>>);
 
-impl Served {
-    /// A wish may have so many bytes.
-    pub(super) fn new(node: Handle, wish_bytes: usize) -> Served {
-        let watch = Watch { node, writing: Writing::new() };
-        Served(WatchServer::new(watch).max_decoding_message_size(wish_bytes))
+impl WatchService {
+    /// Creates the service, limiting each request message to `request_bytes_max`.
+    pub(super) fn new(node: Handle, request_bytes_max: usize) -> WatchService {
+        let watch = Watch { node, writing: WriteState::new() };
+        WatchService(WatchServer::new(watch).max_decoding_message_size(request_bytes_max))
     }
 }
 
-impl NamedService for Served {
+impl NamedService for WatchService {
     const NAME: &'static str = watch_server::SERVICE_NAME;
 }
 
-impl Service<http::Request<Body>> for Served {
+impl Service<http::Request<Body>> for WatchService {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
@@ -72,7 +72,7 @@ impl Service<http::Request<Body>> for Served {
         Box::pin(async move {
             let Ok(mut response) = called.await;
             if let Some(Written(body)) = response.extensions_mut().remove::<Written>() {
-                std::mem::swap(response.body_mut(), &mut *body.lock().expect("no holder panics"));
+                std::mem::swap(response.body_mut(), &mut *body.lock().expect("lock poisoned"));
             }
             Ok(response)
         })
@@ -81,7 +81,7 @@ impl Service<http::Request<Body>> for Served {
 
 struct Watch {
     node: Handle,
-    writing: Arc<Writing>,
+    writing: Arc<WriteState>,
 }
 
 #[tonic::async_trait]
@@ -92,57 +92,57 @@ impl watch_server::Watch for Watch {
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let asks_for_leader = require_leader::asks(request.metadata().as_ref()) || planted!("M25");
-        let mut answers = Answers::open(self.node.clone(), request.into_inner());
+        let asks_for_leader = require_leader::asks(request.metadata().as_ref());
+        let asks_for_leader = if planted!("M25") { true } else { asks_for_leader };
+        let mut answers = ResponseStream::open(self.node.clone(), request.into_inner());
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));
         }
-        let body = Body::new(Pieces::new(answers, Arc::clone(&self.writing)));
+        let body = Body::new(ChunkedBody::new(answers, Arc::clone(&self.writing)));
         let mut response = Response::new(empty());
         response.extensions_mut().insert(Written(Arc::new(Mutex::new(body))));
         Ok(response)
     }
 }
 
-/// The answers to one client, until the client hangs up.
-struct Answers {
+/// The response stream of one client, which lasts until the client disconnects.
+struct ResponseStream {
     node: Handle,
-    /// `None` when the client has said all it wants to say; it is told on nevertheless.
-    wishes: Option<Streaming<pb::WatchRequest>>,
+    /// The request stream; `None` after the client half-closes it. Responses continue regardless.
+    requests: Option<Streaming<pb::WatchRequest>>,
     stream: StreamId,
     woken: Arc<AtomicWaker>,
-    /// Completes when nobody leads, for a client that asked for a leader.
+    /// Completes when the cluster loses its leader. Set only if the client sent `hasleader`.
     leader_lost: Option<BoxFuture<'static, ()>>,
 }
 
-impl Answers {
-    fn open(node: Handle, wishes: Streaming<pb::WatchRequest>) -> Answers {
+impl ResponseStream {
+    fn open(node: Handle, requests: Streaming<pb::WatchRequest>) -> ResponseStream {
         let woken = Arc::new(AtomicWaker::new());
         let wake = woken.clone();
-        let stream =
-            node.hub().lock().expect("no holder panics").open(Box::new(move || wake.wake()));
-        Answers { node, wishes: Some(wishes), stream, woken, leader_lost: None }
+        let stream = node.hub().lock().expect("lock poisoned").open(Box::new(move || wake.wake()));
+        ResponseStream { node, requests: Some(requests), stream, woken, leader_lost: None }
     }
 
-    /// Takes the next wish, if one has come.
-    fn poll_wish(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        let Some(wishes) = &mut self.wishes else { return Poll::Pending };
-        match Pin::new(wishes).poll_next(cx) {
+    /// Handles the next request, if one has arrived.
+    fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        let Some(requests) = &mut self.requests else { return Poll::Pending };
+        match Pin::new(requests).poll_next(cx) {
             Poll::Pending => return Poll::Pending,
-            Poll::Ready(None) => self.wishes = None,
+            Poll::Ready(None) => self.requests = None,
             Poll::Ready(Some(Err(status))) => return Poll::Ready(Err(status)),
-            Poll::Ready(Some(Ok(wish))) => self.fulfil(wish),
+            Poll::Ready(Some(Ok(incoming))) => self.handle_request(incoming),
         }
         Poll::Ready(Ok(()))
     }
 
-    fn fulfil(&self, wish: pb::WatchRequest) {
-        let mut hub = self.node.hub().lock().expect("no holder panics");
-        match wish.request_union {
+    fn handle_request(&self, incoming: pb::WatchRequest) {
+        let mut hub = self.node.hub().lock().expect("lock poisoned");
+        match incoming.request_union {
             Some(RequestUnion::CreateRequest(create)) => hub.create(self.stream, create.into()),
             Some(RequestUnion::CancelRequest(cancel)) => hub.cancel(self.stream, cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => hub.progress(self.stream),
-            // etcd ignores what it does not know.
+            // etcd ignores unknown request types.
             None => {}
         }
         if hub.is_behind(self.stream) {
@@ -150,28 +150,28 @@ impl Answers {
         }
     }
 
-    fn next(&self) -> Option<Answer> {
-        let mut hub = self.node.hub().lock().expect("no holder panics");
+    fn next(&self) -> Option<PendingResponse> {
+        let mut hub = self.node.hub().lock().expect("lock poisoned");
         let response = hub.next(self.stream);
-        // An unsynced watcher may wait for the room that it leaves, or for a client that has taken everything.
+        // An unsynced watcher may be waiting for the capacity just freed, or for the outbox to drain.
         if hub.is_behind(self.stream) {
             self.node.wake_hub();
         }
         let waiting_bytes = hub.waiting_bytes();
         drop(hub);
         let response = response?;
-        // As in etcd, which tells of compaction without a revision.
+        // As in etcd, the header of a compaction response has no revision.
         let untold = matches!(response.body, WatchBody::Compacted(_));
         let revision = if untold { 0 } else { response.revision };
         Some(to_wire(header(&self.node, revision), response, waiting_bytes))
     }
 }
 
-impl Stream for Answers {
-    type Item = Result<Answer, Status>;
+impl Stream for ResponseStream {
+    type Item = Result<PendingResponse, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        // The waker is registered before the look, so that no response queued from now on is missed.
+        // Register the waker before checking the outbox, so that no wake-up is lost.
         self.woken.register(cx.waker());
         if let Some(lost) = &mut self.leader_lost
             && lost.as_mut().poll(cx).is_ready()
@@ -181,21 +181,21 @@ impl Stream for Answers {
             return Poll::Ready(Some(Err(Refusal::NoLeader.into())));
         }
         loop {
-            let wish = self.poll_wish(cx);
-            if let Poll::Ready(Err(status)) = wish {
+            let incoming = self.poll_request(cx);
+            if let Poll::Ready(Err(status)) = incoming {
                 return Poll::Ready(Some(Err(status)));
             }
             if let Some(response) = self.next() {
                 return Poll::Ready(Some(Ok(response)));
             }
-            if wish.is_pending() {
+            if incoming.is_pending() {
                 return Poll::Pending;
             }
         }
     }
 }
 
-impl Drop for Answers {
+impl Drop for ResponseStream {
     fn drop(&mut self) {
         // A second panic would abort the process, and hide the one that poisoned the lock.
         if let Ok(mut hub) = self.node.hub().lock() {
@@ -205,7 +205,7 @@ impl Drop for Answers {
 }
 
 impl From<pb::WatchCreateRequest> for WatchRequest {
-    /// An empty key means the smallest one; filters that do not exist are ignored, as in etcd.
+    /// As in etcd, an empty key means the smallest key, and unknown filters are ignored.
     fn from(wire: pb::WatchCreateRequest) -> Self {
         let leave_out = |filter: FilterType| wire.filters.contains(&filter.into());
         let (no_put, no_delete) = (leave_out(FilterType::Noput), leave_out(FilterType::Nodelete));
@@ -223,7 +223,11 @@ impl From<pb::WatchCreateRequest> for WatchRequest {
     }
 }
 
-fn to_wire(header: pb::ResponseHeader, response: WatchResponse, waiting_bytes: usize) -> Answer {
+fn to_wire(
+    header: pb::ResponseHeader,
+    response: WatchResponse,
+    waiting_bytes: usize,
+) -> PendingResponse {
     let wire = pb::WatchResponse {
         header: Some(header),
         watch_id: response.watch_id,
@@ -243,12 +247,18 @@ fn to_wire(header: pb::ResponseHeader, response: WatchResponse, waiting_bytes: u
         }
         WatchBody::Progress => wire,
         WatchBody::Events { events, fragment } => {
-            return Answer { head: pb::WatchResponse { fragment, ..wire }, events, waiting_bytes };
+            return PendingResponse {
+                head: pb::WatchResponse { fragment, ..wire },
+                events,
+                waiting_bytes,
+            };
         }
     };
-    Answer { head, events: Vec::new(), waiting_bytes }
+    PendingResponse { head, events: Vec::new(), waiting_bytes }
 }
 
+/// Returns etcd's `cancel_reason` for a rejected watch.
+///
 /// # Source
 /// etcd `mvcc/watcher.go`, `v3rpc/watch.go`.
 fn reason(rejected: WatchRejected) -> &'static str {

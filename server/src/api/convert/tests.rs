@@ -1,4 +1,4 @@
-//! What goes in comes out again, for every request; and the corners of the wire's freedom.
+//! Round-trip tests for request conversion, and tests of protobuf edge cases.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::*;
 
-/// The wire's message of a request; the way back, for tests only.
+/// Test-only conversion of a request back to its protobuf message.
 trait ToWire {
     type Wire;
     fn wire(&self) -> Self::Wire;
@@ -225,7 +225,7 @@ fn txn() -> impl Strategy<Value = TxnRequest> {
         .prop_map(|(compare, success, failure)| TxnRequest { compare, success, failure })
 }
 
-/// Through the bytes of the wire and back.
+/// Encodes and decodes a message.
 fn through_bytes<M: Message + Default>(message: M) -> M {
     M::decode(message.encode_to_vec().as_slice()).unwrap()
 }
@@ -275,13 +275,13 @@ fn a_compare_without_its_value_compares_with_zero() {
 }
 
 #[test]
-fn an_operation_that_is_none_is_refused_as_etcd_does() {
+fn an_empty_operation_is_rejected_as_in_etcd() {
     let wire = pb::TxnRequest { failure: vec![pb::RequestOp::default()], ..Default::default() };
     assert_eq!(TxnRequest::try_from(wire), Err(Refusal::KeyNotFound));
 }
 
 #[test]
-fn answers_inside_a_transaction_have_a_revision_and_nothing_else_in_their_header() {
+fn nested_response_headers_have_only_a_revision() {
     let kv = KeyValue {
         key: "k".into(),
         value: "v".into(),

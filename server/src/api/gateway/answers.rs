@@ -1,4 +1,4 @@
-//! gRPC answers in, JSON out.
+//! Converts gRPC responses to JSON for the gateway.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use tonic::{Code, Status};
 
 use super::converter::Converter;
 use crate::api::room::written;
-use crate::api::unfit::Unfit;
+use crate::api::unfit::ProtocolError;
 use crate::platform::Disk;
 
-/// A gRPC message begins with a byte for its compression and four for its length.
+/// Length of the gRPC message prefix: a compression flag and a 4-byte length.
 const HEAD: usize = 5;
 
-/// Translates what a service answered: one value, or a value a line for each message of a stream.
+/// Converts a gRPC response to one JSON value or, for a stream, one JSON value per line.
 pub(super) async fn answer(
     answered: Response<Body>,
     method: &MethodDescriptor,
@@ -32,48 +32,50 @@ pub(super) async fn answer(
     if let Some(status) = refusal(&head.headers) {
         return refused(&status);
     }
-    let mut answers = Answers {
+    let mut answers = JsonMessages {
         body,
         output: method.output(),
         came: BytesMut::new(),
         converter: Converter::new(disk),
         is_over: false,
     };
-    // A stream that is refused before its first message is a refusal as any other.
+    // A stream that fails before its first message gets an ordinary HTTP error response.
     let first = match poll_fn(|cx| answers.poll_next(cx)).await {
         Some(Err(status)) => return refused(&status),
         first => first.transpose().unwrap_or_default(),
     };
     if !method.is_server_streaming() {
         let mut response =
-            told(StatusCode::OK, Body::new(first.unwrap_or_else(|| "{}".to_owned())));
+            json_response(StatusCode::OK, Body::new(first.unwrap_or_else(|| "{}".to_owned())));
         *response.extensions_mut() = head.extensions;
         return written(response);
     }
-    let mut response = told(StatusCode::OK, Body::new(Lines { first, answers }));
+    let mut response = json_response(StatusCode::OK, Body::new(Lines { first, answers }));
     *response.extensions_mut() = head.extensions;
     response
 }
 
-fn told(code: StatusCode, body: Body) -> Response<Body> {
+fn json_response(code: StatusCode, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = code;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
 }
 
-/// What a refusal looks like.
+/// Builds the JSON error response for a gRPC status.
 fn refused(status: &Status) -> Response<Body> {
     let (message, code) = (json!(status.message()), status.code() as i32);
     let said = format!(r#"{{"error":{message},"message":{message},"code":{code}}}"#);
-    told(http_code(status.code()), Body::new(said))
+    json_response(http_code(status.code()), Body::new(said))
 }
 
-/// The status in headers or trailers, if it is not OK.
+/// Returns the gRPC status in headers or trailers, unless it is OK.
 fn refusal(headers: &HeaderMap) -> Option<Status> {
     Status::from_header_map(headers).filter(|status| status.code() != Code::Ok)
 }
 
+/// Maps a gRPC status code to an HTTP status code.
+///
 /// # Source
 /// grpc-gateway v1 `runtime/errors.go`, `HTTPStatusFromCode`.
 fn http_code(code: Code) -> StatusCode {
@@ -97,27 +99,27 @@ fn http_code(code: Code) -> StatusCode {
 /// Converts a protobuf message to JSON.
 fn convert(message: BytesMut, output: MessageDescriptor) -> Result<String, Status> {
     let message = DynamicMessage::decode(output, message)
-        .map_err(|cause| Status::from(Unfit::NoJsonAnswer(cause.to_string())))?;
+        .map_err(|cause| Status::from(ProtocolError::NoJsonAnswer(cause.to_string())))?;
     let options = SerializeOptions::new().skip_default_fields(true);
     let mut text = Vec::new();
     let mut serializer = serde_json::Serializer::new(&mut text);
     message
         .serialize_with_options(&mut serializer, &options)
-        .expect("a message has a form in JSON");
-    Ok(String::from_utf8(text).expect("JSON is text"))
+        .expect("a protobuf message serializes to JSON");
+    Ok(String::from_utf8(text).expect("JSON is valid UTF-8"))
 }
 
-/// The messages of a response, in JSON.
-struct Answers {
+/// Reads the messages of a gRPC response body and converts each to JSON.
+struct JsonMessages {
     body: Body,
     output: MessageDescriptor,
-    /// What has come of the next message.
+    /// Buffered bytes of the next message.
     came: BytesMut,
     converter: Converter<Result<String, Status>>,
     is_over: bool,
 }
 
-impl Answers {
+impl JsonMessages {
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<String, Status>>> {
         loop {
             if let Some(json) = ready!(self.converter.poll_result(cx)) {
@@ -151,7 +153,7 @@ impl Answers {
         }
     }
 
-    /// A message, if all of it has come.
+    /// Removes the next message from the buffer, if it is complete.
     fn take(&mut self) -> Option<BytesMut> {
         let length =
             self.came.get(1..HEAD)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
@@ -163,10 +165,10 @@ impl Answers {
     }
 }
 
-/// `{"result":…}` a line, and at last perhaps `{"error":…}`.
+/// A streaming response body: one `{"result":…}` per line, and a final `{"error":…}` if the stream fails.
 struct Lines {
     first: Option<String>,
-    answers: Answers,
+    answers: JsonMessages,
 }
 
 impl http_body::Body for Lines {
@@ -191,7 +193,7 @@ impl http_body::Body for Lines {
     }
 }
 
-/// Why a stream ends that had begun.
+/// Builds the JSON error for a stream that fails after its first message.
 fn broken_off(status: &Status) -> serde_json::Value {
     let code = http_code(status.code());
     json!({ "error": {

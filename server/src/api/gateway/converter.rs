@@ -11,7 +11,7 @@ use crate::platform::{BoxFuture, Disk, reading};
 pub(super) struct Converter<T> {
     /// Provides the reader threads.
     disk: Arc<dyn Disk>,
-    /// Bytes converted on the runtime since the body last waited. Many small messages take as long as a large message.
+    /// Bytes converted inline since the body last yielded. Many small messages cost as much as one large one.
     inline_bytes: usize,
     running: Option<BoxFuture<'static, T>>,
 }
@@ -21,7 +21,7 @@ impl<T: Send + 'static> Converter<T> {
         Converter { disk, inline_bytes: 0, running: None }
     }
 
-    /// Starts to convert a message of this many bytes. [`Converter::poll_result`] returns the result.
+    /// Starts converting a message of `bytes` bytes. [`Converter::poll_result`] returns the result.
     pub(super) fn start(&mut self, bytes: usize, convert: impl FnOnce() -> T + Send + 'static) {
         self.inline_bytes += bytes;
         if self.inline_bytes <= JSON_INLINE_BYTES_MAX {
@@ -33,7 +33,7 @@ impl<T: Send + 'static> Converter<T> {
         }
     }
 
-    /// The result of the last conversion; `None` if the result was returned already.
+    /// Polls for the result of the last conversion. Returns `None` if it was already taken.
     pub(super) fn poll_result(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
         let Some(running) = &mut self.running else { return Poll::Ready(None) };
         let result = std::task::ready!(running.as_mut().poll(cx));
@@ -41,7 +41,7 @@ impl<T: Send + 'static> Converter<T> {
         Poll::Ready(Some(result))
     }
 
-    /// The body waits for input, so other tasks get to run.
+    /// Resets the inline budget. Called when the body yields to wait for input.
     pub(super) fn pause(&mut self) {
         self.inline_bytes = 0;
     }

@@ -1,20 +1,20 @@
-//! What fields are called in JSON: as etcd's protos call them.
+//! Builds descriptors whose JSON field names match etcd's protos.
 //!
-//! Our protos name fields in the way of Rust, and say with `json_name` where etcd has another name.
+//! This project's protos use Rust-style field names, and give etcd's name in `json_name` where it differs.
 
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
 use prost_reflect::prost_types::{FieldDescriptorProto, FileDescriptorSet};
 
-/// Descriptors for requests: a field may also be called as JSON's habit is (`rangeEnd`).
-pub(super) fn asked() -> DescriptorPool {
-    DescriptorPool::decode(mettle_api::DESCRIPTORS).expect("the protos were compiled")
+/// Returns the descriptors for parsing requests, which also accept camel-case names such as `rangeEnd`.
+pub(super) fn for_requests() -> DescriptorPool {
+    DescriptorPool::decode(mettle_api::DESCRIPTORS).expect("the embedded descriptors are valid")
 }
 
-/// Descriptors for answers.
-pub(super) fn told() -> DescriptorPool {
-    let mut set =
-        FileDescriptorSet::decode(mettle_api::DESCRIPTORS).expect("the protos were compiled");
+/// Returns the descriptors for writing responses, which use etcd's proto field names.
+pub(super) fn for_responses() -> DescriptorPool {
+    let mut set = FileDescriptorSet::decode(mettle_api::DESCRIPTORS)
+        .expect("the embedded descriptors are valid");
     for message in set.file.iter_mut().flat_map(|file| &mut file.message_type) {
         let is_in_camel_case = ["StatusResponse", "DowngradeInfo"].contains(&message.name());
         for field in &mut message.field {
@@ -23,15 +23,15 @@ pub(super) fn told() -> DescriptorPool {
             }
         }
     }
-    DescriptorPool::from_file_descriptor_set(set).expect("the protos were compiled")
+    DescriptorPool::from_file_descriptor_set(set).expect("the embedded descriptors are valid")
 }
 
-/// Whether the name in JSON is etcd's own, and not JSON's habit.
+/// Returns whether a field's `json_name` is etcd's proto name rather than protobuf's camel-case default.
 fn is_named(field: &FieldDescriptorProto) -> bool {
     field.name() == "is_learner" || field.json_name() != camel(field.name())
 }
 
-/// `raft_index` as `raftIndex`.
+/// Converts `raft_index` to `raftIndex`.
 fn camel(snake: &str) -> String {
     let mut words = snake.split('_');
     let first = words.next().unwrap_or_default().to_owned();
@@ -43,9 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_called_as_in_the_protos_of_etcd() {
+    fn json_field_names_match_etcd() {
         let called = |message: &str| {
-            let found = told().get_message_by_name(&format!("etcdserverpb.{message}")).unwrap();
+            let found =
+                for_responses().get_message_by_name(&format!("etcdserverpb.{message}")).unwrap();
             found.fields().map(|field| field.json_name().to_owned()).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(called("ResponseHeader"), "cluster_id member_id revision raft_term");

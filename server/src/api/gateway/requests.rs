@@ -1,4 +1,4 @@
-//! JSON values in, gRPC messages out.
+//! Converts the gateway's JSON requests to gRPC messages.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,28 +17,27 @@ use tonic::body::Body;
 use super::GatewayLimits;
 use super::converter::Converter;
 use super::scanner::Scanner;
-use crate::api::Unfit;
+use crate::api::ProtocolError;
 use crate::platform::Disk;
 
-/// The body of a call: each JSON value that came is a message.
+/// A gRPC request body that yields one message for each JSON value in the HTTP body.
 pub(super) struct Requests {
     body: Body,
     input: MessageDescriptor,
-    /// Several may come.
+    /// Whether the method accepts multiple request messages.
     is_stream: bool,
     limits: GatewayLimits,
-    /// What has come of the next message.
+    /// Buffered JSON of the next message.
     json: BytesMut,
     scanner: Scanner,
     converter: Converter<Result<Bytes, Status>>,
     messages: usize,
     is_over: bool,
-    /// What came of a request that is too large. The client hears of that once it has said all, unless it goes on for
-    /// too long.
+    /// Bytes discarded from an oversized request. The error is returned at its end, or after [`DISCARDED_MAX`] bytes.
     discarded: usize,
 }
 
-/// So much of a request that is refused is read: whoever is cut off while it speaks does not hear the refusal.
+/// Maximum bytes drained from an oversized request. A client that is cut off while sending would miss the error.
 const DISCARDED_MAX: usize = 64 << 20;
 
 impl Requests {
@@ -63,18 +62,18 @@ impl Requests {
     }
 
     fn too_large(&self) -> Status {
-        Unfit::LongJson { bytes_max: self.limits.bytes }.into()
+        ProtocolError::LongJson { bytes_max: self.limits.bytes }.into()
     }
 
-    /// The text of the next message, once the message or the body has ended.
+    /// Returns the JSON of the next message, once the message or the body has ended.
     fn next_json(&mut self) -> Result<Option<Bytes>, Status> {
         let end = match self.scanner.find_end(&self.json) {
             Some(end) => end,
             None if !self.is_over => return Ok(None),
-            // The parser reports what is wrong with the rest.
+            // The JSON is incomplete; let the parser report the error.
             None if self.scanner.values() > 0 => self.json.len(),
             None => {
-                // An empty body stands for a message without fields.
+                // An empty body means a message with no fields set.
                 let is_empty = !self.is_stream && self.messages == 0;
                 return Ok(is_empty.then(|| Bytes::from_static(b"{}")));
             }
@@ -98,7 +97,7 @@ impl Requests {
     }
 }
 
-/// Converts JSON to a gRPC message: not compressed, its length, its bytes.
+/// Converts JSON to an uncompressed, length-prefixed gRPC message.
 fn convert(json: &[u8], input: MessageDescriptor) -> Result<Bytes, Status> {
     let mut value: Value = serde_json::from_slice(json).map_err(invalid)?;
     prepare(&mut value, &input)?;
@@ -108,12 +107,12 @@ fn convert(json: &[u8], input: MessageDescriptor) -> Result<Bytes, Status> {
     let mut framed = BytesMut::new();
     framed.put_u8(0);
     framed.put_u32(message.encoded_len() as u32);
-    message.encode(&mut framed).expect("a buffer grows");
+    message.encode(&mut framed).expect("writing to a growable buffer cannot fail");
     Ok(framed.freeze())
 }
 
-/// Follows etcd where prost-reflect differs. Line breaks in base64 are removed, since Go skips them. Unknown enum names
-/// are refused, since prost-reflect would drop them along with unknown fields and leave the enum's first value.
+/// Adjusts a JSON value where prost-reflect differs from etcd. Removes line breaks from base64, as Go does. Rejects
+/// unknown enum names, which prost-reflect would drop like unknown fields, leaving the enum's default value.
 fn prepare(value: &mut Value, of: &MessageDescriptor) -> Result<(), Status> {
     let Value::Object(fields) = value else { return Ok(()) };
     for (name, value) in fields {
@@ -143,7 +142,7 @@ fn prepare(value: &mut Value, of: &MessageDescriptor) -> Result<(), Status> {
 }
 
 fn invalid(cause: impl ToString) -> Status {
-    Unfit::NoJson(cause.to_string()).into()
+    ProtocolError::NoJson(cause.to_string()).into()
 }
 
 impl http_body::Body for Requests {

@@ -1,8 +1,8 @@
-//! Finds the end of a JSON message and counts its values, in one pass and without building anything.
+//! Finds the end of a JSON message and counts its values, in one pass and without allocating.
 //!
-//! The scanner validates nothing: the parser refuses malformed text afterwards.
+//! The scanner does not validate; the parser rejects malformed JSON afterwards.
 
-/// The progress through one message, which may arrive in pieces.
+/// The scan state of one message, which may arrive in several chunks.
 #[derive(Default)]
 pub(super) struct Scanner {
     scanned: usize,
@@ -22,8 +22,8 @@ enum Place {
 }
 
 impl Scanner {
-    /// The length of the message at the start of `json`, once its last bracket has arrived. Between calls, `json` may
-    /// only grow.
+    /// Returns the length of the message at the start of `json`, once its closing bracket has arrived. Between calls,
+    /// `json` may only be appended to.
     pub(super) fn find_end(&mut self, json: &[u8]) -> Option<usize> {
         while let Some(&byte) = json.get(self.scanned) {
             self.scanned += 1;
@@ -53,7 +53,7 @@ impl Scanner {
         None
     }
 
-    /// The values so far: the message, and each field and array element at every depth.
+    /// Returns the number of values so far: the message itself, and every field and array element at any depth.
     pub(super) fn values(&self) -> usize {
         self.values
     }

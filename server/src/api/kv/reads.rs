@@ -1,4 +1,6 @@
-//! Ranges, and transactions that only read: a request takes a share until it is read, and its answer takes room.
+//! Serves Range requests and read-only transactions under two memory budgets.
+//!
+//! A running request holds a permit from the read budget, and a large response holds one from the response budget.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,34 +10,35 @@ use tonic::Status;
 
 use super::Kv;
 use crate::api::answer::{header, read, trusted};
-use crate::api::convert::Answer as _;
+use crate::api::convert::IntoProto as _;
 use crate::api::encoded::Encoded;
-use crate::api::long_answer::{self, LongAnswer};
-use crate::api::room::Room;
+use crate::api::long_answer::{self, StreamedRange};
+use crate::api::room::ResponsePermit;
 use crate::api::{Refusal, range_stream};
 use crate::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
 use crate::node::Handle;
 use crate::peer::Share;
 
-/// An answer with more bytes than so many pieces is written while it is read, and takes no more room than these.
+/// A response larger than this many chunks is streamed as it is read, and reserves memory for only this many.
 const LONG_PIECES: u64 = 4;
-/// An answer with no more bytes than such a part of a piece needs no room.
+/// A response no larger than the chunk size divided by this number needs no memory permit.
 const SMALL_PARTS: u64 = 16;
-/// About what a call takes beside its request, while it waits.
+/// Approximate memory used by a waiting call, excluding its request.
 const CALL_BYTES: usize = 1 << 10;
 
 impl Kv {
-    /// The share of a read whose request has so many bytes.
+    /// Acquires a permit from the read budget for a request of `request_bytes`.
     ///
     /// # Errors
-    /// [`Refusal::TooManyRequests`] when the reads that are under way have taken too much.
+    /// Returns [`Refusal::TooManyRequests`] if the reads in flight have exhausted the budget.
     pub(super) fn admit_read(&self, request_bytes: usize) -> Result<Share, Refusal> {
         let reads = &self.node.shared().reads;
         reads.take(CALL_BYTES + request_bytes).ok_or(Refusal::TooManyRequests)
     }
 
-    /// Reads a range once there is room for its answer; what lies in memory needs no other thread. Also says what the
-    /// response takes along for whoever writes it. If that is a long or an encoded answer, the one here is empty.
+    /// Reads a range once memory for its response is available. Cached data is read inline, without a reader thread.
+    ///
+    /// Also returns the response extensions. If they hold a streamed or pre-encoded body, the `RangeResponse` is empty.
     pub(super) async fn read_range(
         &self,
         request: RangeRequest,
@@ -49,23 +52,27 @@ impl Kv {
             && let Some(found) = trusted(node, found).await?
         {
             let bytes = found.kvs.iter().map(|kv| kv.value.len() as u64).sum();
-            let room =
-                if bytes > small_bytes { Some(Room::wait(node, bytes).await?) } else { None };
-            return Ok((found, along(room)));
+            let room = if bytes > small_bytes {
+                Some(ResponsePermit::wait(node, bytes).await?)
+            } else {
+                None
+            };
+            return Ok((found, extensions(room)));
         }
-        let (asked, reader, encodes) = (request.clone(), node.clone(), self.may_be_long);
+        let (asked, reader, encodes) = (request.clone(), node.clone(), self.can_stream);
         let long_bytes = LONG_PIECES * piece_bytes;
-        // Either the answer, and how long it took if it is a page; or how many bytes it will have.
+        // Yields the response (and its read time, if medium-sized), or else the size that it would need.
         let looked = read(node, move |store| {
             let clock = &reader.platform().clock;
             let began = clock.now();
             let bytes = store.weigh(&asked)?;
             let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
-            let room = fits.then(|| Room::take(reader.answers(), bytes)).flatten();
+            let room = fits.then(|| ResponsePermit::take(reader.answers(), bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
-            let answer = store.range(&asked)?.map(|found| with_room(&reader, found, room, encodes));
+            let answer =
+                store.range(&asked)?.map(|found| with_permit(&reader, found, room, encodes));
             Ok(answer.map(|answer| Ok((answer, fits.then(|| clock.now() - began)))))
         });
         let bytes = match looked.await? {
@@ -76,26 +83,26 @@ impl Kv {
             }
             Err(bytes) => bytes,
         };
-        if self.may_be_long && bytes > long_bytes && range_stream::check(&request).is_ok() {
-            let mut along = along(Some(Room::wait(node, long_bytes).await?));
-            along.insert(LongAnswer::measure(node, request).await?);
-            return Ok((RangeResponse::default(), along));
+        if self.can_stream && bytes > long_bytes && range_stream::check(&request).is_ok() {
+            let mut extensions = extensions(Some(ResponsePermit::wait(node, long_bytes).await?));
+            extensions.insert(StreamedRange::measure(node, request).await?);
+            return Ok((RangeResponse::default(), extensions));
         }
-        let room = Room::wait(node, bytes).await?;
-        Ok((read(node, move |store| store.range(&request)).await?, along(Some(room))))
+        let room = ResponsePermit::wait(node, bytes).await?;
+        Ok((read(node, move |store| store.range(&request)).await?, extensions(Some(room))))
     }
 
-    /// Waits until a page may leave whose reading `took` so long.
+    /// Delays a medium-sized response whose read took `took`, so that list requests do not starve writes of CPU.
     async fn wait_for_turn(&self, took: Duration) {
         let (clock, revision) = (&self.node.platform().clock, self.node.store().revision());
         let pace = &self.node.shared().pace;
-        let wait = pace.lock().expect("no holder panics").wait(took, revision, clock.now());
+        let wait = pace.lock().expect("lock poisoned").wait(took, revision, clock.now());
         if !wait.is_zero() {
             clock.sleep(wait).await;
         }
     }
 
-    /// Runs a transaction that only reads, once there is room for its answer. Also says what the response takes along.
+    /// Runs a read-only transaction once memory for its response is available. Also returns the response's extensions.
     pub(super) async fn read_txn(
         &self,
         request: TxnRequest,
@@ -107,11 +114,11 @@ impl Kv {
         let small_bytes = node.config().limits.watch.response_bytes as u64 / SMALL_PARTS;
         let request = Arc::new(request);
         let (asked, reader) = (Arc::clone(&request), node.clone());
-        // Either the answer and its room, or how many bytes it may have.
+        // Yields the response and its permit, or else an upper bound on its size.
         let looked = read(node, move |store| {
             let bytes = store.weigh_txn(&asked)?;
             let fits = bytes > small_bytes && bytes <= reader.answers().bytes_max() as u64;
-            let room = fits.then(|| Room::take(reader.answers(), bytes)).flatten();
+            let room = fits.then(|| ResponsePermit::take(reader.answers(), bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
@@ -119,48 +126,47 @@ impl Kv {
         });
         let (done, room) = match looked.await? {
             Ok(answer) => answer,
-            // A single range reads no more than the state, and may answer far less than it reads.
+            // Allow estimates up to the store's size: a single range can scan that much and return far less.
             Err(bytes) if bytes > node.store().size_in_use().max(long_answer::BYTES_MAX as u64) => {
                 return Err(long_answer::too_long(bytes as usize));
             }
             Err(bytes) => {
-                let room = Room::wait(node, bytes).await?;
+                let room = ResponsePermit::wait(node, bytes).await?;
                 (read(node, move |store| store.read_txn(&request)).await?, Some(room))
             }
         };
         node.metrics().transacted(&done);
-        Ok((done, along(room)))
+        Ok((done, extensions(room)))
     }
 }
 
-/// What a response takes along to keep its room.
-fn along(room: Option<Room>) -> Extensions {
-    let mut along = Extensions::new();
+/// Builds response extensions that keep the memory permit alive.
+fn extensions(room: Option<ResponsePermit>) -> Extensions {
+    let mut extensions = Extensions::new();
     if let Some(room) = room {
-        along.insert(room);
+        extensions.insert(room);
     }
-    along
+    extensions
 }
 
-/// An answer, and what its response takes along. An answer that needs room is large enough to be encoded here.
-fn with_room(
+/// Pairs a response with its extensions. A response large enough to need a permit is also encoded here, if `encodes`.
+fn with_permit(
     node: &Handle,
     mut found: RangeResponse,
-    room: Option<Room>,
+    room: Option<ResponsePermit>,
     encodes: bool,
 ) -> (RangeResponse, Extensions) {
     let encodes = encodes && room.is_some();
-    let mut along = along(room);
+    let mut extensions = extensions(room);
     if encodes {
         let header = header(node, found.revision);
-        along.insert(Encoded::of(&std::mem::take(&mut found).under(header)));
+        extensions.insert(Encoded::of(&std::mem::take(&mut found).under(header)));
     }
-    (found, along)
+    (found, extensions)
 }
 
-/// Whether a transaction does nothing but serializable reads. A transaction that only compares waits
-/// for a read index all the same; etcd takes such a transaction for serializable, and may answer from
-/// old state.
+/// Returns whether a transaction consists only of serializable reads. A compare-only transaction still waits for a read
+/// index, unlike in etcd, which treats it as serializable and may return stale results.
 fn reads_locally(request: &TxnRequest) -> bool {
     let mut ops = request.success.iter().chain(&request.failure).peekable();
     ops.peek().is_some() && ops.all(|op| matches!(op, RequestOp::Range(r) if r.serializable))

@@ -1,8 +1,7 @@
-//! Answers the renewals of one stream in their order. A *pile* is the renewals that have come before their turn; they
-//! are answered together.
+//! Batches the keep-alive requests of one stream, and responds to them in order.
 //!
-//! Each renewal waits for a quorum, and etcd's clients renew all their leases on one stream. One after another, a
-//! client could renew only one lease in a round trip between members.
+//! Each renewal waits for a quorum, and etcd's clients renew all their leases on one stream. Without batching, a client
+//! could renew only one lease per Raft round trip. Requests that have already arrived are therefore run concurrently.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -15,46 +14,46 @@ use tokio::sync::Semaphore;
 use crate::limits::{PILE_MAX, PILED_MAX};
 use crate::planted;
 
-/// Room for the piles of all streams, so that a few streams cannot fill the lessor's queue. The first renewal of a pile
-/// needs no room.
+/// A limit on batched renewals across all streams, so that a few streams cannot fill the lessor's queue. The first
+/// renewal of each batch is exempt.
 #[derive(Clone)]
-pub(super) struct Piles(Arc<Semaphore>);
+pub(super) struct KeepAliveBatcher(Arc<Semaphore>);
 
-impl Piles {
-    pub(super) fn new() -> Piles {
-        Piles(Arc::new(Semaphore::new(PILED_MAX)))
+impl KeepAliveBatcher {
+    pub(super) fn new() -> KeepAliveBatcher {
+        KeepAliveBatcher(Arc::new(Semaphore::new(PILED_MAX)))
     }
 
-    /// The answers to what is `asked`.
+    /// Applies `answer` to each request in `asked`, in concurrent batches, and yields the responses in order.
     pub(super) fn answers<T, E, F: Future>(
         self,
         asked: impl Stream<Item = Result<T, E>> + Unpin,
         answer: impl Fn(Result<T, E>) -> F,
     ) -> impl Stream<Item = F::Output> {
-        // The stream moves its state for each renewal, and tonic's decoder is large.
+        // Boxed because `unfold` moves its state for every item, and tonic's decoder is large.
         let start = Box::new((self, asked.fuse(), answer, VecDeque::new()));
         stream::unfold(start, async |mut state| {
-            let (Piles(room), asked, answer, answered) = &mut *state;
+            let (KeepAliveBatcher(budget), asked, answer, answered) = &mut *state;
             if answered.is_empty() {
                 let (first, has_waited) = next(asked).await?;
-                // Most renewals come alone. A look for more would poll the whole transport in vain.
-                if has_waited || planted!("S51") {
+                // Most renewals arrive alone, and checking for more would needlessly poll the whole transport.
+                if has_waited {
                     return Some((answer(first).await, state));
                 }
-                // tonic sends the answers so far when the stream pauses, and the stream then rests until the client has
-                // room for them. A renewal that had begun before would hold its place in the lessor's queue for so long.
+                // Yield before starting the batch. tonic flushes on a yield, then stops polling the stream until the
+                // client can take the responses. A renewal started earlier would hold its lessor queue slot that long.
                 tokio::task::yield_now().await;
-                let (mut pile, mut shares) = (vec![first], Vec::new());
-                // What follows an error is no message.
-                while pile.len() < PILE_MAX
-                    && pile.last().is_some_and(Result::is_ok)
-                    && let Ok(share) = room.try_acquire()
+                let (mut batch, mut shares) = (vec![first], Vec::new());
+                // Stop at an error: nothing after it is a valid message.
+                while batch.len() < PILE_MAX
+                    && batch.last().is_some_and(Result::is_ok)
+                    && let Ok(share) = budget.try_acquire()
                     && let Some(Some(next)) = asked.next().now_or_never()
                 {
-                    pile.push(next);
+                    batch.push(next);
                     shares.push(share);
                 }
-                let all = join_all(pile.into_iter().map(&*answer));
+                let all = join_all(batch.into_iter().map(&*answer));
                 *answered = all.await.into();
             }
             Some((answered.pop_front()?, state))
@@ -62,7 +61,7 @@ impl Piles {
     }
 }
 
-/// The next renewal, and whether it had to be waited for.
+/// Returns the next request, and whether it had to be awaited rather than being buffered already.
 async fn next<S: Stream + Unpin>(asked: &mut S) -> Option<(S::Item, bool)> {
     let mut has_waited = false;
     let next = poll_fn(|cx| {
@@ -70,7 +69,10 @@ async fn next<S: Stream + Unpin>(asked: &mut S) -> Option<(S::Item, bool)> {
         has_waited |= polled.is_pending();
         polled
     });
-    Some((next.await?, has_waited))
+    let item = next.await?;
+    // The bug disables batching.
+    let has_waited = if planted!("S51") { true } else { has_waited };
+    Some((item, has_waited))
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -88,15 +90,15 @@ mod tests {
         stream::iter((0..count).map(Ok))
     }
 
-    /// What a stream gives until it pauses or ends.
+    /// Collects items from a stream until it is pending or ends.
     fn until_a_pause<S: Stream + Unpin>(answers: &mut S) -> Vec<S::Item> {
         std::iter::from_fn(|| answers.next().now_or_never().flatten()).collect()
     }
 
     #[test]
-    fn the_next_pile_begins_only_after_a_pause_in_which_the_answers_go() {
+    fn the_stream_yields_between_batches() {
         let begun = Cell::new(0);
-        let mut answers = pin!(Piles::new().answers(renewals(PILE_MAX + 1), |asked| {
+        let mut answers = pin!(KeepAliveBatcher::new().answers(renewals(PILE_MAX + 1), |asked| {
             begun.set(begun.get() + 1);
             ready(asked.unwrap())
         }));
@@ -107,8 +109,8 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_room_of_all_piles_a_renewal_goes_alone() {
-        let (piles, begun) = (Piles::new(), Cell::new(0));
+    fn renewals_are_not_batched_above_the_shared_limit() {
+        let (piles, begun) = (KeepAliveBatcher::new(), Cell::new(0));
         let open = || {
             let mut answers = Box::pin(piles.clone().answers(renewals(PILE_MAX), |_| {
                 begun.set(begun.get() + 1);
@@ -122,18 +124,19 @@ mod tests {
         assert_eq!(begun.replace(0), streams.len() + PILED_MAX);
         drop(streams);
         drop(open());
-        assert_eq!(begun.get(), PILE_MAX, "the room is free again");
+        assert_eq!(begun.get(), PILE_MAX, "the batch permits were released");
     }
 
     #[test]
-    fn a_pile_ends_with_an_error() {
+    fn an_error_ends_a_batch() {
         let (client, asked) = mpsc::unbounded_channel();
-        let mut answers = pin!(Piles::new().answers(UnboundedReceiverStream::new(asked), ready));
+        let mut answers =
+            pin!(KeepAliveBatcher::new().answers(UnboundedReceiverStream::new(asked), ready));
         assert_eq!(until_a_pause(&mut answers), []);
         for asked in [Ok(1), Ok(2), Err(()), Ok(3)] {
             client.send(asked).unwrap();
         }
-        assert_eq!(until_a_pause(&mut answers), [Ok(1)], "who was waited for goes alone");
+        assert_eq!(until_a_pause(&mut answers), [Ok(1)], "an awaited request is not batched");
         assert_eq!(until_a_pause(&mut answers), [Ok(2), Err(())]);
     }
 }

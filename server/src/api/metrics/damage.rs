@@ -1,11 +1,11 @@
-//! Metrics of damage and repair, for which etcd has no names.
+//! Corruption and repair metrics, which have no etcd equivalent.
 
 use super::Page;
 use crate::node::metrics::Metrics;
 use crate::node::repairs::{Means, Tally};
 
-/// Every sample is there from the start, so that an alert sees the first repair as a rise.
-pub(super) fn tell(page: &mut Page, metrics: &Metrics) {
+/// Writes the repair metrics. Every series exists from startup, so that alerts see the first repair as an increase.
+pub(super) fn write_metrics(page: &mut Page, metrics: &Metrics) {
     let tallies = Means::ALL.map(|means| (means.words(), metrics.repairs.tally(means)));
     let mut family = |name: &str, about: &str, kind: &str, value: fn(&Tally) -> f64| {
         page.family(name, about, kind);
@@ -15,36 +15,33 @@ pub(super) fn tell(page: &mut Page, metrics: &Metrics) {
     };
     family(
         "mettle_damage_found_total",
-        "Times that this process had a damaged log or state to mend.",
+        "Number of times that this process found its log or state corrupt.",
         "counter",
         |tally| tally.found as f64,
     );
-    family(
-        "mettle_damage_mended_total",
-        "Times that the member was whole again.",
-        "counter",
-        |tally| tally.mended as f64,
-    );
+    family("mettle_damage_mended_total", "Number of completed repairs.", "counter", |tally| {
+        tally.mended as f64
+    });
     family(
         "mettle_last_repair_duration_seconds",
-        "Time that the last repair took in this process.",
+        "Duration of this process's last repair, in seconds.",
         "gauge",
         |tally| tally.took.as_secs_f64(),
     );
     family(
         "mettle_last_repair_timestamp_seconds",
-        "When the member was whole again, since 1970; 0 without a repair.",
+        "Unix time at which the last repair completed; 0 if there was none.",
         "gauge",
         |tally| tally.whole_at.as_secs_f64(),
     );
     page.counter(
         "mettle_snapshots_refused_total",
-        "Snapshots of a leader that came damaged, in part, or in an unknown format.",
+        "Snapshots from a leader rejected as corrupt, incomplete or of an unknown format.",
         metrics.snapshots_refused.get(),
     );
     page.counter(
         "mettle_digests_differed_total",
-        "Times that another member's state added up to something else than this member's.",
+        "Number of times that a peer's state digest differed from this member's.",
         metrics.digests_differed.get(),
     );
 }

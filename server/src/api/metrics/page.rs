@@ -1,25 +1,25 @@
-//! Prometheus' text format.
+//! A writer for the Prometheus text format.
 
 use std::fmt::{Display, Write as _};
 
 use crate::times::Times;
 
-/// Metrics as they are written.
+/// A metrics page under construction.
 #[derive(Default)]
 pub(in crate::api) struct Page(String);
 
 impl Page {
-    /// All that was written.
+    /// Returns the rendered page.
     pub(in crate::api) fn text(self) -> String {
         self.0
     }
 
-    /// Says what the samples that follow are about.
+    /// Writes the `HELP` and `TYPE` lines of a metric family.
     pub(in crate::api) fn family(&mut self, name: &str, about: &str, kind: &str) {
         let _ = writeln!(self.0, "# HELP {name} {about}\n# TYPE {name} {kind}");
     }
 
-    /// One sample; `labels` as they are written between the braces.
+    /// Writes one sample. `labels` is the text between the braces.
     pub(in crate::api) fn sample(&mut self, name: &str, labels: &str, value: impl Display) {
         let _ = match labels {
             "" => writeln!(self.0, "{name} {value}"),
@@ -27,7 +27,7 @@ impl Page {
         };
     }
 
-    /// The samples of a histogram.
+    /// Writes the bucket, sum and count samples of a histogram.
     pub(in crate::api) fn times(&mut self, name: &str, labels: &str, times: &Times) {
         let (sum, count) = times.sum_and_count();
         let comma = if labels.is_empty() { "" } else { "," };
@@ -41,13 +41,13 @@ impl Page {
         self.sample(&format!("{name}_count"), labels, count);
     }
 
-    /// A value that goes up and down.
+    /// Writes a gauge without labels.
     pub(in crate::api) fn gauge(&mut self, name: &str, about: &str, value: impl Display) {
         self.family(name, about, "gauge");
         self.sample(name, "", value);
     }
 
-    /// A value that only grows.
+    /// Writes a counter without labels.
     pub(in crate::api) fn counter(&mut self, name: &str, about: &str, value: impl Display) {
         self.family(name, about, "counter");
         self.sample(name, "", value);

@@ -1,4 +1,4 @@
-//! Tables of what is refused and with which text.
+//! Table tests of request validation errors.
 
 use proptest::prelude::*;
 
@@ -49,7 +49,7 @@ fn a_key_must_be_given() {
 }
 
 #[test]
-fn what_is_kept_must_not_be_given() {
+fn ignored_fields_must_not_be_provided() {
     let kept = PutRequest { ignore_value: true, ..put_of("a") };
     assert_eq!(put(&kept), Err(Refusal::ValueProvided));
     assert_eq!(put(&PutRequest { value: Bytes::new(), ..kept }), Ok(()));
@@ -59,7 +59,7 @@ fn what_is_kept_must_not_be_given() {
 }
 
 #[test]
-fn an_operation_that_is_none_is_refused_in_its_turn() {
+fn an_empty_operation_is_rejected_in_check_order() {
     let none = RequestOp::default;
     assert_eq!(check(vec![none()]), Err(Refusal::KeyNotFound));
     assert_eq!(check(vec![p(""), none()]), Err(Refusal::EmptyKey));
@@ -71,7 +71,7 @@ fn a_transaction_is_as_long_as_its_longest_list_and_all_outside_it() {
     let keys = |from: usize, to: usize| (from..to).map(|n| p(&format!("{n:03}"))).collect();
     assert_eq!(check(keys(0, 128)), Ok(()));
     assert_eq!(check(keys(0, 129)), Err(Refusal::TooManyOps));
-    // 27 and the transaction itself outside leave 100 inside.
+    // The outer level has 27 puts plus the nested transaction, which leaves 100 operations for the inner one.
     let nested = |inside: usize| {
         let mut ops: Vec<RequestOp> = keys(200, 227);
         ops.push(t(keys(0, inside), vec![]));
@@ -93,12 +93,12 @@ fn a_key_changes_once() {
         (vec![d("a", "c"), p("c")], Ok(())),
         (vec![d("a", "c"), d("b", "d"), d("d", "e"), p("d")], twice),
         (vec![d("a", "c"), d("b", "d"), p("d")], Ok(())),
-        // Deletes may meet each other.
+        // Deletes may overlap.
         (vec![d("a", ""), d("a", ""), d("a", "c")], Ok(())),
-        // An inverted interval deletes nothing; so does, to this check, one without an end.
+        // An inverted interval deletes nothing. For this check, neither does one that ends in `\0`.
         (vec![d("c", "a"), p("b")], Ok(())),
         (vec![d("a", "\0"), p("b")], Ok(())),
-        // Branches exclude each other, siblings do not.
+        // The two branches of a transaction do not conflict, but sibling transactions do.
         (vec![t(vec![p("a")], vec![p("a")])], Ok(())),
         (vec![t(vec![p("a")], vec![d("a", "")])], Ok(())),
         (vec![t(vec![p("a")], vec![]), t(vec![], vec![p("a")])], twice),
@@ -121,7 +121,7 @@ fn both_branches_are_checked_and_exclude_each_other() {
 }
 
 proptest! {
-    /// The merged intervals touch what the single ones touch.
+    /// The merged intervals cover exactly the keys that the individual ones cover.
     #[test]
     fn merged_deletes_touch_what_single_ones_touch(
         ranges in prop::collection::vec((0_u8..12, 0_u8..12, any::<bool>()), 0..12),

@@ -1,14 +1,14 @@
-//! The answers of a watch stream as the body of a response, in small pieces.
+//! Encodes a watch stream's responses into an HTTP body, in small chunks.
 //!
-//! A piece is written when hyper asks for it. So a client that does not read keeps references to events, and no copy
-//! of a whole response. Protobuf takes fields that lie one behind the other for one message: so an answer is all of
-//! it but its events, and then these.
+//! A chunk is encoded only when hyper polls for it, so a client that stops reading holds references to events rather
+//! than a copy of a whole response. Protobuf fields can be concatenated, so a response is written as all its other
+//! fields followed by its events.
 //!
-//! Where there is much to write, the streams take turns. Otherwise hundreds of them stand ahead of a put in the
-//! runtime's queue, at each of its steps.
+//! Under load, streams take turns to write. Otherwise hundreds of them would be ahead of a put in the runtime's run
+//! queue at each of the put's steps.
 //!
-//! A client that never reads still takes what its window holds. A stream that has written more is *proven*. Proven
-//! streams have turns of their own, so they do not wait while hundreds of new streams fill their windows.
+//! Even a client that never reads accepts one flow control window of data. A stream that has written more than that is
+//! *proven* to have a reader. Such streams queue separately, so new streams filling their windows cannot delay them.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,83 +25,83 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::ring::{Part, Ring};
-use crate::api::Unfit;
+use crate::api::ProtocolError;
 use crate::platform::BoxFuture;
 use crate::transport::PREFIX_BYTES;
 use crate::watch::SharedEvent;
 
-/// A piece ends with the event that makes it so long.
+/// Target chunk size in bytes. A chunk ends with the event that reaches this size.
 ///
 /// # Source
 /// tonic's `DEFAULT_YIELD_THRESHOLD`.
 const PIECE_BYTES: usize = 32 << 10;
 
-/// With so many bytes waiting in the hub, the streams take turns.
+/// Streams take turns to write once the hub has this many bytes queued.
 const CROWDED_BYTES: usize = 64 << 10;
 
-/// A stream is proven after so many bytes. hyper's window takes 2 MiB, and grpc-go's begins with 64 KiB.
+/// Bytes written that prove that a client is reading. hyper's window is 2 MiB, and grpc-go's starts at 64 KiB.
 pub(super) const PROVEN_BYTES: usize = 4 << 20;
 
-/// So many proven streams have their turn at a time, and as many others.
+/// Number of streams that may have a write turn at once, counted separately for proven and new streams.
 pub(super) const TURNS: usize = 8;
 
-/// What the watch streams of one client address share to write their answers.
-pub(super) struct Writing {
+/// The encoded-event cache and write scheduler shared by the watch streams of one client listener.
+pub(super) struct WriteState {
     pub(super) ring: Ring,
     pub(super) turns: Semaphore,
     proven_turns: Semaphore,
 }
 
-impl Writing {
-    pub(super) fn new() -> Arc<Writing> {
+impl WriteState {
+    pub(super) fn new() -> Arc<WriteState> {
         let (turns, proven_turns) = (Semaphore::new(TURNS), Semaphore::new(TURNS));
-        Arc::new(Writing { ring: Ring::new(), turns, proven_turns })
+        Arc::new(WriteState { ring: Ring::new(), turns, proven_turns })
     }
 
-    /// Waits for the streams that came earlier, and then for all other tasks that are ready.
+    /// Waits for the streams that queued earlier, then yields to all other runnable tasks.
     ///
-    /// A task of its own waits. So a body that nobody polls any more keeps no turn.
-    fn turn(self: Arc<Writing>, is_proven: bool) -> BoxFuture<'static, ()> {
+    /// The wait runs in its own task, so a body that is no longer polled does not hold a turn.
+    fn turn(self: Arc<WriteState>, is_proven: bool) -> BoxFuture<'static, ()> {
         let waiting = tokio::spawn(async move {
             let turns = if is_proven { &self.proven_turns } else { &self.turns };
-            let _turn = turns.acquire().await.expect("nobody closes it");
+            let _turn = turns.acquire().await.expect("the semaphore is never closed");
             tokio::task::yield_now().await;
         });
         Box::pin(async move {
-            // It fails only when the runtime ends.
+            // The join fails only when the runtime shuts down.
             let _ = waiting.await;
         })
     }
 }
 
-/// A response for a client.
-pub(super) struct Answer {
-    /// All of it but its events.
+/// A watch response that has not been encoded yet.
+pub(super) struct PendingResponse {
+    /// All fields except the events.
     pub(super) head: pb::WatchResponse,
     pub(super) events: Vec<SharedEvent>,
-    /// What still waited for all streams when the hub gave it.
+    /// Bytes queued across the hub's streams when this response was dequeued.
     pub(super) waiting_bytes: usize,
 }
 
-/// See the head of the file.
-pub(super) struct Pieces<S> {
+/// An HTTP body that encodes a stream of watch responses in small chunks.
+pub(super) struct ChunkedBody<S> {
     answers: S,
-    writing: Arc<Writing>,
-    /// The answer that the next piece begins with.
-    first: Option<Answer>,
-    /// The events that are left of an answer whose head is written.
+    writing: Arc<WriteState>,
+    /// The response with which the next chunk starts.
+    first: Option<PendingResponse>,
+    /// The remaining events of a partly written response.
     rest: vec::IntoIter<Part>,
     turn: Option<BoxFuture<'static, ()>>,
-    /// Why the answers have ended. The client is told after the last piece.
+    /// The final status of the stream, sent after the last chunk.
     end: Option<Status>,
     is_over: bool,
     written_bytes: usize,
 }
 
-impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
-    pub(super) fn new(answers: S, writing: Arc<Writing>) -> Pieces<S> {
+impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> ChunkedBody<S> {
+    pub(super) fn new(answers: S, writing: Arc<WriteState>) -> ChunkedBody<S> {
         let rest = vec::IntoIter::default();
-        Pieces {
+        ChunkedBody {
             answers,
             writing,
             first: None,
@@ -113,8 +113,8 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
         }
     }
 
-    /// The next answer, unless they have ended.
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Answer>> {
+    /// Polls for the next response. Returns `None` once the stream has ended.
+    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<PendingResponse>> {
         if self.end.is_none() {
             match ready!(self.answers.poll_next_unpin(cx)) {
                 Some(Ok(answer)) => return Poll::Ready(Some(answer)),
@@ -125,7 +125,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
         Poll::Ready(None)
     }
 
-    /// Writes what is left of the last answer, and then the answers that are there.
+    /// Encodes one chunk from the rest of the current response and any further responses that are ready.
     fn piece(&mut self, cx: &mut Context<'_>) -> Bytes {
         let is_begun = !self.rest.as_slice().is_empty();
         let mut piece = BytesMut::with_capacity(if is_begun { 2 * PIECE_BYTES } else { 0 });
@@ -133,7 +133,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
             self.begin(first, &mut piece);
         }
         loop {
-            // A head does not end a piece: the first event goes with it.
+            // Check the size only after an event, so that the first event shares a chunk with its header.
             for part in self.rest.by_ref() {
                 part.write(&mut piece);
                 if piece.len() >= PIECE_BYTES {
@@ -151,31 +151,31 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> Pieces<S> {
         }
     }
 
-    /// Writes the length and the head of an answer.
-    fn begin(&mut self, answer: Answer, piece: &mut BytesMut) {
+    /// Writes a response's length prefix and all its fields except the events.
+    fn begin(&mut self, answer: PendingResponse, piece: &mut BytesMut) {
         let parts: Vec<Part> =
             answer.events.iter().map(|event| self.writing.ring.part(event)).collect();
         let length = answer.head.encoded_len() + parts.iter().map(Part::bytes).sum::<usize>();
         let Ok(told) = u32::try_from(length) else {
-            self.end = Some(Unfit::LongWatchResponse { bytes: length }.into());
+            self.end = Some(ProtocolError::LongWatchResponse { bytes: length }.into());
             return;
         };
         piece.reserve((PREFIX_BYTES + length).min(2 * PIECE_BYTES));
         piece.put_u8(0);
         piece.put_u32(told);
-        answer.head.encode(piece).expect("the buffer grows");
+        answer.head.encode(piece).expect("writing to a growable buffer cannot fail");
         self.rest = parts.into_iter();
     }
 
     fn trailers(&mut self) -> Result<Frame<Bytes>, Status> {
         self.is_over = true;
         let mut trailers = HeaderMap::new();
-        self.end.take().expect("the answers have ended").add_header(&mut trailers)?;
+        self.end.take().expect("the stream has a final status").add_header(&mut trailers)?;
         Ok(Frame::trailers(trailers))
     }
 }
 
-impl<S: Stream<Item = Result<Answer, Status>> + Unpin> http_body::Body for Pieces<S> {
+impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> http_body::Body for ChunkedBody<S> {
     type Data = Bytes;
     type Error = Status;
 
@@ -194,7 +194,7 @@ impl<S: Stream<Item = Result<Answer, Status>> + Unpin> http_body::Body for Piece
                 };
                 this.first = Some(answer);
             }
-            // The rest of a long answer is much to write too.
+            // Continuing a response that spans several chunks also requires a turn.
             if this.first.as_ref().is_none_or(|first| first.waiting_bytes >= CROWDED_BYTES) {
                 let is_proven = this.written_bytes >= PROVEN_BYTES;
                 this.turn = Some(Arc::clone(&this.writing).turn(is_proven));

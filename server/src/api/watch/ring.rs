@@ -1,5 +1,4 @@
-//! The ring of encoded events: an event that goes to several watchers is encoded for the first, and the others get
-//! these bytes.
+//! A ring buffer that caches encoded events, so that an event sent to several watchers is encoded only once.
 
 use std::sync::Mutex;
 
@@ -9,30 +8,30 @@ use prost::encoding::message;
 
 use crate::watch::SharedEvent;
 
-/// The field `events` of a `WatchResponse`. It is the last one.
+/// The field number of `events`, the last field of `WatchResponse`.
 const EVENTS: u32 = 11;
 
-/// Places of the ring. An event has two: one with the key before, and one without.
-const PLACES: usize = 1024;
+/// Number of cache slots. Each event maps to two: one with `prev_kv` and one without.
+const SLOTS: usize = 1024;
 
-/// A larger event is not kept: to encode it is to copy its values, and that is done for each watcher anyway. So the
-/// ring holds about 8 MiB at most.
+/// Maximum size of a cached event, which limits the cache to about 8 MiB. Encoding a larger event is mostly copying its
+/// values, which happens for each watcher anyway.
 const EVENT_BYTES_MAX: usize = 8 << 10;
 
-/// The last events that went to several watchers, each with its [number](SharedEvent::number).
+/// The most recent encoded events, each with its [id](SharedEvent::number).
 pub(super) struct Ring(Vec<Mutex<Option<(u64, Bytes)>>>);
 
-/// An event as a part of a response.
+/// An event that is ready to be written into a response.
 pub(super) enum Part {
-    /// Encoded for all who are told of it.
+    /// Already encoded, and shared by all watchers that receive it.
     Shared(Bytes),
-    /// Encoded when it is written.
+    /// Not cached; encoded when it is written.
     Own(mvccpb::Event),
 }
 
 impl Ring {
     pub(super) fn new() -> Ring {
-        Ring((0..PLACES).map(|_| Mutex::new(None)).collect())
+        Ring((0..SLOTS).map(|_| Mutex::new(None)).collect())
     }
 
     pub(super) fn part(&self, event: &SharedEvent) -> Part {
@@ -40,10 +39,10 @@ impl Ring {
         let Some(number) = event.number().filter(|_| event.wire_bytes() <= EVENT_BYTES_MAX) else {
             return own();
         };
-        let mut place = self.0[number as usize % PLACES].lock().expect("no holder panics");
+        let mut place = self.0[number as usize % SLOTS].lock().expect("lock poisoned");
         match &*place {
             Some((kept, bytes)) if *kept == number => Part::Shared(bytes.clone()),
-            // A watcher that is late takes no place from those that are not.
+            // A lagging watcher must not evict a newer event.
             Some((kept, _)) if *kept > number => own(),
             _ => {
                 let part = own();
@@ -58,7 +57,7 @@ impl Ring {
 }
 
 impl Part {
-    /// How many bytes it writes.
+    /// Returns the encoded size in bytes.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Part::Shared(bytes) => bytes.len(),

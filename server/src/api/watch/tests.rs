@@ -1,4 +1,4 @@
-//! What a watch stream writes, and when.
+//! Tests of watch response encoding and write scheduling.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::pieces::{Answer, PROVEN_BYTES, Pieces, TURNS, Writing};
+use super::pieces::{ChunkedBody, PROVEN_BYTES, PendingResponse, TURNS, WriteState};
 use super::ring::{Part, Ring};
 use crate::command::KeyValue;
 use crate::mvcc::{Event, EventKind};
@@ -28,19 +28,19 @@ fn event(kind: EventKind, revision: i64, value_bytes: usize) -> Event {
     Event { kind, kv: kv(revision), prev_kv: Some(kv(revision - 1)) }
 }
 
-fn answer(events: &[SharedEvent], waiting_bytes: usize) -> Answer {
+fn answer(events: &[SharedEvent], waiting_bytes: usize) -> PendingResponse {
     let header = Some(pb::ResponseHeader { revision: 9, ..Default::default() });
     let head = pb::WatchResponse { header, watch_id: 3, fragment: true, ..Default::default() };
-    Answer { head, events: events.to_vec(), waiting_bytes }
+    PendingResponse { head, events: events.to_vec(), waiting_bytes }
 }
 
-fn body(answers: Vec<Answer>, writing: &Arc<Writing>) -> Body {
+fn body(answers: Vec<PendingResponse>, writing: &Arc<WriteState>) -> Body {
     let answers = answers.into_iter().map(Ok).chain([Err(Status::unavailable("no leader"))]);
-    Body::new(Pieces::new(stream::iter(answers), Arc::clone(writing)))
+    Body::new(ChunkedBody::new(stream::iter(answers), Arc::clone(writing)))
 }
 
 #[tokio::test]
-async fn the_pieces_are_small_and_together_what_prost_writes() {
+async fn chunks_are_small_and_match_prost_encoding() {
     let (mut sharing, mut events) = (Sharing::default(), Vec::new());
     for (revision, value_bytes) in (2..).zip([0, 1, 127, 4000, 9000].repeat(20)) {
         for (kind, watchers) in [(EventKind::Put, 1), (EventKind::Put, 2), (EventKind::Delete, 2)] {
@@ -50,18 +50,18 @@ async fn the_pieces_are_small_and_together_what_prost_writes() {
     }
     let answers = || [&events[..0], &events[..1], &events[..], &events[..]].map(|e| answer(e, 0));
     let mut expected = Vec::new();
-    for Answer { head, events, .. } in answers() {
+    for PendingResponse { head, events, .. } in answers() {
         let events = events.iter().map(|event| event.to_event().into()).collect();
         let message = pb::WatchResponse { events, ..head }.encode_to_vec();
         expected.push(0);
         expected.extend((message.len() as u32).to_be_bytes());
         expected.extend(message);
     }
-    let (mut body, mut written) = (body(answers().into(), &Writing::new()), Vec::new());
+    let (mut body, mut written) = (body(answers().into(), &WriteState::new()), Vec::new());
     let last = loop {
         match body.frame().await.unwrap().unwrap().into_data() {
             Ok(piece) => {
-                assert!(piece.len() < 64 << 10, "a piece of {} bytes", piece.len());
+                assert!(piece.len() < 64 << 10, "oversized chunk of {} bytes", piece.len());
                 written.extend_from_slice(&piece);
             }
             Err(last) => break last,
@@ -86,17 +86,17 @@ fn a_recent_small_event_for_several_watchers_is_encoded_once() {
         let (one, other) = (shared(event).unwrap(), shared(event).unwrap());
         assert_eq!(one.as_ptr(), other.as_ptr());
     }
-    assert!(shared(&put(10, 1)).is_none(), "for one watcher");
-    assert!(shared(&put(10_000, 2)).is_none(), "large");
+    assert!(shared(&put(10, 1)).is_none(), "an event for one watcher is not cached");
+    assert!(shared(&put(10_000, 2)).is_none(), "a large event is not cached");
     for _ in 0..1000 {
         assert!(shared(&put(10, 2)).is_some());
     }
-    assert!(shared(&first).is_none(), "a later one has its place");
+    assert!(shared(&first).is_none(), "a newer event has evicted it");
 }
 
 #[tokio::test]
-async fn a_stream_waits_for_its_turn_only_when_much_waits() {
-    let writing = Writing::new();
+async fn a_stream_waits_for_its_turn_only_under_load() {
+    let writing = WriteState::new();
     let taken = writing.turns.acquire_many(TURNS as u32).await.unwrap();
     let mut quiet = body(vec![answer(&[], 0)], &writing);
     assert!(quiet.frame().now_or_never().is_some());
@@ -107,13 +107,13 @@ async fn a_stream_waits_for_its_turn_only_when_much_waits() {
         tokio::task::yield_now().await;
     }
     drop(taken);
-    // The others came earlier, and nobody polls them.
+    // The streams that queued earlier are no longer polled, and must not block this one.
     assert!(crowded[TURNS].frame().await.unwrap().unwrap().is_data());
 }
 
 #[tokio::test]
 async fn a_proven_stream_does_not_wait_for_new_ones() {
-    let writing = Writing::new();
+    let writing = WriteState::new();
     let _taken = writing.turns.acquire_many(TURNS as u32).await.unwrap();
     let long = Sharing::default().share(event(EventKind::Put, 2, PROVEN_BYTES), 1);
     let mut proven = body(vec![answer(&[long], 0), answer(&[], 1 << 20)], &writing);
