@@ -1,11 +1,11 @@
-//! What clients ask of one member, which stays for all inputs.
+//! Fuzzes the client gRPC API of one member, which is shared by all inputs.
 
 use std::sync::LazyLock;
 
 use crate::given::pieces;
 use crate::member::{Member, is_fault};
 
-/// Every method, but for those that change who belongs to the cluster or raise an alarm: `changes` has those.
+/// All methods except those that change the membership or raise alarms, which the `changes` target covers.
 pub(crate) const METHODS: [&str; 41] = [
     "/etcdserverpb.KV/Range",
     "/etcdserverpb.KV/Put",
@@ -52,13 +52,13 @@ pub(crate) const METHODS: [&str; 41] = [
 
 pub(crate) static MEMBER: LazyLock<Member> = LazyLock::new(Member::start);
 
-/// A call of the method that the first byte says, with these messages. It is answered, and no refusal is the server's
-/// fault.
+/// Calls the method selected by the first byte, with the rest as its messages. The call must complete without an
+/// internal server error.
 pub fn calls(bytes: &[u8]) {
     let Some((method, messages)) = bytes.split_first() else { return };
     let path = METHODS[usize::from(*method) % METHODS.len()];
     let messages: Vec<Vec<u8>> = pieces(messages).map(<[u8]>::to_vec).collect();
     if let Err(status) = MEMBER.ask(path, &messages) {
-        assert!(!is_fault(path, &status), "{status:?} to {path} {messages:?}");
+        assert!(!is_fault(path, &status), "internal error {status:?} from {path} for {messages:?}");
     }
 }

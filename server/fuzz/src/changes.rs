@@ -1,7 +1,7 @@
-//! Calls that change a member for good: members come and go, and alarms are raised.
+//! Fuzzes the calls that change a member permanently: membership changes and alarms.
 //!
-//! An input is a row of calls, since a learner must come before it is promoted. No input inherits members or alarms:
-//! a new member takes the place of one that was changed.
+//! An input is a sequence of calls, since a learner must be added before it can be promoted. A member that was changed
+//! is replaced by a fresh one, so that no input inherits members or alarms.
 
 use std::sync::Mutex;
 
@@ -15,7 +15,7 @@ use tonic::Code;
 use crate::given::pieces;
 use crate::member::{Member, is, is_fault};
 
-/// The methods that change members and alarms, and some that must cope with the change.
+/// The methods that change members or alarms, and some that must handle such changes.
 pub(crate) const CHANGES: [&str; 11] = [
     "/etcdserverpb.Cluster/MemberAdd",
     "/etcdserverpb.Cluster/MemberRemove",
@@ -30,14 +30,14 @@ pub(crate) const CHANGES: [&str; 11] = [
     "/etcdserverpb.KV/Put",
 ];
 
-/// Calls of one input.
+/// Maximum number of calls per input.
 const CALLS_MAX: usize = 8;
 
-/// Each piece is a call: its first byte says the method, and the rest is the message. Every call is answered, and no
-/// refusal is the server's fault.
+/// Makes one call for each length-prefixed chunk: a byte that selects the method, then the message. Every call must
+/// complete without an internal server error.
 pub fn changes(bytes: &[u8]) {
     static UNCHANGED: Mutex<Option<Member>> = Mutex::new(None);
-    let mut unchanged = UNCHANGED.lock().expect("a panic ends the process");
+    let mut unchanged = UNCHANGED.lock().expect("lock poisoned");
     let member = unchanged.take().unwrap_or_else(Member::start);
     if is_changed_by(&member, bytes) {
         member.end();
@@ -46,7 +46,7 @@ pub fn changes(bytes: &[u8]) {
     }
 }
 
-/// Makes the calls of an input. Answers whether members or alarms may have changed.
+/// Makes the calls of one input, and returns whether the membership or alarms may have changed.
 fn is_changed_by(member: &Member, bytes: &[u8]) -> bool {
     let mut ids = vec![member.id];
     let (mut is_changed, mut was_alarmed) = (false, false);
@@ -60,19 +60,19 @@ fn is_changed_by(member: &Member, bytes: &[u8]) -> bool {
                 let is_asked_for = was_alarmed && is(&status, Refusal::Corrupt);
                 assert!(
                     is_asked_for || !is_fault(path, &status),
-                    "{status:?} to {path} {message:?}"
+                    "internal error {status:?} from {path} for {message:?}"
                 );
-                // A change that has timed out may still be made.
+                // A change that timed out may still be applied.
                 is_changed |= status.code() == Code::Unavailable;
                 continue;
             }
         };
         match name {
             "MemberAdd" => {
-                let answer = MemberAddResponse::decode(&answer[..]).expect("an answer");
-                let added = answer.member.expect("the answer has the new member");
+                let answer = MemberAddResponse::decode(&answer[..]).expect("decode the response");
+                let added = answer.member.expect("the response contains the new member");
                 if !added.is_learner {
-                    // The second voter never comes, so the cluster has no quorum any more.
+                    // The added voter never starts, so the cluster has lost its quorum.
                     return true;
                 }
                 ids.push(added.id);
@@ -80,7 +80,7 @@ fn is_changed_by(member: &Member, bytes: &[u8]) -> bool {
             }
             "MemberRemove" | "MemberUpdate" | "MemberPromote" => is_changed = true,
             "Alarm" => {
-                let answer = AlarmResponse::decode(&answer[..]).expect("an answer");
+                let answer = AlarmResponse::decode(&answer[..]).expect("decode the response");
                 was_alarmed |= !answer.alarms.is_empty();
             }
             _ => {}
@@ -89,12 +89,12 @@ fn is_changed_by(member: &Member, bytes: &[u8]) -> bool {
     is_changed || was_alarmed
 }
 
-/// The fuzzer cannot guess ids. So 1 stands for the member itself, and 2 for the first one that the input has added.
-/// Answers a field with the real id, for the end of the message: the last of equal fields counts.
+/// Maps small member ids to real ones, which the fuzzer cannot guess: 1 is the member itself, 2 the first one added.
+/// Returns an encoded id field to append to the message; in protobuf, the last occurrence of a field wins.
 fn real_id(name: &str, message: &[u8], ids: &[u64]) -> Option<Vec<u8>> {
     let real = |id: u64| ids.get(usize::try_from(id.checked_sub(1)?).ok()?).copied();
     match name {
-        // Each of these has the id in its first field.
+        // Each of these requests has the member id in field 1.
         "MemberRemove" | "MemberUpdate" | "MemberPromote" | "MoveLeader" => {
             let id = real(MemberRemoveRequest::decode(message).ok()?.id)?;
             Some(MemberRemoveRequest { id }.encode_to_vec())

@@ -1,13 +1,13 @@
-//! What clients ask of the JSON gateway.
+//! Fuzzes the JSON gateway.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::calls::MEMBER;
-use crate::member::{PATIENCE, WATCHED, WITHOUT_CODE};
+use crate::member::{CALL_TIMEOUT, WATCH_TIMEOUT, WITHOUT_CODE};
 
-/// Each path with a sample, since the fuzzer guesses few names of fields. `member/add` and `alarm` are left out: they
-/// would change the member for all later inputs.
+/// Each path with a sample body, since the fuzzer rarely guesses field names. `member/add` and `alarm` are omitted
+/// because they would change the member for all later inputs.
 pub(crate) const PATHS: [(&str, &str); 22] = [
     (
         "kv/range",
@@ -51,25 +51,33 @@ pub(crate) const PATHS: [(&str, &str); 22] = [
     ("maintenance/transfer-leadership", r#"{"targetID":"1"}"#),
 ];
 
-/// A request at the path that the first byte says. It is answered, and no refusal is the server's fault.
+/// Posts the input to the path selected by its first byte. The request must complete without an internal server error.
 pub fn gateway(bytes: &[u8]) {
     let Some((path, body)) = bytes.split_first() else { return };
     let (path, _) = PATHS[usize::from(*path) % PATHS.len()];
     let is_watch = path == "watch";
-    let mut stream = TcpStream::connect(MEMBER.address).expect("the member listens");
-    stream.set_read_timeout(Some(if is_watch { WATCHED } else { PATIENCE })).expect("a timeout");
+    let mut stream = TcpStream::connect(MEMBER.address).expect("connect to the member");
+    stream
+        .set_read_timeout(Some(if is_watch { WATCH_TIMEOUT } else { CALL_TIMEOUT }))
+        .expect("set the read timeout");
     let length = body.len();
     let head = format!(
         "POST /v3/{path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
     );
-    stream.write_all(&[head.as_bytes(), body].concat()).expect("it is taken");
+    stream.write_all(&[head.as_bytes(), body].concat()).expect("send the request");
     let mut answer = Vec::new();
     let read = stream.read_to_end(&mut answer);
     let answer = String::from_utf8_lossy(&answer);
-    assert!(is_watch || read.is_ok() && answer.starts_with("HTTP/1.1 "), "{path}: {read:?}");
+    assert!(
+        is_watch || read.is_ok() && answer.starts_with("HTTP/1.1 "),
+        "no HTTP response from {path}: {read:?}"
+    );
     let is_as_in_etcd = WITHOUT_CODE.iter().any(|(refusal, method)| {
         path.replace('/', "").ends_with(&method[1..].to_lowercase())
             && answer.contains(refusal.code_and_text().1)
     });
-    assert!(is_as_in_etcd || !answer.starts_with("HTTP/1.1 500"), "{path}: {answer}");
+    assert!(
+        is_as_in_etcd || !answer.starts_with("HTTP/1.1 500"),
+        "internal error from {path}: {answer}"
+    );
 }

@@ -1,4 +1,4 @@
-//! What the targets share: folders, and bytes cut into pieces.
+//! Helpers shared by the fuzz targets: temporary directories, input splitting and an in-memory file.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, Once};
 
 use mettle_server::platform::StateFile;
 
-/// Lets the server catch what it catches: redb panics on damaged pages, and that is an error of the file.
+/// Installs a panic hook that ignores redb's panics on corrupt pages, which the server catches and turns into errors.
 pub(crate) fn expect_caught_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -19,14 +19,14 @@ pub(crate) fn expect_caught_panics() {
     });
 }
 
-/// A folder of this process. Whoever runs the target says where (`TMPDIR`), and takes it away.
-pub(crate) fn folder(name: &str) -> PathBuf {
-    let folder = std::env::temp_dir().join(format!("mettle-fuzz-{}-{name}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a folder for the target");
-    folder
+/// Creates a per-process directory under `TMPDIR`. It is not removed on exit.
+pub(crate) fn directory(name: &str) -> PathBuf {
+    let directory = std::env::temp_dir().join(format!("mettle-fuzz-{}-{name}", std::process::id()));
+    std::fs::create_dir_all(&directory).expect("create the temporary directory");
+    directory
 }
 
-/// Cuts bytes into pieces; each says its length first, in two bytes.
+/// Splits the input into chunks, each prefixed by a two-byte little-endian length.
 pub(crate) fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = bytes;
     std::iter::from_fn(move || {
@@ -38,13 +38,13 @@ pub(crate) fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A file that ends with the process.
+/// An in-memory state file.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryFile(Mutex<Vec<u8>>);
 
 impl MemoryFile {
     fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().expect("nobody panics here")
+        self.0.lock().expect("lock poisoned")
     }
 }
 

@@ -1,6 +1,6 @@
-//! What fuzzing asks of whatever the server reads: there is an answer or a refusal, and no panic.
+//! Fuzz targets for the server's inputs. Every input must produce a result or an error, never a panic.
 //!
-//! Checksums are no obstacle: where a format has them, the target writes the right ones over what the fuzzer made.
+//! Where a format has checksums, the target computes valid ones so that the fuzzer reaches the code behind them.
 
 mod calls;
 mod changes;

@@ -1,4 +1,4 @@
-//! A member that runs, and a client that sends it any bytes.
+//! An in-process member, and a gRPC client that sends it arbitrary bytes.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -21,19 +21,19 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::given::folder;
+use crate::given::directory;
 
-/// A call takes milliseconds; one that takes so long is lost.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-/// A watch goes on though its client has said everything.
-pub(crate) const WATCHED: Duration = Duration::from_millis(20);
-/// Messages of an answer that are read.
-const ANSWERS: usize = 8;
+/// Timeout after which a call is considered hung. Calls normally take milliseconds.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to read from a watch, which stays open after the client half-closes it.
+pub(crate) const WATCH_TIMEOUT: Duration = Duration::from_millis(20);
+/// Maximum number of response messages read per call.
+const RESPONSES_MAX: usize = 8;
 
-/// What tonic says of a call that has not the one message that its method takes.
+/// tonic's errors for a unary call that does not have exactly one request message.
 const MALFORMED: [&str; 2] = ["Missing request message.", "More than one request message."];
 
-/// Refusals of a wrong request that have the code Unknown, as in etcd, and the methods that may give them.
+/// Client errors that have the code `Unknown`, as in etcd, each with a method that may return it.
 pub(crate) const WITHOUT_CODE: [(Refusal, &str); 4] = [
     (Refusal::UnknownMethod, "/Downgrade"),
     (Refusal::NotEnoughStarted, "/MemberAdd"),
@@ -41,73 +41,77 @@ pub(crate) const WITHOUT_CODE: [(Refusal, &str); 4] = [
     (Refusal::NotEnoughStarted, "/MemberPromote"),
 ];
 
-/// The only member of a cluster.
+/// A running single-member cluster.
 pub(crate) struct Member {
     runtime: Runtime,
     running: JoinHandle<()>,
     channel: Channel,
-    folder: PathBuf,
+    directory: PathBuf,
     pub(crate) address: SocketAddr,
     pub(crate) id: u64,
 }
 
 impl Member {
-    /// Starts one with an empty folder, and waits until it serves.
+    /// Starts a member with an empty data directory, and waits until it serves requests.
     pub(crate) fn start() -> Member {
         static STARTED: AtomicU64 = AtomicU64::new(0);
-        let runtime = Runtime::new().expect("a runtime");
-        // Both are bound at once, so the ports differ.
-        let free = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let [address, peer] = free.map(|listener| listener.local_addr().expect("it is bound"));
+        let runtime = Runtime::new().expect("create the runtime");
+        // Bind both listeners at the same time, so that the ports differ.
+        let free = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("bind a free port"));
+        let [address, peer] =
+            free.map(|listener| listener.local_addr().expect("the listener has an address"));
         let (url, peer) = (format!("http://{address}"), format!("http://{peer}"));
-        let folder = folder(&format!("member-{}", STARTED.fetch_add(1, Ordering::Relaxed)));
+        let directory = directory(&format!("member-{}", STARTED.fetch_add(1, Ordering::Relaxed)));
         let words = [
             format!("--listen-client-urls={url}"),
             format!("--advertise-client-urls={url}"),
             format!("--listen-peer-urls={peer}"),
             format!("--initial-advertise-peer-urls={peer}"),
             format!("--initial-cluster=default={peer}"),
-            format!("--data-dir={}", folder.display()),
+            format!("--data-dir={}", directory.display()),
         ];
-        let config =
-            flags::read(words, []).expect("flags").flags.config().expect("a configuration");
-        let id = config.identity().expect("it is a founder").member_id;
+        let config = flags::read(words, [])
+            .expect("valid flags")
+            .flags
+            .config()
+            .expect("the flags form a valid configuration");
+        let id = config.identity().expect("an initial member has an identity").member_id;
         let (tell, serves) = mpsc::channel();
-        let mut platform = platform(&folder).expect("a platform");
+        let mut platform = platform(&directory).expect("create the platform");
         platform.net = Arc::new(Inbound(platform.net));
-        // Whoever is told twice has gone on.
+        // Ignore send errors: the receiver is dropped after the first notification.
         let tell = Arc::new(move || tell.send(()).unwrap_or(()));
-        let listening = server::Listening { tell, patience: PATIENCE };
+        let listening = server::Listening { tell, patience: CALL_TIMEOUT };
         let running: JoinHandle<()> = runtime.spawn(async move {
             let ended =
                 server::run_and_tell(config, platform, std::future::pending(), Some(listening))
                     .await;
-            panic!("the member ended: {ended:?}");
+            panic!("the member exited: {ended:?}");
         });
-        serves.recv_timeout(PATIENCE).expect("the member serves");
-        let endpoint = Endpoint::from_shared(url).expect("an address");
+        serves.recv_timeout(CALL_TIMEOUT).expect("the member starts serving in time");
+        let endpoint = Endpoint::from_shared(url).expect("a valid client URL");
         let channel = runtime.block_on(async move { endpoint.connect_lazy() });
-        Member { runtime, running, channel, folder, address, id }
+        Member { runtime, running, channel, directory, address, id }
     }
 
-    /// Ends the member as a crash does, and removes its files.
+    /// Kills the member without a clean shutdown, and removes its files.
     pub(crate) fn end(self) {
-        let Member { runtime, running, folder, .. } = self;
-        // This task goes first: it would take the end of any other for a fault.
+        let Member { runtime, running, directory, .. } = self;
+        // Abort this task first, or it would treat the other tasks' cancellation as a failure.
         running.abort();
         let _ = runtime.block_on(running);
         drop(runtime);
-        let _ = std::fs::remove_dir_all(folder);
+        let _ = std::fs::remove_dir_all(directory);
     }
 
-    /// Calls a method with these messages. Answers the first messages that come back; of a watch, perhaps none.
+    /// Calls a method with `messages` and returns the first responses. A watch may return none.
     pub(crate) fn ask(
         &self,
         path: &'static str,
         messages: &[Vec<u8>],
     ) -> Result<Vec<Vec<u8>>, Status> {
         let is_watch = path.contains("Watch");
-        let patience = if is_watch { WATCHED } else { PATIENCE };
+        let patience = if is_watch { WATCH_TIMEOUT } else { CALL_TIMEOUT };
         let sent: Vec<Vec<u8>> = messages.to_vec();
         let call = async move {
             let mut client = Grpc::new(self.channel.clone());
@@ -116,7 +120,7 @@ impl Member {
                 (Request::new(Messages(sent.into_iter())), PathAndQuery::from_static(path));
             let mut answers = client.streaming(sent, path, Raw).await?.into_inner();
             let mut read = Vec::new();
-            while read.len() < ANSWERS {
+            while read.len() < RESPONSES_MAX {
                 let Some(answer) = answers.message().await? else { break };
                 read.push(answer);
             }
@@ -124,18 +128,18 @@ impl Member {
         };
         let ended = self.runtime.block_on(async { tokio::time::timeout(patience, call).await });
         ended.unwrap_or_else(|_| {
-            assert!(is_watch, "no answer to {path} {messages:?}");
+            assert!(is_watch, "{path} timed out for {messages:?}");
             Ok(Vec::new())
         })
     }
 }
 
-/// Whether a status is this refusal.
+/// Returns whether `status` has the code and text of `refusal`.
 pub(crate) fn is(status: &Status, refusal: Refusal) -> bool {
     (status.code(), status.message()) == refusal.code_and_text()
 }
 
-/// Whether the refusal of a method puts the blame on the server.
+/// Returns whether `status` is an internal server error rather than a rejection of the request.
 pub(crate) fn is_fault(path: &str, status: &Status) -> bool {
     let is_ours = matches!(status.code(), Code::Internal | Code::Unknown | Code::DataLoss);
     let is_malformed =
@@ -145,7 +149,7 @@ pub(crate) fn is_fault(path: &str, status: &Status) -> bool {
     is_ours && !is_malformed && !is_as_in_etcd
 }
 
-/// A network that listens, and connects to nobody: the fuzzer makes up the URLs of peers.
+/// A network that listens but never connects out, because peer URLs come from the fuzzer.
 struct Inbound(Arc<dyn Net>);
 
 impl Net for Inbound {
@@ -158,7 +162,7 @@ impl Net for Inbound {
     }
 }
 
-/// Messages to send; all of them are there at once.
+/// A request stream whose messages are all ready immediately.
 struct Messages(std::vec::IntoIter<Vec<u8>>);
 
 impl tokio_stream::Stream for Messages {
@@ -172,7 +176,7 @@ impl tokio_stream::Stream for Messages {
     }
 }
 
-/// Messages as they are.
+/// A codec that passes message bytes through unchanged.
 #[derive(Clone, Copy)]
 struct Raw;
 

@@ -1,4 +1,4 @@
-//! What another member says.
+//! Fuzzes the peer gRPC service.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -17,19 +17,19 @@ use prost::Message as _;
 use tokio::runtime::Runtime;
 use tower_service::Service as _;
 
-use crate::given::{folder, pieces};
+use crate::given::{directory, pieces};
 
-/// What members ask each other.
+/// The methods of the peer service.
 pub(crate) const PEER_METHODS: [&str; 8] =
     ["Stream", "Snapshot", "Standing", "Members", "Lease", "State", "Records", "Introduce"];
 
 const OWN: Identity = Identity { cluster_id: 1, member_id: 1 };
 
-/// Takes what comes, and reads a snapshot to its end.
+/// An inbox that discards events and drains snapshots.
 #[derive(Clone)]
-struct Taker;
+struct DiscardingInbox;
 
-impl Inbox for Taker {
+impl Inbox for DiscardingInbox {
     async fn give(&self, received: Received) -> Result<(), Closed> {
         if let Received::Snapshot(mut snapshot) = received {
             tokio::spawn(async move {
@@ -41,22 +41,25 @@ impl Inbox for Taker {
     }
 }
 
-/// A stream of member 2, begun as it has to be: the first byte says what the stream is for, each piece is a message
-/// with its checksum. The rest is sent without one as well, and beside a head.
+/// Calls the peer method selected by the first byte, as member 2. Sends a valid header followed by each input chunk as
+/// a checksummed message. Also sends the input raw, in the same frame as a header, and as a batch of lease queries.
 pub fn peer(bytes: &[u8]) {
     static WORLD: LazyLock<(Runtime, Platform)> = LazyLock::new(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        (runtime.expect("a runtime"), platform(&folder("peer")).expect("a platform"))
+        (
+            runtime.expect("create the runtime"),
+            platform(&directory("peer")).expect("create the platform"),
+        )
     });
     let Some((method, messages)) = bytes.split_first() else { return };
     let method = PEER_METHODS[usize::from(*method) % PEER_METHODS.len()];
     let sealed = |message| [&crc32c::crc32c(message).to_le_bytes()[..], message].concat();
     let mut body = framed(&Frame { head: Some(head()), ..Frame::default() }.encode_to_vec());
     for (number, message) in (0..).zip(pieces(messages)) {
-        let frame = Frame { head: None, payload: sealed(message).into(), number };
+        let frame = Frame { payload: sealed(message).into(), number, ..Frame::default() };
         body.extend(framed(&frame.encode_to_vec()));
     }
-    let beside = Frame { head: Some(head()), payload: sealed(messages).into(), number: 0 };
+    let beside = Frame { head: Some(head()), payload: sealed(messages).into(), ..Frame::default() };
     let questions = sealed(messages).into();
     let leases = LeaseRequest { head: Some(head()), questions, ..LeaseRequest::default() };
     let (runtime, platform) = &*WORLD;
@@ -69,7 +72,7 @@ pub fn peer(bytes: &[u8]) {
 }
 
 async fn ask(platform: &Platform, method: &str, body: Vec<u8>) {
-    // Nobody writes a disk here, so an introduction would wait.
+    // Pre-register member 2. No task writes known peers to disk here, so `Introduce` would otherwise block.
     let met = Acquaintances::new([(2, Life { incarnation: 1, boot: 1 })].into());
     let service = PeerService::new(
         OWN,
@@ -77,7 +80,7 @@ async fn ask(platform: &Platform, method: &str, body: Vec<u8>) {
         platform.clock.clone(),
         Allowance::new(1 << 20),
         Duration::from_secs(1),
-        Taker,
+        DiscardingInbox,
     );
     serve(PeerServer::new(service), method, body).await;
 }
@@ -86,17 +89,17 @@ async fn serve<P: Peer>(mut server: PeerServer<P>, method: &str, body: Vec<u8>) 
     let request = http::Request::post(format!("/{SERVICE_NAME}/{method}"))
         .header("content-type", "application/grpc")
         .body(Full::new(Bytes::from(body)))
-        .expect("a request");
-    let answer = server.call(request).await.expect("a service of gRPC always answers");
-    assert_eq!(answer.status(), 200, "what goes wrong stands in grpc-status");
+        .expect("build the request");
+    let answer = server.call(request).await.expect("a gRPC service is infallible");
+    assert_eq!(answer.status(), 200, "gRPC errors must be reported in grpc-status");
 }
 
-/// As gRPC sends a message: not compressed, and how long.
+/// Adds the gRPC prefix for an uncompressed message.
 fn framed(message: &[u8]) -> Vec<u8> {
     [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat()
 }
 
-/// See `server/src/peer/head.rs`.
+/// Builds a valid stream header. Must match `server/src/peer/head.rs`.
 fn head() -> Head {
     let head = Head {
         format_version: PEER_FORMAT_VERSION,

@@ -1,4 +1,4 @@
-//! Writes samples to start from: `corpus/TARGET/` for each target.
+//! Writes the seed corpus of each fuzz target to `corpus/TARGET/`.
 
 use std::fs;
 use std::iter::once;
@@ -29,10 +29,10 @@ use prost::Message;
 const YAML: &str = "\0name: m1\ndata-dir: /x\nlisten-client-urls: http://a:1,http://b:2\n\
     client-transport-security:\n  cert-file: c\n  client-cert-auth: true\nlog-outputs: [stderr]\nsnapshot-count: 5\n";
 
-const WORDS: &str = "--name=m1\0--initial-cluster\0m1=http://a:1,m2=http://b:2\0-data-dir\0/x\0--quota-backend-bytes=9";
+const ARGS: &str = "--name=m1\0--initial-cluster\0m1=http://a:1,m2=http://b:2\0-data-dir\0/x\0--quota-backend-bytes=9";
 
-/// Each question of reflection: the services, a file, a symbol, an extension, and the extensions of a type.
-const QUESTIONS: [&[u8]; 5] = [
+/// One reflection request of each kind: list services, file, symbol, extension, and extension numbers of a type.
+const REFLECTION_REQUESTS: [&[u8]; 5] = [
     b"\x0a\x01h\x3a\x00",
     b"\x1a\x0fmvccpb/kv.proto",
     b"\x22\x0fetcdserverpb.KV",
@@ -40,14 +40,14 @@ const QUESTIONS: [&[u8]; 5] = [
     b"\x32\x0cmvccpb.Event",
 ];
 
-/// Writes all of them.
+/// Writes the seeds of all targets.
 pub fn seeds() {
     calls();
     changes();
     for (number, (path, sample)) in PATHS.iter().enumerate() {
         write("gateway", &path.replace('/', "-"), &[&[number as u8], sample.as_bytes()].concat());
     }
-    write("flags", "words", WORDS.as_bytes());
+    write("flags", "words", ARGS.as_bytes());
     write("flags", "yaml", YAML.as_bytes());
     for (number, name) in PEER_METHODS.iter().enumerate() {
         write(
@@ -60,9 +60,9 @@ pub fn seeds() {
         let id = ProposalId { member: 7, boot: 1, sequence: 3 };
         let image = Command { header: Header::of(id), body }.encode();
         write("command", name, &image[5..]);
-        // A record of the log: hard state, no marks, no life, one entry with this command.
+        // A WAL record: hard state, no marks, no incarnation, and one entry with this command.
         let mut record = vec![1, 1, 0, 1, 0, 0, 0, 1, 1, 1, 1];
-        record.extend(postcard::to_stdvec(&image[..]).expect("plain bytes"));
+        record.extend(postcard::to_stdvec(&image[..]).expect("encode with postcard"));
         write("log", name, &piece(&record));
     }
     let kv = KeyValue {
@@ -73,7 +73,7 @@ pub fn seeds() {
         version: 1,
         lease: 0,
     };
-    let record = postcard::to_stdvec(&kv).expect("plain bytes");
+    let record = postcard::to_stdvec(&kv).expect("encode with postcard");
     let sections = [
         &[1, 2, 1, 4, 1, 2][..],
         &[2, 0, 0, 0, 0, 0, 0],
@@ -82,7 +82,7 @@ pub fn seeds() {
     ];
     write("snapshot", "one", &sections.map(piece).concat());
     write("etcd_file", "one", &saved([Body::Put(put())]));
-    write("etcd_file", "lived", &saved(lived()));
+    write("etcd_file", "lived", &saved(workload()));
     write(
         "etcd_log",
         "entry",
@@ -103,8 +103,8 @@ fn txn() -> Txn {
     Txn { compare: Vec::new(), success: vec![Change::Put(put())], failure: Vec::new() }
 }
 
-/// A lease, keys for several pages, a value longer than a page, second versions, deletions and a compaction.
-fn lived() -> impl Iterator<Item = Body> {
+/// Returns a workload with a lease, several pages of keys, a multi-page value, overwrites, deletes and a compaction.
+fn workload() -> impl Iterator<Item = Body> {
     let numbered = |n: i64| {
         let value = vec![b'v'; if n == 50 { 5000 } else { 40 }].into();
         Body::Put(Put { key: format!("k{}", n % 60).into(), value, lease: n % 2, ..put() })
@@ -117,19 +117,19 @@ fn lived() -> impl Iterator<Item = Body> {
     once(Body::LeaseGrant(LeaseGrant { id: 1, ttl: 60 })).chain((0..80).map(numbered)).chain(last)
 }
 
-/// A store that has applied these commands, as etcd saves it.
+/// Applies commands to an empty store and returns it as an etcd snapshot file.
 fn saved(bodies: impl IntoIterator<Item = Body>) -> Vec<u8> {
     let identity = Identity { cluster_id: 1, member_id: 1 };
     let store = Store::open(Box::<MemoryFile>::default(), identity, StoreLimits::default())
-        .expect("an empty store");
+        .expect("open an empty store");
     for (index, body) in (1..).zip(bodies) {
         let id = ProposalId { member: 1, boot: 1, sequence: index };
         let payload = Payload::Command(Command { header: Header::of(id), body }.encode());
-        apply_batch(&store, &[Entry { term: 1, index, payload }]).expect("a command");
+        apply_batch(&store, &[Entry { term: 1, index, payload }]).expect("apply the command");
     }
     let mut file = Vec::new();
-    let mut writer = Writer::begin(Arc::new(store)).expect("it can be read");
-    while let Some((piece, _)) = writer.next_piece().expect("it can be read") {
+    let mut writer = Writer::begin(Arc::new(store)).expect("read the store");
+    while let Some((piece, _)) = writer.next_piece().expect("read the store") {
         file.extend(piece);
     }
     file
@@ -179,7 +179,7 @@ fn calls() {
             "Downgrade" => {
                 vec![DowngradeRequest { action: 1, version: "3.5".into() }.encode_to_vec()]
             }
-            "ServerReflectionInfo" => QUESTIONS.map(<[u8]>::to_vec).into(),
+            "ServerReflectionInfo" => REFLECTION_REQUESTS.map(<[u8]>::to_vec).into(),
             _ => vec![vec![8, 7]],
         };
         let pieces = messages.iter().flat_map(|message| piece(message));
@@ -193,7 +193,10 @@ fn calls() {
 
 fn changes() {
     let call = |name: &str, message: &[u8]| {
-        let method = CHANGES.iter().position(|path| path.ends_with(name)).expect("a method");
+        let method = CHANGES
+            .iter()
+            .position(|path| path.ends_with(name))
+            .expect("the method is listed in CHANGES");
         piece(&[&[method as u8][..], message].concat())
     };
     let urls = |port: u16| vec![format!("http://127.0.0.1:{port}"), format!("https://a:{port}")];
@@ -203,7 +206,7 @@ fn changes() {
     let update = |id: u64| {
         call("MemberUpdate", &MemberUpdateRequest { id, peer_urls: urls(2) }.encode_to_vec())
     };
-    // The id 1 stands for the member itself, and 2 for the learner.
+    // Id 1 maps to the member itself, and id 2 to the learner.
     let of_learner =
         ["MemberPromote", "MoveLeader", "MemberRemove"].map(|name| call(name, &[8, 2]));
     write("changes", "learner", &[add(true), update(2), of_learner.concat()].concat());
@@ -229,7 +232,7 @@ fn piece(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn write(target: &str, name: &str, bytes: &[u8]) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
-    fs::create_dir_all(&folder).expect("a folder for the samples");
-    fs::write(folder.join(name), bytes).expect("a sample");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
+    fs::create_dir_all(&directory).expect("create the corpus directory");
+    fs::write(directory.join(name), bytes).expect("write the seed file");
 }

@@ -1,4 +1,4 @@
-//! What lies on disks, or is given on the command line.
+//! Fuzzes the parsers of on-disk formats, command-line flags and the configuration file.
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -13,11 +13,11 @@ use mettle_server::platform::real::platform;
 use mettle_server::wal::{Options, Scan, Wal, damage_in};
 use tokio::runtime::Runtime;
 
-use crate::given::{MemoryFile, expect_caught_panics, folder, pieces};
+use crate::given::{MemoryFile, directory, expect_caught_panics, pieces};
 
 const OWNER: Identity = Identity { cluster_id: 1, member_id: 1 };
 
-/// A command, behind the right version and checksum: what is read is written as it was.
+/// Decodes the input as a command with a valid version and checksum. A decoded command must round-trip.
 pub fn command(bytes: &[u8]) {
     let mut image = vec![2, 0, 0, 0, 0];
     image.extend(bytes);
@@ -25,15 +25,19 @@ pub fn command(bytes: &[u8]) {
     image[1..5].copy_from_slice(&crc.to_le_bytes());
     let _ = (Command::id(&image), Command::member_change(&image), Command::decode(bytes));
     if let Ok(command) = Command::decode(&image) {
-        assert_eq!(Command::decode(&command.encode()), Ok(command), "as it is read back");
+        assert_eq!(
+            Command::decode(&command.encode()),
+            Ok(command),
+            "the command does not round-trip"
+        );
     }
 }
 
-/// A log of one segment, whose batches have these bodies. Whoever only reads it finds what a restart finds.
+/// Builds a WAL segment whose batch bodies are the input's chunks. A read-only scan must agree with recovery.
 pub fn log(bytes: &[u8]) {
     static RUNTIME: LazyLock<(Runtime, PathBuf)> = LazyLock::new(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        (runtime.expect("a runtime"), folder("log"))
+        (runtime.expect("create the runtime"), directory("log"))
     });
     let segment = segment(bytes);
     let mut scan = Scan::default();
@@ -42,20 +46,24 @@ pub fn log(bytes: &[u8]) {
     let _ = (scan.is_damaged(1, &segment), damage(&segment), damage(bytes));
     Scan::default().read(1, bytes);
 
-    let (runtime, folder) = &*RUNTIME;
-    let wal = folder.join("wal");
+    let (runtime, directory) = &*RUNTIME;
+    let wal = directory.join("wal");
     let _ = std::fs::remove_dir_all(&wal);
-    std::fs::create_dir_all(&wal).expect("the folder of the log");
-    std::fs::write(wal.join("0000000000000001.wal"), &segment).expect("the segment");
-    let disk = platform(folder).expect("a platform").disk;
+    std::fs::create_dir_all(&wal).expect("create the WAL directory");
+    std::fs::write(wal.join("0000000000000001.wal"), &segment).expect("write the WAL segment");
+    let disk = platform(directory).expect("create the platform").disk;
     let opened = runtime.block_on(Wal::open(disk, "wal", OWNER, Options::default()));
     if let Ok((_, recovered)) = opened {
-        assert_eq!(recovered.last_index(), scan.last(), "the last entry");
-        assert_eq!(recovered.digest(), scan.digest(), "the entries");
+        assert_eq!(
+            recovered.last_index(),
+            scan.last(),
+            "recovery and scan disagree on the last index"
+        );
+        assert_eq!(recovered.digest(), scan.digest(), "recovery and scan disagree on the entries");
     }
 }
 
-/// See `server/src/wal/layout.rs`.
+/// Builds a WAL segment with valid headers and checksums. Must match `server/src/wal/layout.rs`.
 fn segment(bytes: &[u8]) -> Vec<u8> {
     let mut segment = b"METTLELG".to_vec();
     segment.extend(2_u32.to_le_bytes());
@@ -79,8 +87,8 @@ fn segment(bytes: &[u8]) -> Vec<u8> {
     segment
 }
 
-/// A snapshot of another member. Each piece is a frame: a section's number, and what is in it; of a record only what
-/// is sealed.
+/// Imports the input as a peer's snapshot. Each chunk is one frame: a section number and its content. For a record, the
+/// chunk supplies only the checksummed body.
 pub fn snapshot(bytes: &[u8]) {
     expect_caught_panics();
     let mut frames = frame(&[2, OWNER.cluster_id as u8]);
@@ -91,7 +99,7 @@ pub fn snapshot(bytes: &[u8]) {
             let revision = Revision { main: place, sub: 0 };
             let salt = [&revision.main.to_le_bytes()[..], &revision.sub.to_le_bytes()].concat();
             let record = (revision, &sealed(&salt, body)[..]);
-            content.extend(postcard::to_stdvec(&record).expect("plain bytes"));
+            content.extend(postcard::to_stdvec(&record).expect("encode with postcard"));
         } else {
             content.extend(body);
         }
@@ -100,7 +108,7 @@ pub fn snapshot(bytes: &[u8]) {
     let mut import = begin_import();
     let _ = import.take(bytes);
     let mut import = begin_import();
-    let chunk = postcard::to_stdvec(&(true, &frames[..])).expect("plain bytes");
+    let chunk = postcard::to_stdvec(&(true, &frames[..])).expect("encode with postcard");
     if import.take(&sealed(&0_u64.to_le_bytes(), &chunk)).is_ok()
         && let Ok(store) = import.finish(false)
     {
@@ -110,7 +118,7 @@ pub fn snapshot(bytes: &[u8]) {
 
 fn begin_import() -> Import {
     Import::begin(Box::<MemoryFile>::default(), OWNER, StoreLimits::default())
-        .expect("an empty file")
+        .expect("start an import into an empty file")
 }
 
 fn frame(content: &[u8]) -> Vec<u8> {
@@ -122,12 +130,12 @@ fn sealed(salt: &[u8], body: &[u8]) -> Vec<u8> {
     [&crc.to_le_bytes()[..], body].concat()
 }
 
-/// What was taken can be read: a store that opens is whole.
+/// Asserts that a successfully imported store is fully readable.
 fn read_all(store: &Store) {
-    store.state_hash().expect("what was taken can be read");
+    store.state_hash().expect("an imported store is readable");
 }
 
-/// A file of etcd, with the right checksums in its two heads. What is read makes a store.
+/// Imports the input as an etcd database file, with valid checksums in both meta pages. The result must be readable.
 pub fn etcd_file(bytes: &[u8]) {
     expect_caught_panics();
     let mut file = bytes.to_vec();
@@ -157,21 +165,21 @@ pub fn etcd_file(bytes: &[u8]) {
     }
 }
 
-/// A segment of etcd's log.
+/// Parses the input as an etcd WAL segment.
 pub fn etcd_log(bytes: &[u8]) {
     let _ = last_request(bytes, &|lease| lease % 2 == 0);
 }
 
-/// A command line: words with a zero byte between them; or a configuration file, when the first byte is one.
+/// Parses the input as NUL-separated arguments or, if its first byte is NUL, as a configuration file.
 pub fn flags(bytes: &[u8]) {
-    static FILE: LazyLock<PathBuf> = LazyLock::new(|| folder("flags").join("etcd.yaml"));
+    static FILE: LazyLock<PathBuf> = LazyLock::new(|| directory("flags").join("etcd.yaml"));
     let text = String::from_utf8_lossy(bytes);
     let args = match text.strip_prefix('\0') {
         Some(file) => {
-            std::fs::write(&*FILE, file).expect("the configuration file");
+            std::fs::write(&*FILE, file).expect("write the configuration file");
             vec![format!("--config-file={}", FILE.display())]
         }
-        // A file that the fuzzer names is not its own.
+        // Do not let the fuzzer open arbitrary files.
         None if text.contains("config-file") => return,
         None => text.split('\0').map(str::to_owned).collect(),
     };
