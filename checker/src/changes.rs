@@ -15,7 +15,7 @@ use crate::words::short;
 /// Maximum history length, in records, for which changes are computed for the HTML report.
 pub const MOST_RECORDS: usize = 250_000;
 /// Maximum run of consecutive revisions with no known write. A larger jump indicates a bad header.
-const MOST_HOLES: i64 = 100_000;
+const MAX_HOLES: i64 = 100_000;
 /// Maximum number of changed keys listed per write.
 pub const MOST_KEYS: usize = 6;
 /// Placeholder key that is written to advance the store past a revision whose write is unknown.
@@ -50,7 +50,7 @@ pub fn changes(history: &History, placed: &[(i64, u64)]) -> Changes {
     }
     let (mut store, _) = initial_store(history);
     for (revision, (record, request)) in made(history, placed) {
-        if revision <= store.revision() || revision - store.revision() > MOST_HOLES {
+        if revision <= store.revision() || revision - store.revision() > MAX_HOLES {
             continue;
         }
         while store.revision() + 1 < revision {

@@ -28,7 +28,7 @@ use crate::watch::{self, Watched, watches};
 pub fn check(history: &History, options: &Options) -> Report {
     let mut figures = count(history);
     let needed = needed_bytes(history);
-    if let Some(verdict) = unfit(history, needed, options) {
+    if let Some(verdict) = precheck(history, needed, options) {
         return conclude(vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }], figures);
     }
     let budget = Budget::left(options, needed);
@@ -46,7 +46,7 @@ pub fn check(history: &History, options: &Options) -> Report {
     let case = Case { history, streams: &streams, range: &range, leases: Some(&known), budget };
     let ends = case.ends(&store, Some(tolerance_ns));
     let spare = budget.memory_bytes >= needed;
-    let asked = Asked { case, inferred, tolerance_ns, spare, settings };
+    let asked = CheckInputs { case, inferred, tolerance_ns, spare, settings };
     let found = match case.ops(&ends) {
         Ok(ops) => asked.in_order(&ops, store, &mut figures),
         Err(verdict) => asked.without_order(verdict, store, &figures),
@@ -65,7 +65,7 @@ pub fn check(history: &History, options: &Options) -> Report {
 }
 
 /// The inputs for checking a complete history.
-struct Asked<'a> {
+struct CheckInputs<'a> {
     case: Case<'a>,
     /// Set if the history does not specify the initial store, so that it had to be inferred.
     inferred: Option<InferredStore>,
@@ -89,7 +89,7 @@ struct OrderResult {
     doubted: Option<bool>,
 }
 
-impl Asked<'_> {
+impl CheckInputs<'_> {
     /// Searches for a linearization, then runs the checks that depend on it.
     fn in_order(&self, ops: &Ops<'_>, store: Store, figures: &mut Figures) -> OrderResult {
         let mut ordered = self.case.order(ops, store);
@@ -108,7 +108,7 @@ impl Asked<'_> {
             };
         }
         let mut verdict = ordered.verdict.clone();
-        if self.knows_no_lease() {
+        if self.has_no_leases() {
             // The fallback search and the minimizer do not model expiry.
             if let (Verdict::Unknown(_), Some(store)) = (&verdict, ordered.store.take()) {
                 verdict = self.search(store, verdict);
@@ -142,7 +142,7 @@ impl Asked<'_> {
 
     /// Handles a history that cannot be sorted by revision: a response has none, or two writes claim the same.
     fn without_order(&self, mut verdict: Verdict, store: Store, figures: &Figures) -> OrderResult {
-        if self.knows_no_lease() && matches!(verdict, Verdict::Unknown(_)) {
+        if self.has_no_leases() && matches!(verdict, Verdict::Unknown(_)) {
             verdict = self.search(store, verdict);
         }
         let order = Check { name: LINEARIZABILITY, verdict, examined: figures.ok };
@@ -157,7 +157,7 @@ impl Asked<'_> {
         expired_early(&self.case, store, self.tolerance_ns)
     }
 
-    fn knows_no_lease(&self) -> bool {
+    fn has_no_leases(&self) -> bool {
         self.case.leases.is_none_or(|leases| leases.examined == 0)
     }
 
@@ -168,7 +168,7 @@ impl Asked<'_> {
 }
 
 /// Returns an `unknown` verdict if the history is too large or malformed.
-fn unfit(history: &History, needed: u64, options: &Options) -> Option<Verdict> {
+fn precheck(history: &History, needed: u64, options: &Options) -> Option<Verdict> {
     if needed > options.memory_bytes {
         return Some(too_much(needed, options));
     }

@@ -21,12 +21,12 @@ use mettle_search::shrink::fewest;
 /// Total work limit, in records copied plus steps taken. Amounts to a fraction of a second.
 const BUDGET: u64 = 400_000;
 /// Step limit of one attempt, per record.
-const STEPS_EACH: u64 = 8;
+const STEPS_PER_RECORD: u64 = 8;
 /// With more acknowledged writes than this, only reads are minimized. Hundreds of indeterminate
 /// writes are expensive to search, and users take acknowledged writes as given anyway.
-const MOST_WRITES: usize = 32;
+const MAX_WRITES: usize = 32;
 /// If the minimized evidence has more operations than this, the original evidence is kept.
-const MOST_EVIDENCE: usize = 24;
+const MAX_EVIDENCE: usize = 24;
 
 /// Minimizes the evidence of a violation within a fixed work limit. The history must not use leases.
 /// Returns the verdict unchanged if no small set of operations proves the violation.
@@ -52,13 +52,13 @@ fn fewer(history: &History, found: Violation) -> Violation {
     }
     // Minimize reads first: dropping them never makes the search harder.
     let mut done = fewest(&mut seen, |few| minimizer.contradict(&[few, &made[..]].concat()));
-    let all_writes = made.len() > MOST_WRITES;
+    let all_writes = made.len() > MAX_WRITES;
     if !all_writes {
         done &= fewest(&mut made, |few| minimizer.contradict(&[few, &seen[..]].concat()));
     }
     done &= !minimizer.doubt;
     let told = if all_writes { seen.len() } else { seen.len() + made.len() };
-    if told > MOST_EVIDENCE {
+    if told > MAX_EVIDENCE {
         return found;
     }
     minimizer.minimized(&Kept { seen, made }, found, done)
@@ -98,7 +98,7 @@ impl Minimizer<'_> {
         self.left -= cost;
         let store = self.start.clone();
         let stretch = JudgedRange::whole(store.revision());
-        let budget = 2_000 + STEPS_EACH * few.records.len() as u64;
+        let budget = 2_000 + STEPS_PER_RECORD * few.records.len() as u64;
         let budget = budget.min(self.left).into();
         let streams = Streams::default();
         let case = Case { history: &few, streams: &streams, range: &stretch, leases: None, budget };
@@ -141,7 +141,7 @@ impl Minimizer<'_> {
         let mut evidence = last.evidence.clone();
         let id = |place: &usize| self.history.records[*place].id;
         let mut kept: Vec<u64> = seen.iter().map(id).collect();
-        let whatever = if made.len() > MOST_WRITES {
+        let whatever = if made.len() > MAX_WRITES {
             "regardless of what the other reads returned"
         } else {
             kept.extend(made.iter().map(id));

@@ -150,16 +150,16 @@ impl Model for Append {
         });
         // The limit is checked after each read, so the last read may exceed it.
         let largest = demanded.clone().max().unwrap_or(0);
-        demanded.sum::<usize>().min(MOST_BYTES + largest)
+        demanded.sum::<usize>().min(MAX_BYTES + largest)
     }
 
     fn lookahead(&self, calls: &[Call<AppendOp>]) -> Option<Box<dyn Lookahead<Text>>> {
-        Some(Box::new(Ahead::new(calls)))
+        Some(Box::new(PrefixLookahead::new(calls)))
     }
 }
 
 /// The constraints that the remaining reads place on the contents of the string.
-struct Ahead {
+struct PrefixLookahead {
     /// The hashes of all prefixes of each read value. A value that is a prefix of another shares that
     /// value's entry.
     chains: Vec<Vec<u64>>,
@@ -182,11 +182,11 @@ struct Demand {
 }
 
 /// Memory limit for the lookahead's prefix hashes and constraints, in bytes.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 
-impl Ahead {
+impl PrefixLookahead {
     fn new(calls: &[Call<AppendOp>]) -> Self {
-        let mut ahead = Ahead {
+        let mut ahead = PrefixLookahead {
             chains: Vec::new(),
             reads: calls.iter().map(|_| None).collect(),
             sorted: Vec::new(),
@@ -215,7 +215,7 @@ impl Ahead {
             ends.insert(end, chain);
             let puts = puts.before(&calls[place], seen.text.length, &ahead.chains[chain]);
             bytes += size_of::<usize>() * puts.capacity();
-            if bytes > MOST_BYTES {
+            if bytes > MAX_BYTES {
                 break;
             }
             ahead.reads[place] = Some(Demand { length: seen.text.length, chain, puts });
@@ -267,7 +267,7 @@ impl Puts {
     }
 }
 
-impl Lookahead<Text> for Ahead {
+impl Lookahead<Text> for PrefixLookahead {
     fn linearize(&mut self, op: usize) {
         self.left[op] = false;
     }

@@ -8,7 +8,7 @@ pub(crate) struct Cache {
 }
 
 /// Maximum number of slots probed per key.
-const REACH: usize = 8;
+const MAX_PROBES: usize = 8;
 
 impl Cache {
     /// Creates an empty cache limited to `bytes`, but with at least 64 slots.
@@ -36,7 +36,7 @@ impl Cache {
     fn place(&mut self, key: u128) -> bool {
         let mask = self.slots.len() - 1;
         let own = (key >> 64) as usize & mask;
-        for step in 0..REACH {
+        for step in 0..MAX_PROBES {
             let slot = &mut self.slots[(own + step) & mask];
             if *slot == key {
                 return false;
@@ -48,7 +48,7 @@ impl Cache {
             }
         }
         // All probed slots are full, so evict one. The search may then visit that state again.
-        let victim = (own + (key as usize) % REACH) & mask;
+        let victim = (own + (key as usize) % MAX_PROBES) & mask;
         self.slots[victim] = key;
         true
     }

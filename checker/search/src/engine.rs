@@ -13,7 +13,7 @@ use crate::model::{Call, Limits, Lookahead, Model, Outcome};
 use classes::{Equal, equal};
 
 /// Bytes per operation reserved for the model's lookahead or direct decision procedure.
-const OF_MODEL: usize = 320;
+const MODEL_BYTES_PER_OP: usize = 320;
 /// Fixed overhead of a search, in bytes.
 const FIXED: usize = 64 << 10;
 /// Maximum cache size, in bytes.
@@ -23,7 +23,7 @@ const CACHE_MAX: usize = 32 << 20;
 fn base_bytes<M: Model>(model: &M, calls: &[Call<M::Op>]) -> usize {
     // Doubled, because a vector may be half empty.
     let deepest = 2 * (size_of::<Linearized<M::State>>() + size_of::<usize>());
-    let each = list::BYTES + deepest + OF_MODEL;
+    let each = list::BYTES + deepest + MODEL_BYTES_PER_OP;
     calls.len() * each + model.lookahead_bytes(calls) + FIXED
 }
 
@@ -88,7 +88,7 @@ struct Furthest<S> {
 }
 
 /// Maximum number of rejected candidates to report.
-const MOST_REJECTED: usize = 1_000;
+const MAX_REJECTED: usize = 1_000;
 
 impl<'a, M: Model> Search<'a, M> {
     fn new(
@@ -325,7 +325,7 @@ impl<'a, M: Model> Search<'a, M> {
         furthest.state = Some(state.clone());
         furthest.next.clear();
         let mut next = self.list.first();
-        while let Some(entry) = next.filter(|_| self.furthest.next.len() < MOST_REJECTED) {
+        while let Some(entry) = next.filter(|_| self.furthest.next.len() < MAX_REJECTED) {
             next = self.list.next(entry);
             let op = self.list.op(entry);
             let impossible = self.lookahead.as_mut().and_then(|lookahead| {

@@ -1,7 +1,9 @@
 //! Tests the search against brute force and stateright's tester, on random register histories.
 
 use proptest::prelude::*;
-use stateright::semantics::register::{Register as Theirs, RegisterOp as Op, RegisterRet as Ret};
+use stateright::semantics::register::{
+    Register as StaterightRegister, RegisterOp as Op, RegisterRet as Ret,
+};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 use super::register::{Register, RegisterOp};
@@ -52,15 +54,15 @@ fn calls(unknown: bool) -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
 }
 
 /// Returns stateright's verdict, or `None` for compare-and-sets and indeterminate operations.
-fn theirs(calls: &[Call<RegisterOp>]) -> Option<bool> {
+fn stateright_verdict(calls: &[Call<RegisterOp>]) -> Option<bool> {
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         events.push((call.call, false, place));
         events.push((call.returned?, true, place));
     }
     events.sort_unstable();
-    let mut tester: LinearizabilityTester<usize, Theirs<u64>> =
-        LinearizabilityTester::new(Theirs(0));
+    let mut tester: LinearizabilityTester<usize, StaterightRegister<u64>> =
+        LinearizabilityTester::new(StaterightRegister(0));
     for (_, is_return, place) in events {
         let (op, ret) = match calls[place].op {
             RegisterOp::Read(value) => (Op::Read, Ret::ReadOk(value?)),
@@ -166,7 +168,7 @@ proptest! {
     }
 
     #[test]
-    fn a_small_memory_says_the_same(calls in calls(true)) {
+    fn small_cache_gives_same_verdict(calls in calls(true)) {
         // Just enough memory for the smallest cache, which has 64 slots.
         let limits = Limits { memory_bytes: (64 << 10) + calls.len() * 600, ..Limits::default() };
         let small = search(&Register { initial: Some(0) }, &calls, &limits).outcome;
@@ -183,12 +185,12 @@ proptest! {
             .filter(|call| matches!(call.op, RegisterOp::Read(_) | RegisterOp::Write(_)))
             .collect();
         let legal = matches!(run(&plain), Outcome::Linearizable(_));
-        prop_assert_eq!(theirs(&plain), Some(legal));
+        prop_assert_eq!(stateright_verdict(&plain), Some(legal));
     }
 }
 
 #[test]
-fn a_stale_read_is_named() {
+fn reports_stale_read() {
     let calls = [
         call(RegisterOp::Write(1), 0, Some(1)),
         call(RegisterOp::Write(2), 2, Some(3)),
@@ -200,7 +202,7 @@ fn a_stale_read_is_named() {
 }
 
 #[test]
-fn the_budget_is_kept() {
+fn respects_step_limit() {
     // 0 is written twice but consumed three times. The lookahead does not count, so it cannot prune this.
     let writes = (0..16).chain([0]).map(RegisterOp::Write);
     let all = writes.chain((0..3).map(|_| RegisterOp::Cas(0, 1)));
@@ -211,7 +213,7 @@ fn the_budget_is_kept() {
 }
 
 #[test]
-fn a_write_of_what_is_there_is_not_pure() {
+fn write_of_current_value_is_not_pure() {
     // If the write of 0 were linearized at once because the register holds 0, the last read would fail.
     let calls = [
         call(RegisterOp::Write(0), 0, Some(100)),
@@ -223,7 +225,7 @@ fn a_write_of_what_is_there_is_not_pure() {
 }
 
 #[test]
-fn a_hundred_thousand_in_a_row() {
+fn long_sequential_history() {
     let mut calls = Vec::new();
     for number in 0..100_000u64 {
         let op = match number % 2 {
@@ -238,7 +240,7 @@ fn a_hundred_thousand_in_a_row() {
 }
 
 #[test]
-fn thirty_processes_at_once() {
+fn thirty_concurrent_processes() {
     // Each process writes and reads; all calls of a round overlap.
     let mut calls = Vec::new();
     for number in 0..1_000u64 {

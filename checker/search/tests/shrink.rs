@@ -5,9 +5,9 @@ use mettle_search::register::{Register, RegisterOp};
 use mettle_search::shrink::{Core, shrink};
 use mettle_search::{Call, Limits, Model, Outcome, search};
 
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, end: u64) -> u64 {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -16,16 +16,16 @@ impl Dice {
 }
 
 /// Generates overlapping calls from three processes.
-fn calls<Op>(dice: &mut Dice, count: u64, mut op: impl FnMut(&mut Dice) -> Op) -> Vec<Call<Op>> {
+fn calls<Op>(rng: &mut Rng, count: u64, mut op: impl FnMut(&mut Rng) -> Op) -> Vec<Call<Op>> {
     let mut at = [0; 3];
     let mut calls = Vec::new();
     for _ in 0..count {
-        let process = dice.below(3) as usize;
-        let call = at[process] + 1 + dice.below(8);
-        let returned = call + 1 + dice.below(12);
+        let process = rng.below(3) as usize;
+        let call = at[process] + 1 + rng.below(8);
+        let returned = call + 1 + rng.below(12);
         at[process] = returned;
-        let returned = (dice.below(8) > 0).then_some(returned);
-        calls.push(Call { op: op(dice), call, returned });
+        let returned = (rng.below(8) > 0).then_some(returned);
+        calls.push(Call { op: op(rng), call, returned });
     }
     calls
 }
@@ -96,17 +96,17 @@ where
 }
 
 #[test]
-fn of_registers() {
+fn shrinks_register_histories() {
     let mut sizes = [0; 12];
     for seed in 0..1_500 {
-        let mut dice = Dice(seed);
-        let values = 2 + dice.below(3);
-        let count = 4 + dice.below(12);
-        let calls = calls(&mut dice, count, |dice| match dice.below(7) {
-            0..3 => RegisterOp::Read(Some(dice.below(values))),
-            3..5 => RegisterOp::Write(dice.below(values)),
-            5 => RegisterOp::Cas(dice.below(values), dice.below(values)),
-            _ => RegisterOp::FailedCas(dice.below(values)),
+        let mut rng = Rng(seed);
+        let values = 2 + rng.below(3);
+        let count = 4 + rng.below(12);
+        let calls = calls(&mut rng, count, |rng| match rng.below(7) {
+            0..3 => RegisterOp::Read(Some(rng.below(values))),
+            3..5 => RegisterOp::Write(rng.below(values)),
+            5 => RegisterOp::Cas(rng.below(values), rng.below(values)),
+            _ => RegisterOp::FailedCas(rng.below(values)),
         });
         if let Some(size) = smallest(&Register::everywhere(&calls), &calls) {
             sizes[size.min(11)] += 1;
@@ -117,17 +117,17 @@ fn of_registers() {
 }
 
 #[test]
-fn of_registers_written_once() {
+fn shrinks_histories_with_unique_values() {
     let mut found = 0;
     for seed in 0..1_000 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut next = 0;
-        let calls = calls(&mut dice, 14, |dice| {
-            if dice.below(2) == 0 {
+        let calls = calls(&mut rng, 14, |rng| {
+            if rng.below(2) == 0 {
                 next += 1;
                 RegisterOp::Write(next)
             } else {
-                RegisterOp::Read(Some(1 + dice.below(next.max(1))))
+                RegisterOp::Read(Some(1 + rng.below(next.max(1))))
             }
         });
         found += usize::from(smallest(&Register::everywhere(&calls), &calls).is_some());
@@ -136,12 +136,12 @@ fn of_registers_written_once() {
 }
 
 #[test]
-fn of_strings() {
+fn shrinks_string_histories() {
     let mut found = 0;
     for seed in 0..1_000 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut so_far = String::new();
-        let calls = calls(&mut dice, 9, |dice| match dice.below(5) {
+        let calls = calls(&mut rng, 9, |rng| match rng.below(5) {
             0 => {
                 so_far.push('x');
                 AppendOp::Append(Text::of("x"))
@@ -150,7 +150,7 @@ fn of_strings() {
                 so_far = "y".to_owned();
                 AppendOp::Put(Text::of("y"))
             }
-            _ if dice.below(6) == 0 => AppendOp::Get(Seen::of("z")),
+            _ if rng.below(6) == 0 => AppendOp::Get(Seen::of("z")),
             _ => AppendOp::Get(Seen::of(&so_far)),
         });
         found += usize::from(smallest(&[Append], &calls).is_some());

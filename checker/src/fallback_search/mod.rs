@@ -17,7 +17,7 @@ use mettle_search::shrink::shrink;
 use mettle_search::{Call, Limits, search};
 
 /// Maximum history length to search. Each search state holds a full copy of the store.
-const MOST_OPERATIONS: usize = 2_000;
+const MAX_OPERATIONS: usize = 2_000;
 /// Step limit for shrinking a counterexample. Each step copies a store.
 const SHRINK_STEPS: u64 = 200_000;
 
@@ -41,7 +41,7 @@ pub(crate) fn fallback_search(
             returned: record.return_ns.filter(|_| record.outcome != Outcome::Unknown),
         })
         .collect();
-    if calls.len() > MOST_OPERATIONS {
+    if calls.len() > MAX_OPERATIONS {
         return doubt;
     }
     let weight: u64 = calls.iter().map(|call| weight(&call.op)).sum();

@@ -1,6 +1,6 @@
 //! Checks the revisions that are complete, and drops the records that are no longer needed.
 
-use super::window::{Firm, Judged, Window};
+use super::window::{Checked, Status, Window};
 use super::{Follower, Held};
 use crate::history::{History, Record, Request, Response, Role};
 use crate::initial_store;
@@ -45,11 +45,11 @@ impl Follower {
         let held = history.records.into_iter().zip(roles);
         let held = held.map(|(record, role)| Held { record, role });
         match judged {
-            Judged::Broken(verdict) => {
+            Status::Broken(verdict) => {
                 self.held.extend(held);
                 self.end(Some(verdict));
             }
-            Judged::Stuck(store, verdict) => {
+            Status::Stuck(store, verdict) => {
                 self.store = Some(*store);
                 self.held.extend(held);
                 self.held.append(&mut outside);
@@ -57,10 +57,10 @@ impl Follower {
                     self.end(Some(verdict));
                 }
             }
-            Judged::Firm(firm) => {
+            Status::Checked(firm) => {
                 let held: Vec<Held> = held.collect();
                 let done = held.iter().zip(&firm.keep).filter(|(_, keep)| !**keep);
-                let older = done.filter(|(held, _)| is_older(held, floor)).count();
+                let older = done.filter(|(held, _)| reads_below_floor(held, floor)).count();
                 self.unjudged += older as u64;
                 let held = held.into_iter();
                 let kept = held.zip(&firm.keep).filter(|(_, keep)| **keep).map(|(held, _)| held);
@@ -80,18 +80,18 @@ impl Follower {
         judged: JudgedRange,
         guess: bool,
         mut store: Store,
-    ) -> Judged {
+    ) -> Status {
         let by = if judged.until.is_some() { self.called_before } else { u64::MAX };
         let leases = (!self.ledger.is_idle()).then(|| self.ledger.leases(by));
         if let Some(leases) = &leases {
             leases.prepare(&mut store);
         }
-        let options = self.options.of_the_whole();
+        let options = self.options.check_options();
         Window { history, roles, judged, starts: &self.starts, guess, leases, options }.judge(store)
     }
 
     /// Adopts the result of a checked window as the starting state for the next.
-    fn forward(&mut self, firm: Firm) {
+    fn forward(&mut self, firm: Checked) {
         self.figures.placed += firm.placed;
         self.figures.steps += firm.steps;
         self.guessed = self.guessed.or(firm.guessed);
@@ -129,7 +129,7 @@ fn is_inside(role: Role, until: i64) -> bool {
 }
 
 /// Returns whether a record reads a revision below `floor`, the oldest one retained.
-pub(super) fn is_older(held: &Held, floor: i64) -> bool {
+pub(super) fn reads_below_floor(held: &Held, floor: i64) -> bool {
     if let Role::Local(revision) = held.role {
         return revision < floor;
     }

@@ -1,8 +1,8 @@
 //! Finishes follow mode: checks the remaining records and assembles the report.
 
-use super::advance::is_older;
-use super::window::Judged;
-use super::{Follower, Held, START};
+use super::advance::reads_below_floor;
+use super::window::Status;
+use super::{Follower, Held, START_REMEDY};
 use crate::Contradiction;
 use crate::check::{check, conclude, sufficient, unplaced};
 use crate::guarantees::GUARANTEES;
@@ -45,13 +45,14 @@ impl Follower {
                 self.origin.start_revision.unwrap_or_default()
             );
             let what = "empty history".to_owned();
-            return Err(Contradiction { place: 0, id: 0, what, cause, remedy: START });
+            return Err(Contradiction { place: 0, id: 0, what, cause, remedy: START_REMEDY });
         };
         let held = std::mem::take(&mut self.held);
         if !self.cut {
             return Ok(self.whole(held));
         }
-        self.unjudged += held.iter().filter(|held| is_older(held, store.floor())).count() as u64;
+        self.unjudged +=
+            held.iter().filter(|held| reads_below_floor(held, store.floor())).count() as u64;
         let (records, roles): (Vec<Record>, Vec<Role>) =
             held.into_iter().map(|held| (held.record, held.role)).unzip();
         let history = History { origin: self.origin.clone(), records };
@@ -68,8 +69,8 @@ impl Follower {
             return Ok(self.report(vec![verdict_check(broken)]));
         }
         let checks = match self.window(&history, &roles, judged, false, store) {
-            Judged::Broken(verdict) => vec![verdict_check(verdict)],
-            Judged::Stuck(store, verdict) => {
+            Status::Broken(verdict) => vec![verdict_check(verdict)],
+            Status::Stuck(store, verdict) => {
                 // The fallback search cannot be used here: a compaction or error that was called in an earlier
                 // window may not fit anywhere after the store's current revision.
                 drop(store);
@@ -77,7 +78,7 @@ impl Follower {
                 checks.extend(unplaced(&streams_of(history.records.iter(), &self.starts)));
                 checks
             }
-            Judged::Firm(firm) => {
+            Status::Checked(firm) => {
                 self.figures.placed += firm.placed;
                 self.figures.steps += firm.steps;
                 self.figures.revisions = firm.store.revision();
@@ -93,7 +94,7 @@ impl Follower {
     fn whole(&mut self, held: Vec<Held>) -> Report {
         let records = held.into_iter().map(|held| held.record).collect();
         let history = History { origin: self.origin.clone(), records };
-        let report = check(&history, &self.options.of_the_whole());
+        let report = check(&history, &self.options.check_options());
         self.show(&report.verdict, &history.records);
         report
     }

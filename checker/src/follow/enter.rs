@@ -1,6 +1,6 @@
 //! Admits records in call order, and checks each against the records before it.
 
-use super::entry::{HeaderConflict, Said};
+use super::entry::{HeaderConflict, Reported};
 use super::{Follower, Held};
 use crate::header::HEADER;
 use crate::history::{Outcome, Record, Request, Response, Role, role};
@@ -102,14 +102,14 @@ impl Follower {
         if let Role::Mutator(revision) = role {
             let named = self.named.before(record.call_ns);
             if let Some(named) = named.filter(|named| named.value >= revision) {
-                return Some(named_verdict(record, revision, named));
+                return Some(watch_header_verdict(record, revision, named));
             }
         }
         let latest = self.clock.before(record.call_ns);
         if let Some(return_ns) = record.return_ns {
             self.clock.returns(return_ns, slot, record.id);
         }
-        let Said { value: highest, id, .. } = latest.filter(|latest| latest.value > slot)?;
+        let Reported { value: highest, id, .. } = latest.filter(|latest| latest.value > slot)?;
         // The earlier record is still held, because its revision is above every checked revision.
         let earlier = self.held.iter().find(|held| held.record.id == id)?;
         Some(real_time::violation(
@@ -119,7 +119,7 @@ impl Follower {
     }
 }
 
-fn named_verdict(record: &Record, made: i64, named: Said) -> Verdict {
+fn watch_header_verdict(record: &Record, made: i64, named: Reported) -> Verdict {
     let reason = format!(
         "the watch response in record {} reported revision {}, {} before {} was called, but that write \
          produced revision {made}, so it must have come first",
@@ -131,7 +131,7 @@ fn named_verdict(record: &Record, made: i64, named: Said) -> Verdict {
     Verdict::broken(watch::HEADER, reason, vec![named.id, record.id])
 }
 
-fn session_verdict(record: &Record, earlier: Said) -> Verdict {
+fn session_verdict(record: &Record, earlier: Reported) -> Verdict {
     let own = record.response.as_ref().and_then(Response::header);
     let reason = format!(
         "{} began {} after record {} on the same connection ({}) had returned revision {}, but \

@@ -47,13 +47,13 @@ impl Processes {
 
 /// The watch streams on which a create request has been sent.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct WatchStreams {
     before: Runs,
     /// For each stream: the time of its first create request in the current batch.
     now: BTreeMap<u64, u64>,
 }
 
-impl Asked {
+impl WatchStreams {
     /// Starts a new batch and records its watch create requests.
     pub(super) fn learn<'a>(&mut self, records: impl Iterator<Item = &'a Record>) {
         for stream in std::mem::take(&mut self.now).into_keys() {
@@ -81,7 +81,7 @@ impl Asked {
 
 /// A value reported in a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Said {
+pub(super) struct Reported {
     /// A revision, a Raft term, or a slot (position in revision order).
     pub(super) value: i64,
     /// The id of the record.
@@ -92,20 +92,20 @@ pub(super) struct Said {
 
 /// Tracks the highest value reported by the operations that have returned, as time advances.
 #[derive(Debug, Default)]
-pub(super) struct Clock {
+pub(super) struct HighestSeen {
     pending: BinaryHeap<Reverse<(u64, i64, u64)>>,
-    latest: Option<Said>,
+    latest: Option<Reported>,
 }
 
-impl Clock {
+impl HighestSeen {
     /// Returns the highest value reported before time `ns`. Successive calls must not decrease `ns`.
-    pub(super) fn before(&mut self, ns: u64) -> Option<Said> {
+    pub(super) fn before(&mut self, ns: u64) -> Option<Reported> {
         while let Some(Reverse((at, value, id))) =
             self.pending.peek().filter(|next| next.0.0 < ns).copied()
         {
             self.pending.pop();
             if self.latest.is_none_or(|latest| latest.value < value) {
-                self.latest = Some(Said { value, id, at });
+                self.latest = Some(Reported { value, id, at });
             }
         }
         self.latest
@@ -120,7 +120,7 @@ impl Clock {
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     /// Keyed by (connection, member).
-    clocks: BTreeMap<(u64, u64), Clock>,
+    clocks: BTreeMap<(u64, u64), HighestSeen>,
     /// The number of serializable reads checked.
     pub(super) examined: u64,
 }
@@ -128,7 +128,7 @@ pub(super) struct Sessions {
 impl Sessions {
     /// If `record` is a serializable read, returns an earlier response on its connection that had a higher
     /// revision. Records must be passed in call order.
-    pub(super) fn seen(&mut self, record: &Record) -> Option<Said> {
+    pub(super) fn seen(&mut self, record: &Record) -> Option<Reported> {
         let operation = record.request.op().is_operation() && record.outcome == Outcome::Ok;
         if record.connection == 0 || !operation {
             return None;
@@ -150,7 +150,7 @@ impl Sessions {
 pub(super) struct HeaderConflict {
     pub(super) field: &'static str,
     /// The earlier header.
-    pub(super) first: Said,
+    pub(super) first: Reported,
     /// The earlier value and the conflicting one.
     pub(super) values: [u64; 2],
 }
@@ -159,10 +159,10 @@ pub(super) struct HeaderConflict {
 #[derive(Debug, Default)]
 pub(super) struct Headers {
     /// The cluster id, and the first response that reported it.
-    cluster: Option<(u64, Said)>,
-    members: BTreeMap<u64, Identities<Said>>,
+    cluster: Option<(u64, Reported)>,
+    members: BTreeMap<u64, Identities<Reported>>,
     /// The highest Raft term reported, by member id.
-    terms: BTreeMap<u64, Clock>,
+    terms: BTreeMap<u64, HighestSeen>,
 }
 
 impl Headers {
@@ -171,7 +171,7 @@ impl Headers {
     pub(super) fn seen(&mut self, record: &Record, replaced: bool) -> Option<HeaderConflict> {
         let header = record.response.as_ref().and_then(Response::header)?;
         let at = record.return_ns.unwrap_or(record.call_ns);
-        let said = Said { value: header.revision, id: record.id, at };
+        let said = Reported { value: header.revision, id: record.id, at };
         if header.cluster_id != 0 {
             let (known, first) = *self.cluster.get_or_insert((header.cluster_id, said));
             if known != header.cluster_id {

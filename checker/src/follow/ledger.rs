@@ -118,7 +118,7 @@ impl Ledger {
     fn needed(&self, known: &Leases<'_>) -> BTreeSet<u64> {
         let mut keep = BTreeSet::new();
         for lease in known.all.values() {
-            witnesses(lease, &mut keep);
+            keep_constraining_records(lease, &mut keep);
         }
         let mut missed: BTreeMap<i64, &Record> = BTreeMap::new();
         let mut lost: BTreeMap<i64, &Record> = BTreeMap::new();
@@ -136,7 +136,7 @@ impl Ledger {
                 (Request::Put(_) | Request::Txn(_) | Request::LeaseRevoke(_), _)
                     if record.outcome == Outcome::Unknown =>
                 {
-                    // Not needed: `enter` stored the keys of puts, and `witnesses` keeps the first revocation.
+                    // Not needed: `enter` stored the keys of puts, and the first revocation was kept above.
                 }
                 _ if !known.has_settled(record) => drop(keep.insert(record.id)),
                 (Request::LeaseLeases(_), Some(Response::LeaseLeases(answer))) => {
@@ -245,7 +245,7 @@ impl Ledger {
 }
 
 /// Adds to `keep` the ids of the records of `lease` that a later record could contradict.
-fn witnesses(lease: &Lease<'_>, keep: &mut BTreeSet<u64>) {
+fn keep_constraining_records(lease: &Lease<'_>, keep: &mut BTreeSet<u64>) {
     keep.extend(lease.grants.iter().map(|grant| grant.id));
     keep.extend(lease.revoked().map(|end| end.id));
     let first = lease.revocations.iter().min_by_key(|end| end.call_ns);
@@ -336,14 +336,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_stays() {
+    fn keeps_indeterminate_lease_records() {
         let ledger = ledger();
         assert!(!ledger.is_idle());
         assert_eq!(ledger.records().map(|record| record.id).collect::<Vec<_>>(), [1, 2]);
     }
 
     #[test]
-    fn what_says_nothing_of_leases_is_not_kept() {
+    fn ignores_records_without_leases() {
         let mut ledger = Ledger::new(0, ClusterSettings::default());
         let put = PutRequest { key: "a".into(), ..PutRequest::default() };
         ledger.enter(&Record::called(1, 1, 1, 5, Request::Put(put)));
@@ -352,7 +352,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "a record is stored under a different id")]
-    fn a_record_under_another_id_is_noticed() {
+    fn detects_record_under_wrong_id() {
         let mut ledger = ledger();
         let record = ledger.kept[&1].clone();
         ledger.kept.insert(7, record);
@@ -361,7 +361,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "lease 1 has ended but still has 1 attached keys")]
-    fn a_key_of_a_lease_that_is_over_is_noticed() {
+    fn detects_key_on_ended_lease() {
         let mut ledger = ledger();
         let over = Over { revision: 3, by: None, granted: 0, looked: 9 };
         ledger.before.over.insert(1, over);

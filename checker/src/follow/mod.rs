@@ -35,7 +35,7 @@ mod window;
 
 use std::collections::BTreeMap;
 
-use entry::{Asked, Clock, Flaw, Headers, Processes, Sessions};
+use entry::{Flaw, Headers, HighestSeen, Processes, Sessions, WatchStreams};
 use ledger::Ledger;
 pub use options::FollowOptions;
 use runs::Runs;
@@ -84,13 +84,13 @@ pub struct Follower {
     begun: u64,
     ids: Runs,
     processes: Processes,
-    asked: Asked,
+    asked: WatchStreams,
     headers: Headers,
     sessions: Sessions,
     refusals: refusal::Found,
-    clock: Clock,
+    clock: HighestSeen,
     /// Tracks the highest header revision in watch responses.
-    named: Clock,
+    named: HighestSeen,
     /// The highest revision of a watch event.
     told: i64,
     called_before: u64,
@@ -135,12 +135,12 @@ impl Follower {
             begun: 0,
             ids: Runs::default(),
             processes: Processes::default(),
-            asked: Asked::default(),
+            asked: WatchStreams::default(),
             headers: Headers::default(),
             sessions: Sessions::default(),
             refusals: refusal::Found::default(),
-            clock: Clock::default(),
-            named: Clock::default(),
+            clock: HighestSeen::default(),
+            named: HighestSeen::default(),
             told: 1,
             called_before: 0,
             fresh: Vec::new(),
@@ -186,7 +186,7 @@ impl Follower {
                 self.judge();
             }
             if self.broken.is_none() && self.whole {
-                self.wait_for_all();
+                self.defer_to_end();
             }
             self.count_kept();
         }
@@ -244,7 +244,7 @@ impl Follower {
     }
 
     /// Defers the check to the end of the history, or gives up if too many records are held.
-    fn wait_for_all(&mut self) {
+    fn defer_to_end(&mut self) {
         if self.held.len() > self.options.whole {
             let reason = format!(
                 "follow mode would have to keep more than {} records, because the history does not give the \
@@ -262,7 +262,7 @@ impl Follower {
     }
 }
 
-const START: &str = "begin the history with a range over all keys before any other call, or omit \
+const START_REMEDY: &str = "begin the history with a range over all keys before any other call, or omit \
                      start_revision";
 
 #[cfg(test)]

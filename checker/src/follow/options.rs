@@ -42,7 +42,7 @@ impl Default for FollowOptions {
 
 impl FollowOptions {
     /// Returns the options shared with the regular checker.
-    pub(super) fn of_the_whole(&self) -> crate::Options {
+    pub(super) fn check_options(&self) -> crate::Options {
         let Self { steps, lease_tolerance_ns, memory_bytes, cluster, .. } = *self;
         crate::Options { steps, lease_tolerance_ns, memory_bytes, cluster }
     }

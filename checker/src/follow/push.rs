@@ -1,6 +1,6 @@
 //! Receives records one at a time, rejects malformed ones, and enforces the memory limit.
 
-use super::{Follower, Held, Progress, START};
+use super::{Follower, Held, Progress, START_REMEDY};
 use crate::assumptions::by_itself;
 use crate::budget::{FIXED, needed_for, too_much};
 use crate::history::{History, Record};
@@ -8,7 +8,7 @@ use crate::model::Store;
 use crate::{Contradiction, initial_store};
 
 /// List overhead per record, in bytes. A check moves records between vectors, which may be half empty.
-const LISTS: u64 = 2 * size_of::<Held>() as u64;
+const LIST_OVERHEAD: u64 = 2 * size_of::<Held>() as u64;
 
 impl Follower {
     /// Adds the next record.
@@ -35,8 +35,8 @@ impl Follower {
         if self.store.is_none() {
             let origin = self.origin.clone();
             let first = History { origin, records: vec![record.clone()] };
-            let given =
-                initial_store::given(&first).map_err(|cause| self.flaw(&record, (cause, START)))?;
+            let given = initial_store::given(&first)
+                .map_err(|cause| self.flaw(&record, (cause, START_REMEDY)))?;
             if let Some(store) = &given {
                 self.ledger.begin(store);
             }
@@ -44,10 +44,10 @@ impl Follower {
             self.begun = record.return_ns.unwrap_or(0);
         } else if record.call_ns < self.begun {
             let cause = "it was called before the first record returned".to_owned();
-            return Err(self.flaw(&record, (cause, START)));
+            return Err(self.flaw(&record, (cause, START_REMEDY)));
         }
         self.records += 1;
-        self.gathered_bytes += needed_for(std::iter::once(&record)) + LISTS;
+        self.gathered_bytes += needed_for(std::iter::once(&record)) + LIST_OVERHEAD;
         self.fresh.push(record);
         self.keep_within_memory()?;
         Ok(self.progress())
@@ -61,7 +61,7 @@ impl Follower {
             self.settle()?;
         }
         if needed(self) > most && self.broken.is_none() {
-            self.end(Some(too_much(needed(self), &self.options.of_the_whole())));
+            self.end(Some(too_much(needed(self), &self.options.check_options())));
         }
         Ok(())
     }
@@ -69,7 +69,7 @@ impl Follower {
     /// Recomputes the estimated memory use.
     pub(super) fn count_kept(&mut self) {
         let held = self.held.iter().map(|held| &held.record).chain(&self.fresh);
-        let lists = (self.held.len() + self.fresh.len()) as u64 * LISTS;
+        let lists = (self.held.len() + self.fresh.len()) as u64 * LIST_OVERHEAD;
         let store = self.store.as_ref().map_or(0, Store::held_bytes);
         self.kept_bytes = FIXED + store + lists + needed_for(held.chain(self.ledger.records()));
         self.gathered_bytes = 0;

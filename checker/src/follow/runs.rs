@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn is_a_set_in_little_memory() {
+    fn merges_adjacent_runs() {
         let mut runs = Runs::default();
         for number in (0..1_000).rev().step_by(2).chain([u64::MAX, u64::MAX - 1]) {
             assert!(runs.insert(number) && !runs.insert(number));
@@ -74,19 +74,19 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the run 5..=4 ends before it begins")]
-    fn a_run_that_is_turned_round_is_noticed() {
+    fn detects_reversed_run() {
         broken([(1, 2), (5, 4)], 5);
     }
 
     #[test]
     #[should_panic(expected = "ending at Some(4) and the run starting at 5")]
-    fn a_run_that_goes_on_is_noticed() {
+    fn detects_adjacent_runs() {
         broken([(1, 4), (5, 6)], 5);
     }
 
     #[test]
     #[should_panic(expected = "ending at 6 and the run starting at Some(6)")]
-    fn a_run_that_overlaps_the_next_is_noticed() {
+    fn detects_overlapping_runs() {
         broken([(1, 6), (6, 9)], 1);
     }
 }

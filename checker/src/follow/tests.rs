@@ -22,7 +22,7 @@ fn follower() -> Follower {
 
 #[test]
 #[should_panic(expected = "record 9 is held but was never read")]
-fn a_record_from_nowhere_is_noticed() {
+fn detects_unread_record() {
     let mut follower = follower();
     follower.held[0].record.id = 9;
     follower.check_invariants();
@@ -30,7 +30,7 @@ fn a_record_from_nowhere_is_noticed() {
 
 #[test]
 #[should_panic(expected = "at revision 2 is still held")]
-fn a_record_of_a_revision_that_is_certain_is_noticed() {
+fn detects_held_record_of_checked_revision() {
     let mut follower = follower();
     follower.held[0].role = Role::Mutator(2);
     follower.check_invariants();

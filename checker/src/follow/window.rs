@@ -31,17 +31,17 @@ pub(super) struct Window<'a> {
 }
 
 /// The result of checking a window.
-pub(super) enum Judged {
+pub(super) enum Status {
     /// A guarantee is broken.
     Broken(Verdict),
     /// The window cannot be decided yet. Holds the store as it was before the window.
     Stuck(Box<Store>, Verdict),
     /// The window was checked.
-    Firm(Box<Firm>),
+    Checked(Box<Checked>),
 }
 
 /// The part of a window whose result is final.
-struct Certain<'a> {
+struct Finalized<'a> {
     /// The last revision whose state is known.
     firm: i64,
     /// For each record: whether it is a watch record that concerns only revisions up to `firm`.
@@ -54,7 +54,7 @@ struct Certain<'a> {
 }
 
 /// The state after a checked window.
-pub(super) struct Firm {
+pub(super) struct Checked {
     /// The store at the last checked revision.
     pub(super) store: Store,
     pub(super) checks: Vec<Check>,
@@ -78,7 +78,7 @@ pub(super) struct Firm {
 
 impl Window<'_> {
     /// Checks the window, starting from `store`.
-    pub(super) fn judge(&self, store: Store) -> Judged {
+    pub(super) fn judge(&self, store: Store) -> Status {
         let (history, judged) = (self.history, &self.judged);
         let until = judged.until.unwrap_or(i64::MAX);
         let heard = self.heard(until);
@@ -91,24 +91,23 @@ impl Window<'_> {
         let ends = case.ends(&store, Some(tolerance_ns));
         let ops = match case.ops(&ends) {
             Ok(ops) => ops,
-            Err(verdict @ Verdict::Unknown(_)) => return Judged::Stuck(Box::new(store), verdict),
-            Err(verdict) => return Judged::Broken(verdict),
+            Err(verdict @ Verdict::Unknown(_)) => return Status::Stuck(Box::new(store), verdict),
+            Err(verdict) => return Status::Broken(verdict),
         };
         let mut ordered = case.order(&ops, store);
         if let Some(store) = ordered.store.take() {
             if let Verdict::Unknown(_) = ordered.verdict {
-                return Judged::Stuck(Box::new(store), ordered.verdict);
+                return Status::Stuck(Box::new(store), ordered.verdict);
             }
             // An early lease expiry may explain the violation.
             let budget = Budget::left(&self.options, needed);
             let early = expired_early(&Case { budget, ..case }, store, tolerance_ns);
-            return Judged::Broken(early.map_or(ordered.verdict, |early| early.verdict));
+            return Status::Broken(early.map_or(ordered.verdict, |early| early.verdict));
         }
-        let placement =
-            ordered.placement.as_ref().expect("ordering returns a store or a placement");
+        let placement = ordered.placement.as_ref().expect("no store implies a placement");
         if let (Some((reason, evidence)), Some(_)) = (&ordered.inconclusive, judged.until) {
             let verdict = Verdict::unknown(LINEARIZABILITY, reason.clone(), evidence.clone());
-            return Judged::Stuck(Box::new(base_of(ordered, judged.base)), verdict);
+            return Status::Stuck(Box::new(base_of(ordered, judged.base)), verdict);
         }
         let guessed = placement.writers.guessed.filter(|_| judged.until.is_some());
         let firm = guessed.filter(|_| !self.guess).map_or(until, |hole| hole - 1);
@@ -121,13 +120,13 @@ impl Window<'_> {
         checks.push(Check { name: LINEARIZABILITY, verdict: ordered.verdict.clone(), examined: 0 });
         let broken = checks.iter().rev().find(|check| matches!(check.verdict, Verdict::Broken(_)));
         if let (Some(broken), Some(_)) = (broken, judged.until) {
-            return Judged::Broken(broken.verdict.clone());
+            return Status::Broken(broken.verdict.clone());
         }
         let starts = tails(streams);
         let settled = placement.settled(&ops.ambiguities, firm);
         let keep = self.keep(
             &ordered,
-            &Certain { heard: own, streams, tails: &starts, firm, settled: &settled },
+            &Finalized { heard: own, streams, tails: &starts, firm, settled: &settled },
         );
         let placement = ordered.placement.take().expect("the placement was checked above");
         let unplaced =
@@ -138,7 +137,7 @@ impl Window<'_> {
         let mut store = placement.store;
         store.undo_to(firm.min(store.revision()));
         let ended = ended(&settled, &mut store);
-        Judged::Firm(Box::new(Firm {
+        Status::Checked(Box::new(Checked {
             store,
             checks,
             keep,
@@ -185,8 +184,8 @@ impl Window<'_> {
     }
 
     /// Returns, for each record, whether a later window needs it.
-    fn keep(&self, ordered: &Ordered, certain: &Certain<'_>) -> Vec<bool> {
-        let Certain { heard, streams, tails, firm, settled } = *certain;
+    fn keep(&self, ordered: &Ordered, certain: &Finalized<'_>) -> Vec<bool> {
+        let Finalized { heard, streams, tails, firm, settled } = *certain;
         let mut kept: BTreeSet<u64> = streams.asked.iter().map(|record| record.id).collect();
         for watcher in streams.live.iter().map(|watcher| &streams.watchers[*watcher]) {
             kept.extend([watcher.create.id, watcher.created.record.id]);

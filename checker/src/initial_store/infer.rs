@@ -1,10 +1,10 @@
 //! Infers the initial store from the responses, for a history that does not specify it.
 //!
 //! The store counts as initially non-empty if the revision in the first response exceeds, by more than
-//! [`FEW`], what the writes called until then could have produced. A smaller excess more likely means a
-//! violation on an empty store, or lost records; a recorder that knows the initial revision can specify
-//! it. The history is then taken to start at the **base**, the lowest revision that the responses
-//! imply. Every other valid start leads through the store at the base, so no generality is lost.
+//! [`MAX_UNEXPLAINED_REVISIONS`], what the writes called until then could have produced. A smaller excess
+//! more likely means a violation on an empty store, or lost records; a recorder that knows the initial
+//! revision can specify it. A non-empty store is taken to start at the **base**, the lowest revision that
+//! the responses imply. Every other valid start leads through the store at the base, so no generality is lost.
 //!
 //! The first observation of each key decides. If a response shows the key with a `mod_revision` up to
 //! the base, the key existed with exactly that version. If a later response shows it with a
@@ -24,12 +24,12 @@ use crate::history::{
 };
 use crate::linearizability::observations::{self, Observation};
 use crate::linearizability::ops::Ops;
-use crate::linearizability::{About, JudgedRange};
+use crate::linearizability::{JudgedRange, MismatchedField};
 use crate::model::Store;
 use crate::streams::{Streams, Watcher, streams};
 
 /// Maximum number of unexplained revisions at the start for which the store is still assumed empty.
-const FEW: i64 = 8;
+const MAX_UNEXPLAINED_REVISIONS: i64 = 8;
 
 /// Records which keys of an inferred initial store are reliable.
 #[derive(Debug, Default)]
@@ -44,8 +44,8 @@ impl InferredStore {
     /// Returns whether a mismatch is a violation for any initial store. That is so if a response showed
     /// the key's initial version, or if the key has been put since and the wrong field is not `version` or
     /// `create_revision`.
-    pub(crate) fn proves(&self, about: Option<&About>) -> bool {
-        let Some(About { key, field, revision }) = about else { return false };
+    pub(crate) fn proves(&self, about: Option<&MismatchedField>) -> bool {
+        let Some(MismatchedField { key, field, revision }) = about else { return false };
         let counts = field.ends_with("version") || field.ends_with("create_revision");
         let put = self.put.get(key).is_some_and(|put| put < revision);
         self.shown.contains(key) || put && !counts
@@ -66,7 +66,7 @@ pub(crate) fn past<'a>(records: impl Iterator<Item = &'a Record> + Clone) -> Opt
     };
     let most = 1 + records.filter(writes).count() as i64;
     let lowest = slots.map(|slot| slot.2).min()?;
-    (revision.saturating_sub(most) > FEW && lowest > 1).then_some(lowest)
+    (revision.saturating_sub(most) > MAX_UNEXPLAINED_REVISIONS && lowest > 1).then_some(lowest)
 }
 
 /// Infers the initial store. Returns `None` if nothing indicates writes before the history began.
@@ -75,7 +75,7 @@ pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
     let Ok(ops) = Ops::new(history, &[], &JudgedRange::whole(base)) else {
         return Some((Store::starting_at(base, &[]), InferredStore::default()));
     };
-    let mut keys: BTreeMap<&Blob, Known<'_>> = BTreeMap::new();
+    let mut keys: BTreeMap<&Blob, KeyEvidence<'_>> = BTreeMap::new();
     // Reads of revisions before `base` say nothing about the store at `base`.
     observations::each(&ops, |source, sight| match sight {
         Observation::There { kv, keys_only, at } if at >= base => {
@@ -106,7 +106,7 @@ pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
     }
     let streams: Streams<'_> = streams(&history.records);
     for (_, event) in streams.watchers.iter().flat_map(Watcher::events) {
-        heard(event, base, &mut keys);
+        observe_event(event, base, &mut keys);
     }
     let mut inferred = InferredStore::default();
     let mut kvs = Vec::new();
@@ -124,7 +124,7 @@ pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
 
 /// The evidence about one key.
 #[derive(Debug, Default)]
-struct Known<'a> {
+struct KeyEvidence<'a> {
     /// The initial version, and whether it came from a keys-only response.
     shown: Option<(&'a KeyValue, bool)>,
     /// The initial version according to a watch event or a serializable read.
@@ -143,7 +143,7 @@ struct Known<'a> {
     kept: bool,
 }
 
-impl<'a> Known<'a> {
+impl<'a> KeyEvidence<'a> {
     fn there(&mut self, kv: &'a KeyValue, keys_only: bool, base: i64) {
         if kv.mod_revision <= base {
             if self.shown.is_none_or(|(_, lacks)| lacks && !keys_only) {
@@ -223,7 +223,7 @@ fn conditions<'a>(
     record: &'a Record,
     at: i64,
     base: i64,
-    keys: &mut BTreeMap<&'a Blob, Known<'a>>,
+    keys: &mut BTreeMap<&'a Blob, KeyEvidence<'a>>,
 ) {
     match (&record.request, &record.response) {
         (Request::DeleteRange(delete), Some(Response::DeleteRange(answer)))
@@ -237,11 +237,11 @@ fn conditions<'a>(
             for compare in txn.compare.iter().filter(|compare| compare.range_end.is_empty()) {
                 let known = keys.entry(&compare.key).or_default();
                 match shows(compare, answer.succeeded, denies) {
-                    Shows::There => known.found(at, None),
-                    Shows::WrittenBy(revision) => {
+                    Implies::There => known.found(at, None),
+                    Implies::WrittenBy(revision) => {
                         known.found(at, Some(revision).filter(|at| (1..=base).contains(at)));
                     }
-                    Shows::Nothing => {}
+                    Implies::Nothing => {}
                 }
                 if let (Operand::ModRevision(not) | Operand::CreateRevision(not), true) =
                     (&compare.operand, denies)
@@ -261,7 +261,7 @@ fn finds<'a>(
     txn: &'a TxnRequest,
     answer: &TxnResponse,
     at: i64,
-    keys: &mut BTreeMap<&'a Blob, Known<'a>>,
+    keys: &mut BTreeMap<&'a Blob, KeyEvidence<'a>>,
 ) {
     let mut own = BTreeSet::new();
     for (op, answer) in txn.answered_ops(answer) {
@@ -278,7 +278,7 @@ fn finds<'a>(
 }
 
 /// Records that the key exists if the put succeeded with `ignore_value` or `ignore_lease`.
-fn keeps<'a>(put: &'a PutRequest, at: i64, keys: &mut BTreeMap<&'a Blob, Known<'a>>) {
+fn keeps<'a>(put: &'a PutRequest, at: i64, keys: &mut BTreeMap<&'a Blob, KeyEvidence<'a>>) {
     if put.ignore_value || put.ignore_lease {
         let known = keys.entry(&put.key).or_default();
         known.kept = true;
@@ -287,31 +287,31 @@ fn keeps<'a>(put: &'a PutRequest, at: i64, keys: &mut BTreeMap<&'a Blob, Known<'
 }
 
 /// What a transaction comparison proves about its key.
-enum Shows {
+enum Implies {
     There,
     WrittenBy(i64),
     Nothing,
 }
 
 /// Returns what `compare` proves about its key. `refused` means that this very comparison was false.
-fn shows(compare: &Compare, succeeded: bool, refused: bool) -> Shows {
+fn shows(compare: &Compare, succeeded: bool, refused: bool) -> Implies {
     let equal = compare.result == CompareResult::Equal;
     let number = match compare.operand {
         Operand::Version(number)
         | Operand::CreateRevision(number)
         | Operand::ModRevision(number) => number,
-        Operand::Value(_) if succeeded && equal => return Shows::There,
-        Operand::Value(_) | Operand::Lease(_) => return Shows::Nothing,
+        Operand::Value(_) if succeeded && equal => return Implies::There,
+        Operand::Value(_) | Operand::Lease(_) => return Implies::Nothing,
     };
     let holds = succeeded && (equal && number > 0 || compare.result == CompareResult::Greater);
     match compare.operand {
-        Operand::ModRevision(number) if holds && equal => Shows::WrittenBy(number),
-        _ if holds || refused && equal && number == 0 => Shows::There,
-        _ => Shows::Nothing,
+        Operand::ModRevision(number) if holds && equal => Implies::WrittenBy(number),
+        _ if holds || refused && equal && number == 0 => Implies::There,
+        _ => Implies::Nothing,
     }
 }
 
-fn heard<'a>(event: &'a Event, base: i64, keys: &mut BTreeMap<&'a Blob, Known<'a>>) {
+fn observe_event<'a>(event: &'a Event, base: i64, keys: &mut BTreeMap<&'a Blob, KeyEvidence<'a>>) {
     let known = keys.entry(&event.kv.key).or_default();
     if event.kv.mod_revision <= base {
         return;

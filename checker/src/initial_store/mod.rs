@@ -99,14 +99,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_gives_the_store() {
+    fn first_response_gives_the_store() {
         let store = given(&started()).expect("the start is valid").expect("the store is given");
         assert_eq!((store.revision(), store.floor()), (5, 5));
         assert_eq!(store.now().get(b"a").map(|version| version.version), Some(2));
     }
 
     #[test]
-    fn a_fresh_store_needs_no_answer() {
+    fn empty_store_needs_no_initial_range() {
         let origin = Origin { start_revision: Some(1), ..Origin::default() };
         let fresh = given(&History { origin, records: Vec::new() }).expect("the start is valid");
         assert_eq!(fresh.map(|store| store.revision()), Some(1));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_its_first_answer_does_not_show_is_refused() {
+    fn rejects_start_revision_without_matching_range() {
         let other = refused(|history| history.origin.start_revision = Some(6));
         assert!(other.contains("returned revision 5"), "{other}");
         let none = refused(|history| history.records.clear());

@@ -19,10 +19,10 @@ use crate::model::{KeyIndex, Span};
 
 /// Evidence from responses, indexed by unclaimed revision and by key.
 #[derive(Debug)]
-pub(crate) struct AnswerEvidence<'a, 'b> {
+pub(crate) struct ResponseEvidence<'a, 'b> {
     ops: &'b Ops<'a>,
     indeterminate: &'b IndeterminateWrites<'a>,
-    answers: Answers,
+    answers: EvidenceSource,
     /// Whether the history records `version` and `create_revision`, which are needed to count puts.
     pub(super) counted: bool,
     /// For each unclaimed revision: the keys returned with it as their `mod_revision`.
@@ -38,16 +38,16 @@ pub(crate) struct AnswerEvidence<'a, 'b> {
 
 /// Which responses are used as evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answers {
-    OfQuorum,
+pub(crate) enum EvidenceSource {
+    Linearizable,
     /// Serializable reads as well as linearizable responses.
     All,
 }
 
-impl Answers {
+impl EvidenceSource {
     fn each<'a>(self, ops: &Ops<'a>, mut with: impl FnMut(Source, Observation<'a>)) {
         observations::each(ops, &mut with);
-        if self == Answers::All {
+        if self == EvidenceSource::All {
             observations::each_of(ops, observations::locals(ops), with);
         }
     }
@@ -72,8 +72,8 @@ pub(crate) struct Seen<'a> {
 
 impl<'a> Keys<'a> {
     /// Builds the timeline of each key from the responses.
-    fn gather(evidence: &AnswerEvidence<'a, '_>) -> Self {
-        let AnswerEvidence { ops, indeterminate, answers, counted, .. } = *evidence;
+    fn gather(evidence: &ResponseEvidence<'a, '_>) -> Self {
+        let ResponseEvidence { ops, indeterminate, answers, counted, .. } = *evidence;
         let mut keys = Keys::default();
         for key in 0..indeterminate.keys() {
             keys.enter(indeterminate.key(key));
@@ -81,7 +81,7 @@ impl<'a> Keys<'a> {
         answers.each(ops, |source, observation| {
             keys.enter_observation(indeterminate, source, observation);
         });
-        let locals = observations::locals(ops).filter(|_| answers == Answers::All);
+        let locals = observations::locals(ops).filter(|_| answers == EvidenceSource::All);
         let listings = omissions::listings(ops, observations::observers(ops).chain(locals));
         omissions::enter(ops, &listings, &keys.index, &mut keys.known);
         for source in observations::made(ops) {
@@ -182,14 +182,14 @@ impl<'a> Keys<'a> {
     }
 }
 
-impl<'a, 'b> AnswerEvidence<'a, 'b> {
+impl<'a, 'b> ResponseEvidence<'a, 'b> {
     pub(crate) fn new(
         ops: &'b Ops<'a>,
         indeterminate: &'b IndeterminateWrites<'a>,
-        answers: Answers,
+        answers: EvidenceSource,
     ) -> Self {
         let counted = ops.recorded.version && ops.recorded.create_revision;
-        let mut answer_evidence = AnswerEvidence {
+        let mut answer_evidence = ResponseEvidence {
             ops,
             indeterminate,
             answers,
@@ -264,7 +264,7 @@ impl<'a, 'b> AnswerEvidence<'a, 'b> {
     }
 
     /// Returns a key that, according to the responses, was created at revision `hole`.
-    pub(crate) fn born_at(&self, hole: i64) -> Option<&'a Blob> {
+    pub(crate) fn created_at(&self, hole: i64) -> Option<&'a Blob> {
         self.births.get(&hole).copied()
     }
 

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_whatever_was_asked_before() {
+    fn lookups_work_in_any_order() {
         let list = ByRevision::new(vec![(2, 'a'), (2, 'b'), (4, 'c'), (7, 'd')]);
         let at = |revision| list.at(revision).iter().map(|(_, thing)| *thing).collect::<String>();
         for (revision, expected) in

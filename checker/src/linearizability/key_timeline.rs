@@ -65,7 +65,7 @@ impl KeyTimeline<'_> {
         }
         if counted {
             self.count(base);
-            self.count_lives(base);
+            self.count_existence_changes(base);
             self.put_needs.sort_by_key(|need| need.after);
         }
     }
@@ -108,7 +108,7 @@ impl KeyTimeline<'_> {
 
     /// Derives the writes implied by changes in existence: a key that disappears was deleted, and a key
     /// that reappears was put.
-    fn count_lives(&mut self, base: i64) {
+    fn count_existence_changes(&mut self, base: i64) {
         let mut marks: Vec<(i64, Mark)> = Vec::new();
         for observed in &self.seen {
             if !self.replaced_at(observed.create) {

@@ -75,6 +75,6 @@ mod unplaced;
 mod watch_evidence;
 
 pub(crate) use judged_range::{Bounds, JudgedRange};
-pub(crate) use order::{About, Ordered, order};
+pub(crate) use order::{MismatchedField, Ordered, order};
 pub(crate) use replay::Placement;
 pub(crate) use watch_evidence::{kind_of, local_answer, place_of, wrong_creation};

@@ -68,13 +68,13 @@ pub(super) fn each_of<'a>(
             (Request::Put(put), Some(Response::Put(answer))) => {
                 walk.put(&put.key, answer.prev_kv.as_ref());
                 if put.prev_kv && answer.prev_kv.is_none() {
-                    walk.tell(Observation::Absent { key: &put.key, at: source.revision - 1 });
+                    walk.emit(Observation::Absent { key: &put.key, at: source.revision - 1 });
                 }
             }
             (Request::DeleteRange(delete), Some(Response::DeleteRange(answer))) => {
                 walk.delete(delete, answer);
                 if delete.range_end.is_empty() && answer.deleted > 0 {
-                    walk.tell(Observation::Deleted { key: &delete.key });
+                    walk.emit(Observation::Deleted { key: &delete.key });
                 }
             }
             (Request::Txn(request), Some(Response::Txn(answer))) => walk.txn(request, answer),
@@ -89,17 +89,17 @@ struct Walk<With> {
 }
 
 impl<'a, With: FnMut(Source, Observation<'a>)> Walk<With> {
-    fn tell(&mut self, observation: Observation<'a>) {
+    fn emit(&mut self, observation: Observation<'a>) {
         (self.with)(self.source, observation);
     }
 
     fn range(&mut self, request: &'a RangeRequest, answer: &'a RangeResponse) {
         let at = if request.revision > 0 { request.revision } else { self.source.revision };
         for kv in &answer.kvs {
-            self.tell(Observation::There { kv, keys_only: request.keys_only, at });
+            self.emit(Observation::There { kv, keys_only: request.keys_only, at });
         }
         if request.range_end.is_empty() && answer.count == 0 && !self.source.mutator {
-            self.tell(Observation::Absent { key: &request.key, at });
+            self.emit(Observation::Absent { key: &request.key, at });
         }
     }
 
@@ -107,19 +107,19 @@ impl<'a, With: FnMut(Source, Observation<'a>)> Walk<With> {
     /// in the same transaction may have deleted the key.
     fn put(&mut self, key: &'a Blob, before: Option<&'a KeyValue>) {
         let at = self.source.revision;
-        self.tell(Observation::Put { key });
+        self.emit(Observation::Put { key });
         if let Some(kv) = before {
-            self.tell(Observation::There { kv, keys_only: false, at });
+            self.emit(Observation::There { kv, keys_only: false, at });
         }
     }
 
     fn delete(&mut self, request: &'a DeleteRangeRequest, answer: &'a DeleteRangeResponse) {
         let at = self.source.revision;
         for kv in &answer.prev_kvs {
-            self.tell(Observation::There { kv, keys_only: false, at });
+            self.emit(Observation::There { kv, keys_only: false, at });
         }
         if request.range_end.is_empty() && answer.deleted == 0 && !self.source.mutator {
-            self.tell(Observation::Absent { key: &request.key, at });
+            self.emit(Observation::Absent { key: &request.key, at });
         }
     }
 

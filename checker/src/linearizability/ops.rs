@@ -191,7 +191,7 @@ impl<'a> Ops<'a> {
         // `mutators` for it.
         let most = made.len() as i64 + self.unknown.len() as i64;
         if self.top.saturating_sub(base) > most {
-            return Err(self.too_high(made));
+            return Err(self.phantom_revision(made));
         }
         self.mutators = vec![None; (self.top - base) as usize];
         for (revision, place) in made {
@@ -229,7 +229,7 @@ impl<'a> Ops<'a> {
     }
 
     /// Returns a phantom write violation at the first revision that exceeds what all writes could have produced.
-    fn too_high(&self, made: &[(i64, u32)]) -> Verdict {
+    fn phantom_revision(&self, made: &[(i64, u32)]) -> Verdict {
         let mut spare = self.unknown.len() as i64;
         let mut next = self.base + 1;
         for (revision, _) in made {

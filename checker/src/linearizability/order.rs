@@ -1,12 +1,12 @@
 //! Searches for a linearization: first one that also fits the watch events and serializable reads,
 //! then, if that fails, one that fits the linearizable responses alone.
 
-use super::answer_evidence::{AnswerEvidence, Answers};
+use super::answer_evidence::{EvidenceSource, ResponseEvidence};
 use super::indeterminate::IndeterminateWrites;
 use super::judged_range::{Bounds, JudgedRange};
 use super::observations::{self, Observation};
 use super::ops::Ops;
-use super::reasons::{self, Sentence};
+use super::reasons::{self, Explanation};
 use super::replay::{Cause, Ending, Failure, Input, Placement, Replay};
 use super::watch_evidence::WatchEvidence;
 use super::{omissions, real_time, unplaced};
@@ -25,23 +25,23 @@ pub(crate) struct Ordered {
     /// If no order was found: the store before the first operation.
     pub(crate) store: Option<Store>,
     /// Set if a watch event or a serializable read contradicts the order.
-    pub(crate) contradicted: Option<Sentence>,
+    pub(crate) contradicted: Option<Explanation>,
     /// Set if the search that included watch events and serializable reads ran out of budget.
-    pub(crate) inconclusive: Option<Sentence>,
+    pub(crate) inconclusive: Option<Explanation>,
     /// For each compaction and error, by record index: the range of positions it may have in the order.
     pub(crate) unplaced: Vec<(u32, Bounds)>,
     pub(crate) steps: u64,
     /// Whether the revisions of two operations contradict their real-time order.
     pub(crate) stale: bool,
     /// The mismatch that caused the violation, if it does not depend on any indeterminate write.
-    pub(crate) about: Option<About>,
+    pub(crate) about: Option<MismatchedField>,
     /// Whether the search had assigned revisions to indeterminate writes before the contradiction.
     pub(crate) guessed: bool,
 }
 
 /// The key and field for which a response differs from the model.
 #[derive(Clone, Debug)]
-pub(crate) struct About {
+pub(crate) struct MismatchedField {
     pub(crate) key: Blob,
     /// The path of the wrong field in the response.
     pub(crate) field: String,
@@ -55,7 +55,7 @@ impl Ordered {
             && let Scope::Key(key) = &mismatch.scope
         {
             let (key, field) = (key.clone(), mismatch.field.clone());
-            self.about = Some(About { key, field, revision: failure.revision });
+            self.about = Some(MismatchedField { key, field, revision: failure.revision });
         }
         self
     }
@@ -117,7 +117,7 @@ fn replayed(
     budget: Budget,
 ) -> Ordered {
     let watch_evidence = WatchEvidence::new(ops, streams);
-    let answer_evidence = AnswerEvidence::new(ops, indeterminate, Answers::OfQuorum);
+    let answer_evidence = ResponseEvidence::new(ops, indeterminate, EvidenceSource::Linearizable);
     let answers =
         Input { ops, indeterminate, answer_evidence: &answer_evidence, watch_evidence: None };
     let holes = ops.holes().next().is_some();
@@ -137,12 +137,12 @@ fn replayed(
             }
         };
     }
-    let mut with = With::OutOfReach;
+    let mut with = FullReplayFailure::OutOfReach;
     let mut store = store;
     if watch_evidence.top <= ops.top + indeterminate.len() as i64 {
         let all = Input { watch_evidence: Some(&watch_evidence), ..answers };
-        if locals_lead(all) {
-            let led = AnswerEvidence::new(ops, indeterminate, Answers::All);
+        if serializable_reads_guide(all) {
+            let led = ResponseEvidence::new(ops, indeterminate, EvidenceSource::All);
             store = match Replay::new(Input { answer_evidence: &led, ..all }, store, budget).run() {
                 Ending::Placed(placement) => return Ordered::placed(placement, 0),
                 Ending::Refuted(_, _, store) | Ending::Exhausted(_, _, store) => store,
@@ -150,13 +150,18 @@ fn replayed(
         }
         (with, store) = match Replay::new(all, store, budget).run() {
             Ending::Placed(placement) => return Ordered::placed(placement, 0),
-            Ending::Refuted(failure, steps, store) => (With::Refuted(failure, steps), store),
-            Ending::Exhausted(failure, steps, store) => (With::Exhausted(failure, steps), store),
+            Ending::Refuted(failure, steps, store) => {
+                (FullReplayFailure::Refuted(failure, steps), store)
+            }
+            Ending::Exhausted(failure, steps, store) => {
+                (FullReplayFailure::Exhausted(failure, steps), store)
+            }
         };
     }
-    let hints = (matches!(with, With::Refuted(..)) && !ops.goes_on).then_some(&watch_evidence);
+    let hints =
+        (matches!(with, FullReplayFailure::Refuted(..)) && !ops.goes_on).then_some(&watch_evidence);
     let without = Replay::new(answers, store, budget).with_hints(hints).run();
-    weigh(ops, indeterminate, with, without)
+    combine_results(ops, indeterminate, with, without)
 }
 
 /// Returns whether serializable reads should guide the search, because one of them is the only evidence
@@ -164,7 +169,7 @@ fn replayed(
 /// read, possibly hundreds of choices later.
 ///
 /// Always false in follow mode, which must find every write that could have produced a revision.
-fn locals_lead(input: Input<'_, '_>) -> bool {
+fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
     let Input { ops, answer_evidence, watch_evidence, .. } = input;
     let is_unseen = |hole: i64| {
         answer_evidence.at_hole(hole).is_empty()
@@ -189,7 +194,7 @@ fn locals_lead(input: Input<'_, '_>) -> bool {
 }
 
 /// How the replay that included watch events and serializable reads failed.
-enum With {
+enum FullReplayFailure {
     /// They refer to a revision that the store cannot reach even if all indeterminate writes took effect.
     OutOfReach,
     Refuted(Failure, u64),
@@ -197,10 +202,10 @@ enum With {
 }
 
 /// Combines the results of the replays with and without watch events and serializable reads.
-fn weigh(
+fn combine_results(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
-    with: With,
+    with: FullReplayFailure,
     without: Ending,
 ) -> Ordered {
     match (with, without) {
@@ -208,13 +213,13 @@ fn weigh(
             let verdict = reasons::refuted(ops, indeterminate, &failure);
             Ordered::end(verdict, steps, store).about(&failure)
         }
-        (With::Exhausted(failure, spent), Ending::Placed(placement)) => {
+        (FullReplayFailure::Exhausted(failure, spent), Ending::Placed(placement)) => {
             let mut ordered = Ordered::placed(placement, spent);
             ordered.inconclusive = Some(reasons::inconclusive(ops, &failure, spent));
             ordered
         }
         (with, Ending::Placed(placement)) => {
-            let (reason, spent) = if let With::Refuted(failure, spent) = with {
+            let (reason, spent) = if let FullReplayFailure::Refuted(failure, spent) = with {
                 (reasons::contradicted_evidence(ops, &failure), spent)
             } else {
                 let reason = "a watch event or a serializable read reports a revision that the store \
@@ -225,7 +230,7 @@ fn weigh(
             ordered.contradicted = Some(reason);
             ordered
         }
-        (With::Refuted(failure, spent), Ending::Exhausted(_, steps, store)) => {
+        (FullReplayFailure::Refuted(failure, spent), Ending::Exhausted(_, steps, store)) => {
             // No order fits all evidence, and the search over the responses alone gave up. It is a violation
             // either way: the responses contradict each other, or the watch events contradict them.
             Ordered::end(reasons::refuted(ops, indeterminate, &failure), spent + steps, store)

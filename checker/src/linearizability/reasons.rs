@@ -14,10 +14,10 @@ use crate::verdict::{LINEARIZABILITY, Verdict};
 use crate::words;
 
 /// Maximum number of candidate writes listed in a message.
-const CANDIDATES: usize = 5;
+const MAX_CANDIDATES_LISTED: usize = 5;
 
 /// A message and the ids of the records that it mentions.
-pub(crate) type Sentence = (String, Vec<u64>);
+pub(crate) type Explanation = (String, Vec<u64>);
 
 /// Builds the verdict for a history that is not linearizable.
 pub(crate) fn refuted(
@@ -25,7 +25,7 @@ pub(crate) fn refuted(
     indeterminate: &IndeterminateWrites<'_>,
     failure: &Failure,
 ) -> Verdict {
-    let (mut reason, evidence) = sentence(ops, failure);
+    let (mut reason, evidence) = explain(ops, failure);
     if failure.guessed {
         let _ = write!(
             reason,
@@ -49,8 +49,8 @@ fn anomaly(failure: &Failure) -> &'static str {
 }
 
 /// Describes a watch event or serializable read that contradicts an otherwise linearizable history.
-pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
-    let (reason, evidence) = sentence(ops, failure);
+pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Explanation {
+    let (reason, evidence) = explain(ops, failure);
     let reason = format!(
         "the responses are linearizable, but watch events or serializable reads contradict them: {reason}"
     );
@@ -59,8 +59,8 @@ pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Sentenc
 
 /// Describes a search that ran out of budget: the unclaimed revisions, the candidate writes, and the
 /// flag that raises the limit.
-pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sentence {
-    let (furthest, mut evidence) = sentence(ops, failure);
+pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Explanation {
+    let (furthest, mut evidence) = explain(ops, failure);
     let holes = region(ops, failure.revision);
     let region = match holes[..] {
         [] => "the revisions after the last one in a response".to_owned(),
@@ -74,10 +74,10 @@ pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sent
         .unknown
         .iter()
         .map(|place| ops.record(*place))
-        .take(CANDIDATES)
+        .take(MAX_CANDIDATES_LISTED)
         .map(words::describe)
         .collect();
-    let more = ops.unknown.len().saturating_sub(CANDIDATES);
+    let more = ops.unknown.len().saturating_sub(MAX_CANDIDATES_LISTED);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let (short, option) = match failure.held {
         Some(held) => {
@@ -95,7 +95,8 @@ pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Sent
         failure.revision,
         ops.top
     );
-    evidence.extend(ops.unknown.iter().take(CANDIDATES).map(|place| ops.record(*place).id));
+    evidence
+        .extend(ops.unknown.iter().take(MAX_CANDIDATES_LISTED).map(|place| ops.record(*place).id));
     (reason, evidence)
 }
 
@@ -111,7 +112,7 @@ fn region(ops: &Ops<'_>, revision: i64) -> Vec<i64> {
     if holes.is_empty() { ops.holes().collect() } else { holes }
 }
 
-fn sentence(ops: &Ops<'_>, failure: &Failure) -> Sentence {
+fn explain(ops: &Ops<'_>, failure: &Failure) -> Explanation {
     let revision = failure.revision;
     match &failure.cause {
         Cause::Answer(place, mismatch) => {
@@ -184,7 +185,7 @@ fn describe_event(ops: &Ops<'_>, received: u64, mismatch: &Mismatch, revision: i
 
 /// Describes a revision that no write can have produced: which operation saw it, and which request
 /// carried its value.
-fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
+fn no_writer(ops: &Ops<'_>, revision: i64) -> Explanation {
     let mut evidence = Vec::new();
     let mut reason = format!("no write can have produced revision {revision}");
     let observation = ops.observers.all().iter().map(|(_, place)| *place);
@@ -207,7 +208,8 @@ fn no_writer(ops: &Ops<'_>, revision: i64) -> Sentence {
             matches!(&other.request, Request::Put(put) if put.key == kv.key && put.value == kv.value)
         });
         if let Some(twin) = twin {
-            let _ = write!(reason, "; {} {}", words::describe(twin), fate(twin, record));
+            let _ =
+                write!(reason, "; {} {}", words::describe(twin), describe_outcome(twin, record));
             evidence.push(twin.id);
         } else if !kv.value.is_empty() && !is_put(ops, kv) {
             reason.push_str(", a value that no client wrote");
@@ -279,7 +281,7 @@ fn is_put(ops: &Ops<'_>, kv: &KeyValue) -> bool {
 }
 
 /// Describes the outcome of the put `twin`, whose value was read with a revision that it did not produce.
-fn fate(twin: &Record, observation: &Record) -> String {
+fn describe_outcome(twin: &Record, observation: &Record) -> String {
     match (twin.outcome, words::revision(twin)) {
         (Outcome::Ok, made) => {
             let made = made.unwrap_or_default();

@@ -108,14 +108,14 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         }
         if hole {
             for change in &changes {
-                self.silent(received, change, revision)?;
+                self.check_delivered(received, change, revision)?;
             }
         }
         Ok(())
     }
 
     /// Checks that `change` reached every watcher that should have received it.
-    fn silent(
+    fn check_delivered(
         &self,
         received: &[(i64, ReceivedEvent<'a>)],
         change: &Change<'_>,

@@ -13,7 +13,7 @@ pub(crate) struct KeyIndex {
     slots: Vec<(u32, u32)>,
 }
 
-const LEAST_SLOTS: usize = 16;
+const MIN_SLOTS: usize = 16;
 
 impl KeyIndex {
     /// Returns the number of keys.
@@ -90,7 +90,7 @@ impl KeyIndex {
     }
 
     fn grow(&mut self) {
-        let size = (self.slots.len() * 2).max(LEAST_SLOTS);
+        let size = (self.slots.len() * 2).max(MIN_SLOTS);
         self.slots = vec![(0, 0); size];
         for (number, key) in self.keys.iter().enumerate() {
             let hash = hash(key);
@@ -163,25 +163,25 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "slot count 15 is not a power of two")]
-    fn a_slot_that_is_missing_is_noticed() {
+    fn detects_wrong_slot_count() {
         broken(|index| index.slots.truncate(15));
     }
 
     #[test]
     #[should_panic(expected = "the table holds 3 keys, but its limit is 1")]
-    fn a_table_that_is_too_full_is_noticed() {
+    fn detects_overfull_table() {
         broken(|index| index.slots.truncate(2));
     }
 
     #[test]
     #[should_panic(expected = "occupied slots and keys differ in number")]
-    fn a_key_without_a_slot_is_noticed() {
+    fn detects_key_without_slot() {
         broken(|index| index.keys.push("d".into()));
     }
 
     #[test]
     #[should_panic(expected = "lookup of key b returned the wrong index")]
-    fn a_key_that_is_not_found_is_noticed() {
+    fn detects_failed_lookup() {
         broken(|index| index.keys.swap(0, 1));
     }
 }

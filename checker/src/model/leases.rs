@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_are_taken_back_from_the_last_on() {
+    fn undo_reverts_only_later_lease_ends() {
         broken(|leases| {
             leases.undo_to(5);
             assert!(leases.over(1, 5) && !leases.over(2, 6));
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "keys are attached to lease 0")]
-    fn a_key_on_no_lease_is_noticed() {
+    fn detects_key_on_lease_zero() {
         broken(|leases| {
             let _ = leases.attached.insert(0, BTreeSet::from(["a".into()]));
         });
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "lease 3 has an empty set of attached keys")]
-    fn a_lease_without_a_key_is_noticed() {
+    fn detects_lease_without_keys() {
         broken(|leases| {
             let _ = leases.attached.insert(3, BTreeSet::new());
         });
@@ -182,13 +182,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "lease ends out of order: (6, 2) precedes (5, 1)")]
-    fn ends_out_of_order_are_noticed() {
+    fn detects_unsorted_lease_ends() {
         broken(|leases| leases.endings.swap(0, 1));
     }
 
     #[test]
     #[should_panic(expected = "revision 6 ended lease 2, but it is not marked as ended")]
-    fn an_end_of_a_lease_that_is_not_over_is_noticed() {
+    fn detects_lease_not_marked_ended() {
         broken(|leases| {
             let _ = leases.ended.remove(&2);
         });

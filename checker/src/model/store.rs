@@ -75,7 +75,7 @@ impl Change<'_> {
 }
 
 /// Slack, in keys, before the index is rebuilt to drop the keys that have no versions left.
-const SPARE: usize = 16;
+const INDEX_SLACK: usize = 16;
 
 /// The key space and its history back to revision `floor`. The floor is 1, the initial revision of the
 /// recorded history, or the revision passed to [`Store::forget`].
@@ -181,7 +181,7 @@ impl Store {
             self.forgotten = to;
         }
         self.leases.forget(self.floor);
-        if self.index.len() > 2 * self.all.len() + SPARE {
+        if self.index.len() > 2 * self.all.len() + INDEX_SLACK {
             self.renumber();
         }
         self.stepped();

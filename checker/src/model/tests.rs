@@ -59,7 +59,7 @@ fn versions_revisions_and_the_past() {
 }
 
 #[test]
-fn nothing_deleted_is_no_revision() {
+fn empty_delete_produces_no_revision() {
     let mut store = filled();
     run(&mut store, Request::DeleteRange(delete("x", "")));
     run(&mut store, Request::DeleteRange(delete("c", "b")));
@@ -96,7 +96,7 @@ fn range_options() {
 }
 
 #[test]
-fn inner_transactions_decide_before_anything_is_done() {
+fn nested_comparisons_see_state_before_txn() {
     let mut store = filled();
     let is = |version| Compare {
         key: "a".into(),
@@ -145,7 +145,7 @@ fn conditions() {
 }
 
 #[test]
-fn puts_that_keep_what_is_there() {
+fn put_with_ignore_value() {
     let mut store = filled();
     let keep = PutRequest { ignore_value: true, lease: 9, ..put("a", "") };
     run(&mut store, Request::Put(keep.clone()));

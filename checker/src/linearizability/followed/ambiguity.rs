@@ -151,7 +151,7 @@ impl Settled {
                 for writer in groups[own] {
                     let mut groups = groups.clone();
                     groups[own] = std::slice::from_ref(writer);
-                    if !each_has_one(&groups, |_| false) {
+                    if !has_full_matching(&groups, |_| false) {
                         wrong.push((*place, *writer));
                     }
                 }
@@ -171,7 +171,7 @@ impl Settled {
             let groups: Vec<&[Writer]> =
                 places.iter().map(|place| &self.ambiguities[*place].among[..]).collect();
             let needed = |writer: &Writer| {
-                writer.ended().is_none() && !each_has_one(&groups, |other| other == *writer)
+                writer.ended().is_none() && !has_full_matching(&groups, |other| other == *writer)
             };
             let all = places.iter().zip(&groups).filter(|(_, group)| group.iter().all(needed));
             closed.extend(all.map(|(place, _)| *place));
@@ -220,7 +220,7 @@ pub(super) fn together(groups: &[&[Writer]]) -> Vec<Vec<usize>> {
 
 /// Returns whether each group can be assigned a distinct writer that is not `barred`. Uses bipartite
 /// matching with augmenting paths.
-pub(super) fn each_has_one(groups: &[&[Writer]], barred: impl Fn(Writer) -> bool) -> bool {
+pub(super) fn has_full_matching(groups: &[&[Writer]], barred: impl Fn(Writer) -> bool) -> bool {
     let mut matching = Matching { groups, barred, group_of: BTreeMap::new() };
     (0..groups.len()).all(|group| matching.augment(group, &mut BTreeSet::new()))
 }

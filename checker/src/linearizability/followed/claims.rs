@@ -21,7 +21,7 @@ impl Replay<'_, '_> {
         let reservations = &self.indeterminate.reservations;
         let Some(writer) = reservations.of(number) else { return false };
         let claimed = |other: Writer| self.claims.iter().any(|(claim, _)| *claim == other);
-        if claimed(writer) || reservations.hold_without(writer, claimed) {
+        if claimed(writer) || reservations.is_satisfiable_without(writer, claimed) {
             return false;
         }
         by.extend(self.claims.iter().map(|(_, point)| *point));
@@ -36,7 +36,7 @@ impl Replay<'_, '_> {
     }
 
     /// Undoes `take`.
-    pub(in crate::linearizability) fn give_back(&mut self, number: u32, point: usize) {
+    pub(in crate::linearizability) fn release_write(&mut self, number: u32, point: usize) {
         self.used[number as usize] = None;
         self.claims.retain(|(_, other)| *other != point);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ambiguity::{AmbiguousRevision, Writer, each_has_one, together};
+use super::ambiguity::{AmbiguousRevision, Writer, has_full_matching, together};
 use crate::history::{Record, Request};
 
 /// The possible writers of the revisions that earlier windows left ambiguous.
@@ -56,13 +56,13 @@ impl Reservations {
 
     /// Returns whether every revision in the group of `one` can still get a distinct writer without
     /// using `one` or a `claimed` writer.
-    pub(in crate::linearizability) fn hold_without(
+    pub(in crate::linearizability) fn is_satisfiable_without(
         &self,
         one: Writer,
         claimed: impl Fn(Writer) -> bool,
     ) -> bool {
         let groups = &self.groups[self.at[&one]];
         let groups: Vec<&[Writer]> = groups.iter().map(|group| &group[..]).collect();
-        each_has_one(&groups, |other| other == one || claimed(other))
+        has_full_matching(&groups, |other| other == one || claimed(other))
     }
 }

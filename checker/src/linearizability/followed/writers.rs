@@ -183,7 +183,7 @@ impl Replay<'_, '_> {
     /// may put a key with a lease, and at most one lease may end. That lease's id must be granted only
     /// once, and no transaction may put a key with it.
     fn can_stay_ambiguous(&self, able: &[u32]) -> bool {
-        if self.ask_the_same(able) {
+        if self.have_equal_requests(able) {
             return true;
         }
         let writes = || able.iter().map(|number| &self.indeterminate.writes[*number as usize]);
@@ -194,7 +194,7 @@ impl Replay<'_, '_> {
         !puts && ended.len() <= 1 && ended.iter().all(known)
     }
 
-    fn ask_the_same(&self, able: &[u32]) -> bool {
+    fn have_equal_requests(&self, able: &[u32]) -> bool {
         let class = |number: &u32| self.indeterminate.writes[*number as usize].class;
         able.iter().all(|number| class(number) == class(&able[0]))
     }
@@ -207,7 +207,7 @@ impl Replay<'_, '_> {
                 among.push(writer);
             }
         }
-        let alike = among.len() == 1 || self.ask_the_same(able);
+        let alike = among.len() == 1 || self.have_equal_requests(able);
         let recorded =
             |number: &u32| (self.ops.unknown[*number as usize] as usize) < self.ops.records.len();
         let asked = able.iter().any(|number| self.ends(*number).is_some() && recorded(number));

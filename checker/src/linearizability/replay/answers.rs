@@ -9,13 +9,13 @@ use crate::linearizability::watch_evidence::local_answer;
 use crate::model::{Mismatch, Scope, Span, differ};
 
 /// Number of key comparisons that cost as much time as one replay step.
-const KEYS_A_STEP: u64 = 32;
+const KEYS_PER_STEP: u64 = 32;
 
 impl Replay<'_, '_> {
     /// Applies the acknowledged write of `revision`, then checks the reads at that revision.
-    pub(super) fn apply_answered(&mut self, revision: i64) -> Result<(), Contradiction> {
+    pub(super) fn apply_acknowledged(&mut self, revision: i64) -> Result<(), Contradiction> {
         let place = self.ops.mutator(revision).expect("revision is acknowledged");
-        let result = self.check_answer(place);
+        let result = self.check_response(place);
         if let Err(mismatch) = result {
             return Err(self.contradiction(place, mismatch, revision));
         }
@@ -52,9 +52,9 @@ impl Replay<'_, '_> {
     }
 
     /// Executes a request on the model and compares the result with the recorded response.
-    fn check_answer(&mut self, place: u32) -> Result<(), Mismatch> {
+    fn check_response(&mut self, place: u32) -> Result<(), Mismatch> {
         let record = self.ops.record(place);
-        self.steps += 1 + record.response.as_ref().map_or(0, keys_shown) / KEYS_A_STEP;
+        self.steps += 1 + record.response.as_ref().map_or(0, keys_shown) / KEYS_PER_STEP;
         match (self.store.execute(&record.request), &record.response) {
             (Err(refusal), _) => Err(refused(refusal.text())),
             (Ok(expected), Some(got)) => self.compare(record, expected, got),
@@ -63,7 +63,7 @@ impl Replay<'_, '_> {
     }
 
     fn check_observer(&mut self, place: u32, revision: i64) -> Result<(), Contradiction> {
-        let result = self.check_answer(place);
+        let result = self.check_response(place);
         let changed = self.store.revision() != revision;
         if changed {
             self.store.undo_to(revision);

@@ -18,7 +18,7 @@ use crate::linearizability::watch_evidence::WatchEvidence;
 
 /// How likely it is that another revision needs a write, from least to most likely.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Worth {
+enum LaterUse {
     /// A simple put whose value no response shows at any unclaimed revision.
     Unobserved,
     Unknown,
@@ -34,9 +34,9 @@ struct Gathered {
     in_time: u32,
     /// Whether puts of the same key are interchangeable if their values were never read.
     alike: bool,
-    /// Candidates to be sorted by `Fit`, then `Worth`, then latest call first, because most writes take
+    /// Candidates to be sorted by `Fit`, then `LaterUse`, then latest call first, because most writes take
     /// effect soon after their call or never.
-    ranked: Vec<(Fit, Worth, u32)>,
+    ranked: Vec<(Fit, LaterUse, u32)>,
     stands_for_others: bool,
     conflicts: BTreeSet<usize>,
     unfit: Vec<(u32, bool)>,
@@ -109,7 +109,7 @@ impl Replay<'_, '_> {
             let value = (!seen.keys_only).then_some(&seen.kv.value);
             return Some(self.indeterminate.putters(&seen.kv.key, value));
         }
-        if let Some(key) = self.answer_evidence.born_at(hole) {
+        if let Some(key) = self.answer_evidence.created_at(hole) {
             return Some(self.indeterminate.putters(key, None));
         }
         self.watched(self.watch_evidence?, hole)
@@ -158,18 +158,18 @@ impl Replay<'_, '_> {
 
     /// Rates how likely a later revision is to need write `number`. This is only a heuristic: a put with
     /// `ignore_value` can also explain a value seen later, so counting cannot prove that the write is needed.
-    fn worth(&self, number: u32, hole: i64) -> Worth {
+    fn worth(&self, number: u32, hole: i64) -> LaterUse {
         let request = &self.indeterminate.writes[number as usize].record.request;
         let is_shown_later = |op| {
             let PlainOp::Put(put) = op else { return false };
             self.answer_evidence.holes_with(&put.key, &put.value).last() > Some(&hole)
         };
         if self.is_unobserved(number) {
-            Worth::Unobserved
+            LaterUse::Unobserved
         } else if request.ops().any(is_shown_later) {
-            Worth::ShownLater
+            LaterUse::ShownLater
         } else {
-            Worth::Unknown
+            LaterUse::Unknown
         }
     }
 
@@ -257,7 +257,7 @@ impl Replay<'_, '_> {
             let reserved = self.indeterminate.reservations.of(number).is_some();
             // All deletes of a key have the same effect, so one unreserved candidate is enough.
             if (reserved || !stands) && !self.is_taken(number, &mut users) {
-                gathered.ranked.push((fit, Worth::Unknown, number));
+                gathered.ranked.push((fit, LaterUse::Unknown, number));
                 stands |= !reserved;
             }
         }

@@ -14,13 +14,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{LOOKS_A_STEP, Replay};
+use super::{Replay, VISITS_PER_STEP};
 use crate::history::KeyValue;
 use crate::linearizability::indeterminate::Plain;
 use crate::model::Span;
 
 /// The cost of one key lookup, in choice point visits.
-const LOOKUP: u64 = LOOKS_A_STEP / 4;
+const LOOKUP: u64 = VISITS_PER_STEP / 4;
 
 impl Replay<'_, '_> {
     /// Returns which of the first `points` choice points could have affected the state of `spans` at
@@ -50,7 +50,7 @@ impl Replay<'_, '_> {
                 let does =
                     point.chosen.is_some_and(|number| self.indeterminate.touches(number, &span));
                 let unchanged = span.is_one()
-                    && self.answer_evidence_pays()
+                    && self.use_key_timelines()
                     && self.answer_evidence.unchanged_at(&span.key, point.hole);
                 if !could || unchanged && !does {
                     continue;
@@ -70,7 +70,7 @@ impl Replay<'_, '_> {
 
     /// Returns whether building the key timelines is worth the cost. If watch events cover every
     /// change, the search hits few contradictions and does not need them.
-    pub(super) fn answer_evidence_pays(&self) -> bool {
+    pub(super) fn use_key_timelines(&self) -> bool {
         const FEW: u64 = 1_000;
         self.watch_evidence.is_none() || self.contradictions > FEW
     }
@@ -81,7 +81,7 @@ impl Replay<'_, '_> {
         const TRIES: usize = 4;
         // If the history omits lease ids and a lease may end, no response gives a key's full state.
         let hidden = self.indeterminate.ends && !self.ops.recorded.lease;
-        if !span.is_one() || hidden || !self.answer_evidence_pays() {
+        if !span.is_one() || hidden || !self.use_key_timelines() {
             return i64::MIN;
         }
         let agrees = |(revision, shown): &(i64, Option<&KeyValue>)| {

@@ -28,7 +28,7 @@ impl Replay<'_, '_> {
         };
         let writer = key.and_then(|key| {
             let seen = match &cause {
-                Cause::Answer(place, _) => self.looked_at(*place, revision)?,
+                Cause::Answer(place, _) => self.revision_read(*place, revision)?,
                 _ => revision,
             };
             let written = self.store.at(seen).get(key)?.mod_revision;
@@ -42,14 +42,14 @@ impl Replay<'_, '_> {
     }
 
     /// Returns the revision whose state a response reflects, or `None` if it may read several revisions.
-    fn looked_at(&self, place: u32, revision: i64) -> Option<i64> {
+    fn revision_read(&self, place: u32, revision: i64) -> Option<i64> {
         let latest = match self.ops.mutator(revision) {
             Some(mutator) if mutator == place => revision - 1,
             _ => revision,
         };
         match &self.ops.record(place).request {
             Request::Range(range) if range.revision > 0 => Some(latest.min(range.revision)),
-            Request::Txn(txn) if looks_back(txn) => None,
+            Request::Txn(txn) if reads_past_revision(txn) => None,
             _ => Some(latest),
         }
     }
@@ -61,6 +61,6 @@ impl Replay<'_, '_> {
 }
 
 /// Returns whether `txn` reads at an explicit revision.
-fn looks_back(txn: &TxnRequest) -> bool {
+fn reads_past_revision(txn: &TxnRequest) -> bool {
     txn.ops().any(|op| matches!(op, PlainOp::Range(range) if range.revision > 0))
 }

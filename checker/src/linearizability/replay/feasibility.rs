@@ -67,7 +67,7 @@ impl Replay<'_, '_> {
     /// Checks whether the choice at `own` leaves too few unclaimed revisions for the required writes. If
     /// so, returns the conflict set of earlier choice points.
     pub(super) fn infeasible(&mut self, own: usize) -> Option<BTreeSet<usize>> {
-        if !self.answer_evidence_pays() || !self.answer_evidence.counted {
+        if !self.use_key_timelines() || !self.answer_evidence.counted {
             return None;
         }
         if self.demand.is_none() {
@@ -94,7 +94,7 @@ impl Replay<'_, '_> {
         let due = demand.jobs.iter().enumerate().skip(from);
         for (place, job) in due.take_while(|(_, job)| job.need.by < beyond) {
             let earliest = holes.partition_point(|hole| *hole <= job.need.after);
-            let mut unused = self.able_writers(job).iter();
+            let mut unused = self.eligible_writers(job).iter();
             for _ in 0..job.left {
                 let writer = unused.find(|number| self.used[**number as usize].is_none());
                 let called = writer.map_or(holes.len(), |number| {
@@ -113,7 +113,7 @@ impl Replay<'_, '_> {
     }
 
     /// Returns the indeterminate writes that could serve `job`.
-    fn able_writers(&self, job: &Job) -> &[u32] {
+    fn eligible_writers(&self, job: &Job) -> &[u32] {
         if !job.deletion {
             return self.indeterminate.suppliers(job.key);
         }
@@ -145,7 +145,7 @@ impl Replay<'_, '_> {
         let mut conflicts = BTreeSet::new();
         for job in involved.into_iter().map(|place| &jobs[place]) {
             let users =
-                self.able_writers(job).iter().filter_map(|number| self.used[*number as usize]);
+                self.eligible_writers(job).iter().filter_map(|number| self.used[*number as usize]);
             conflicts.extend(users.filter(|point| *point < own));
             let within = self.choice_points.partition_point(|point| point.hole <= job.need.after);
             conflicts.extend(within..own);

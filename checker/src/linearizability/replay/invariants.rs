@@ -119,7 +119,7 @@ mod tests {
         Header, History, Origin, PutRequest, PutResponse, Record, Request, Response,
     };
     use crate::linearizability::JudgedRange;
-    use crate::linearizability::answer_evidence::{AnswerEvidence, Answers};
+    use crate::linearizability::answer_evidence::{EvidenceSource, ResponseEvidence};
     use crate::linearizability::followed::ambiguity::Writer;
     use crate::linearizability::indeterminate::IndeterminateWrites;
     use crate::linearizability::key_timeline::Need;
@@ -147,7 +147,8 @@ mod tests {
         let history = History { origin: Origin::default(), records };
         let ops = Ops::new(&history, &[], &JudgedRange::whole(1)).expect("the history is valid");
         let indeterminate = IndeterminateWrites::new(&ops);
-        let answer_evidence = AnswerEvidence::new(&ops, &indeterminate, Answers::OfQuorum);
+        let answer_evidence =
+            ResponseEvidence::new(&ops, &indeterminate, EvidenceSource::Linearizable);
         let input = Input {
             ops: &ops,
             indeterminate: &indeterminate,
@@ -156,7 +157,7 @@ mod tests {
         };
         let budget = Budget { steps: 1_000, memory_bytes: u64::MAX };
         let mut replay = Replay::new(input, Store::default(), budget);
-        assert!(replay.apply_answered(2).is_ok());
+        assert!(replay.apply_acknowledged(2).is_ok());
         for hole in [3, 4] {
             replay.open_choice_point(hole);
             assert!(replay.try_next().is_ok());
@@ -167,43 +168,43 @@ mod tests {
     }
 
     #[test]
-    fn the_answered_write_after_the_holes_breaks_nothing() {
-        broken(|replay| assert!(replay.apply_answered(5).is_ok()));
+    fn invariants_hold_after_acknowledged_write() {
+        broken(|replay| assert!(replay.apply_acknowledged(5).is_ok()));
     }
 
     #[test]
     #[should_panic(expected = "store revision 1 is outside 1..=5")]
-    fn a_store_at_its_start_is_noticed() {
+    fn detects_store_at_base_revision() {
         broken(|replay| replay.store.undo_to(1));
     }
 
     #[test]
     #[should_panic(expected = "revision 4 has a choice point, but the store is only at revision 3")]
-    fn a_store_that_lacks_a_hole_is_noticed() {
+    fn detects_store_behind_choice_point() {
         broken(|replay| replay.store.undo_to(3));
     }
 
     #[test]
     #[should_panic(expected = "choice points out of order: revision 3 follows Some(4)")]
-    fn choice_points_out_of_order_are_noticed() {
+    fn detects_unsorted_choice_points() {
         broken(|replay| replay.choice_points.swap(0, 1));
     }
 
     #[test]
     #[should_panic(expected = "no candidate was tried for revision 3")]
-    fn a_choice_without_a_try_is_noticed() {
+    fn detects_choice_point_without_attempt() {
         broken(|replay| replay.choice_points[0].next = 0);
     }
 
     #[test]
     #[should_panic(expected = "the write chosen for revision 4 is not the last one tried")]
-    fn a_choice_that_was_not_tried_is_noticed() {
+    fn detects_untried_choice() {
         broken(|replay| replay.choice_points[1].chosen = None);
     }
 
     #[test]
     #[should_panic(expected = "the write chosen for revision 3 is not marked as used")]
-    fn a_choice_that_is_not_used_is_noticed() {
+    fn detects_choice_not_marked_used() {
         broken(|replay| {
             let chosen = replay.choice_points[0].chosen.expect("a write was chosen");
             replay.used[chosen as usize] = None;
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "choice point 0 contains non-earlier Some(1)")]
-    fn a_conflict_with_a_later_choice_is_noticed() {
+    fn detects_conflict_with_later_choice() {
         broken(|replay| {
             let point = &mut replay.choice_points[0];
             point.conflicts.insert(1);
@@ -221,13 +222,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "acknowledged revision 2 has a choice point")]
-    fn a_choice_where_an_answer_claims_the_revision_is_noticed() {
+    fn detects_choice_at_acknowledged_revision() {
         broken(|replay| replay.choice_points[0].hole = 2);
     }
 
     #[test]
     #[should_panic(expected = "used writes and choice points differ in number")]
-    fn a_write_that_is_used_without_a_choice_is_noticed() {
+    fn detects_used_write_without_choice() {
         broken(|replay| {
             let free = replay.used.iter().position(Option::is_none).expect("one put is unused");
             replay.used[free] = Some(1);
@@ -236,19 +237,19 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "tracked bytes differ from the size of the choice points")]
-    fn bytes_that_are_not_counted_are_noticed() {
+    fn detects_wrong_byte_count() {
         broken(|replay| replay.held += 1);
     }
 
     #[test]
     #[should_panic(expected = "call time bounds are not sorted")]
-    fn bounds_of_calls_out_of_order_are_noticed() {
+    fn detects_unsorted_call_bounds() {
         broken(|replay| replay.called_by[0] = u64::MAX);
     }
 
     #[test]
     #[should_panic(expected = "`claims` differs from the reserved writes")]
-    fn a_claim_without_a_choice_is_noticed() {
+    fn detects_claim_without_choice() {
         broken(|replay| replay.claims.push((Writer::End(7), 0)));
     }
 
@@ -262,13 +263,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the job due by revision 3 has a wrong count")]
-    fn a_demand_that_nothing_served_is_noticed() {
+    fn detects_wrong_job_count() {
         broken(|replay| replay.demand = Some(demanding([3, 4], 0)));
     }
 
     #[test]
     #[should_panic(expected = "jobs are not sorted by deadline")]
-    fn demands_out_of_order_are_noticed() {
+    fn detects_unsorted_jobs() {
         broken(|replay| replay.demand = Some(demanding([4, 3], 1)));
     }
 }

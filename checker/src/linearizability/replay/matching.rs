@@ -21,7 +21,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{LOOKS_A_STEP, Replay};
+use super::{Replay, VISITS_PER_STEP};
 use crate::linearizability::followed::writers::Effect;
 
 /// The result of matching writes to unclaimed revisions.
@@ -56,7 +56,7 @@ impl Matching {
         let mut open = VecDeque::from([new]);
         while let Some(hole) = open.pop_front() {
             let able = &self.holes[hole].1;
-            *steps += 1 + able.len() as u64 / LOOKS_A_STEP;
+            *steps += 1 + able.len() as u64 / VISITS_PER_STEP;
             if let Some(free) = able.iter().find(|number| !self.hole_of.contains_key(number)) {
                 let mut next = Some((*free, hole));
                 while let Some((number, hole)) = next {
@@ -90,10 +90,10 @@ impl Replay<'_, '_> {
                 break;
             }
             let passed = if self.ops.mutator(revision).is_some() {
-                self.apply_answered(revision).is_ok()
+                self.apply_acknowledged(revision).is_ok()
             } else {
                 let Some(pool) = self.named_candidates(revision) else { break };
-                let (able, one_effect) = self.able_at(revision, pool);
+                let (able, one_effect) = self.eligible_at(revision, pool);
                 exact &= one_effect;
                 if let Some(first) = able.first() {
                     self.effect(*first, revision);
@@ -113,11 +113,11 @@ impl Replay<'_, '_> {
 
     /// Returns the writes in `pool` that fit revision `hole` and have the same effect as the first that
     /// does, and whether no fitting write has another effect. Reserved writes and then lease ends sort last.
-    fn able_at(&mut self, hole: i64, mut pool: Vec<u32>) -> (Vec<u32>, bool) {
+    fn eligible_at(&mut self, hole: i64, mut pool: Vec<u32>) -> (Vec<u32>, bool) {
         let mut first: Option<Effect> = None;
         let mut one_effect = true;
         let mut classes: BTreeMap<u32, bool> = BTreeMap::new();
-        self.steps += pool.len() as u64 / LOOKS_A_STEP;
+        self.steps += pool.len() as u64 / VISITS_PER_STEP;
         pool.retain(|number| {
             let class = self.indeterminate.writes[*number as usize].class;
             *classes.entry(class).or_insert_with(|| {

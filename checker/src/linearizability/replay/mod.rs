@@ -19,7 +19,7 @@ mod search;
 
 use std::cell::Cell;
 
-use super::answer_evidence::AnswerEvidence;
+use super::answer_evidence::ResponseEvidence;
 use super::followed::PossibleWriters;
 use super::followed::ambiguity::Writer;
 use super::indeterminate::IndeterminateWrites;
@@ -35,14 +35,14 @@ pub(crate) use outcome::{Cause, Ending, Failure, Placement};
 
 /// Number of choice point visits that cost as much time as one replay step. Computing one conflict set
 /// can take thousands of visits.
-const LOOKS_A_STEP: u64 = 32;
+const VISITS_PER_STEP: u64 = 32;
 
 /// The operations and the evidence that a replay must agree with.
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a, 'b> {
     pub(crate) ops: &'b Ops<'a>,
     pub(crate) indeterminate: &'b IndeterminateWrites<'a>,
-    pub(crate) answer_evidence: &'b AnswerEvidence<'a, 'b>,
+    pub(crate) answer_evidence: &'b ResponseEvidence<'a, 'b>,
     /// `None` if watch events and serializable reads are ignored.
     pub(crate) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
 }
@@ -61,7 +61,7 @@ pub(crate) struct Input<'a, 'b> {
 pub(crate) struct Replay<'a, 'b> {
     pub(super) ops: &'b Ops<'a>,
     pub(super) indeterminate: &'b IndeterminateWrites<'a>,
-    pub(super) answer_evidence: &'b AnswerEvidence<'a, 'b>,
+    pub(super) answer_evidence: &'b ResponseEvidence<'a, 'b>,
     pub(super) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
     /// Watch events that only determine which candidate is tried first, and never rule one out.
     hints: Option<&'b WatchEvidence<'a, 'b>>,
@@ -136,7 +136,7 @@ impl<'a, 'b> Replay<'a, 'b> {
 
     /// Returns the steps so far, including conflict set computation, so that the step limit bounds run time.
     fn spent(&self) -> u64 {
-        self.steps + self.looks.get() / LOOKS_A_STEP
+        self.steps + self.looks.get() / VISITS_PER_STEP
     }
 
     pub(super) fn place(&self, revision: i64) -> usize {
@@ -152,7 +152,7 @@ impl<'a, 'b> Replay<'a, 'b> {
         while self.store.revision() < self.top {
             let revision = self.store.revision() + 1;
             let done = if self.ops.mutator(revision).is_some() {
-                self.apply_answered(revision).map_err(|contradiction| {
+                self.apply_acknowledged(revision).map_err(|contradiction| {
                     let conflicts = self.conflict_set(
                         &contradiction.spans,
                         contradiction.at,
@@ -166,7 +166,7 @@ impl<'a, 'b> Replay<'a, 'b> {
                 self.try_next()
             };
             if let Err(conflicts) = done {
-                if !conflicts.is_empty() && self.survey_pays() {
+                if !conflicts.is_empty() && self.should_run_matching() {
                     self.start_again();
                     continue;
                 }

@@ -6,7 +6,7 @@ use super::{Cause, ChoicePoint, Replay};
 use crate::model::Span;
 
 /// Number of backjumps after which bipartite matching is likely cheaper than continuing the search.
-const FEW_BACKJUMPS: u64 = 32;
+const BACKJUMPS_BEFORE_MATCHING: u64 = 32;
 
 impl Replay<'_, '_> {
     /// Tries the remaining candidates of the last choice point, until one agrees with the evidence.
@@ -123,8 +123,10 @@ impl Replay<'_, '_> {
     }
 
     /// Returns whether the search has backjumped often enough to justify bipartite matching.
-    pub(super) fn survey_pays(&self) -> bool {
-        self.watch_evidence.is_some() && self.survey.is_none() && self.backjumps >= FEW_BACKJUMPS
+    pub(super) fn should_run_matching(&self) -> bool {
+        self.watch_evidence.is_some()
+            && self.survey.is_none()
+            && self.backjumps >= BACKJUMPS_BEFORE_MATCHING
     }
 
     /// Undoes every choice and computes the matching that guides the next attempt.
@@ -179,7 +181,7 @@ impl Replay<'_, '_> {
     fn release(&mut self, point: usize) {
         self.unfulfil(point);
         if let Some(number) = self.choice_points[point].chosen.take() {
-            self.give_back(number, point);
+            self.release_write(number, point);
         }
     }
 }

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_past_that_was_forgotten_breaks_nothing() {
+    fn invariants_hold_after_forget_and_undo() {
         broken(|store| store.forget(3));
         broken(|store| store.forget(5));
         broken(|store| store.undo_to(2));
@@ -169,13 +169,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "oldest readable revision 6 is above current revision 5")]
-    fn a_floor_above_the_revision_is_noticed() {
+    fn detects_floor_above_revision() {
         broken(|store| store.floor = 6);
     }
 
     #[test]
     #[should_panic(expected = "`begins` must have one entry per retained revision")]
-    fn a_revision_without_a_place_is_noticed() {
+    fn detects_revision_without_offset() {
         broken(|store| {
             let _ = store.begins.pop_front();
         });
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the last revision begins at change 3 of 3")]
-    fn a_last_revision_without_a_change_is_noticed() {
+    fn detects_empty_last_revision() {
         broken(|store| {
             let _ = store.changes.pop_back();
         });
@@ -191,13 +191,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "each indexed key must have one version chain")]
-    fn a_chain_without_a_key_is_noticed() {
+    fn detects_chain_without_key() {
         broken(|store| store.chains.push(Vec::new()));
     }
 
     #[test]
     #[should_panic(expected = "each version chain must have one discard count")]
-    fn a_chain_without_its_count_is_noticed() {
+    fn detects_chain_without_discard_count() {
         broken(|store| {
             let _ = store.gone.pop();
         });
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "2 keys are live, but only 1 have a version")]
-    fn a_live_key_too_many_is_noticed() {
+    fn detects_extra_live_key() {
         broken(|store| {
             store.all.remove(&b"a"[..]);
             store.live.insert("a".into(), 0);
@@ -214,31 +214,31 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the changes of revision 2 must start")]
-    fn a_change_of_no_revision_is_noticed() {
+    fn detects_change_outside_any_revision() {
         broken(|store| store.begins[0] = 1);
     }
 
     #[test]
     #[should_panic(expected = "revision 2 has no changes")]
-    fn a_revision_without_a_change_is_noticed() {
+    fn detects_empty_revision() {
         broken(|store| store.begins[1] = 0);
     }
 
     #[test]
     #[should_panic(expected = "version 1 of key b, which is missing")]
-    fn a_change_without_its_version_is_noticed() {
+    fn detects_change_without_version() {
         broken(|store| store.changes[3].1 = 1);
     }
 
     #[test]
     #[should_panic(expected = "a version of key a has the wrong mod_revision")]
-    fn a_version_of_another_revision_is_noticed() {
+    fn detects_wrong_mod_revision() {
         broken(|store| store.chains[0][0].mod_revision = 3);
     }
 
     #[test]
     #[should_panic(expected = "the change log skips a version of key a")]
-    fn a_version_that_is_skipped_is_noticed() {
+    fn detects_skipped_chain_position() {
         broken(|store| {
             store.chains[0][2].mod_revision = 3;
             store.changes[1].1 = 2;
@@ -247,13 +247,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "key a at revision 3 does not follow")]
-    fn a_version_left_out_is_noticed() {
+    fn detects_skipped_version_number() {
         broken(|store| store.chains[0][1].version = 3);
     }
 
     #[test]
     #[should_panic(expected = "key b has a version that is not in the change log")]
-    fn a_version_that_no_revision_wrote_is_noticed() {
+    fn detects_unlogged_version() {
         broken(|store| {
             let version = store.chains[1][0].clone();
             store.chains[1].push(version);
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "key b has a wrong entry in `all`")]
-    fn a_key_with_the_chain_of_another_is_noticed() {
+    fn detects_key_with_wrong_chain() {
         broken(|store| {
             let _ = store.all.insert("b".into(), 0);
         });
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "key b has a wrong or missing entry in `live`")]
-    fn a_live_key_that_is_missing_is_noticed() {
+    fn detects_missing_live_key() {
         broken(|store| {
             let _ = store.live.remove(&b"b"[..]);
         });
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "deleted key a is still in `live`")]
-    fn a_deleted_key_that_is_live_is_noticed() {
+    fn detects_deleted_key_marked_live() {
         broken(|store| {
             let _ = store.live.insert("a".into(), 0);
         });
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "values take 3 bytes, but only 2 are accounted for")]
-    fn bytes_that_are_not_counted_are_noticed() {
+    fn detects_wrong_byte_count() {
         broken(|store| store.value_bytes = 2);
     }
 }
