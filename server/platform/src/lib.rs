@@ -1,17 +1,16 @@
-//! The one seam to the world: disk, network, clock and entropy, given to a server at start.
+//! The interface between a server and its environment: disk, network, clock and entropy.
 //!
-//! A server never asks whether it is simulated. Whoever starts it builds a [`Platform`]: a program of
-//! the real world from `real`, the simulator from its own rooms. Dynamic dispatch happens at these
-//! edges only. Beside the seam stand [`transport`], which is gRPC over its streams, and [`hook`],
-//! through which a server tells the simulator what it does.
+//! A server cannot tell whether it is simulated. The caller passes it a [`Platform`] at startup: a production binary
+//! builds one from the `real` module, and the simulator supplies its own implementations. Dynamic dispatch is limited
+//! to this boundary. The crate also holds [`transport`], which runs gRPC over the platform's streams, and [`hook`],
+//! through which a server reports events to the simulator.
 //!
-//! **Disk** has two faces. The *async face* ([`Disk`], [`File`]) serves the log, snapshots and
-//! directories: every operation is a future. The *sync face* ([`StateFile`]) serves what keeps the
-//! state: it never waits; all such work runs inside [`blocking`], which returns
-//! only when the time the disk asks for it has passed. Work that only reads has a way of its own
-//! ([`reading`]).
+//! **Disk** has two APIs. The *async API* ([`Disk`], [`File`]) serves the WAL, snapshots and directories; every
+//! operation is a future. The *sync API* ([`StateFile`]) serves the storage backend. Its calls must run inside
+//! [`blocking`], which completes only after the (real or simulated) I/O time has elapsed. Read-only work runs on a
+//! separate pool, through [`reading`].
 //!
-//! **Time**: [`Clock::now`] is the member's own monotonic clock, [`Clock::wall`] its wall clock.
+//! **Time**: [`Clock::now`] is the member's own monotonic clock, and [`Clock::wall`] its wall clock.
 
 pub mod hook;
 #[cfg(not(madsim))]
@@ -30,10 +29,10 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
-/// A boxed future, as every method of the seam returns.
+/// The boxed future type that the platform traits return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Everything that a server knows of the outside.
+/// A server's only access to the outside world.
 #[derive(Clone)]
 pub struct Platform {
     /// The member's file system, rooted at its data directory.
@@ -46,40 +45,39 @@ pub struct Platform {
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// A file for work that runs inside [`blocking`] or [`reading`]: no operation is a future.
+/// A file with a synchronous API, for work that runs inside [`blocking`] or [`reading`].
 pub trait StateFile: fmt::Debug + Send + Sync + 'static {
-    /// Its length in bytes.
+    /// Returns the file's length in bytes.
     fn size(&self) -> io::Result<u64>;
-    /// Fills `out` from `offset` on; `UnexpectedEof` when the file ends before.
+    /// Fills `out` with the bytes at `offset`. Fails with `UnexpectedEof` if the file is too short.
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
-    /// Whether the system has these bytes in memory, so that reading them now would wait for no disk. False where that
-    /// cannot be known.
+    /// Returns whether the range is in the page cache, so that reading it would not block. Returns false if unknown.
     fn is_cached(&self, offset: u64, len: usize) -> bool {
         let _ = (offset, len);
         false
     }
 
-    /// As [`File::forget_cached`], for some bytes. Nothing happens where every read shows what the medium holds.
+    /// Evicts a byte range from the page cache, like [`File::forget_cached`]. A no-op if reads are never cached.
     fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
         let _ = (offset, len);
         Ok(())
     }
 
-    /// Writes all of it. Nothing is durable before [`StateFile::sync_data`].
+    /// Writes all of `bytes` at `offset`. The write is not durable until [`StateFile::sync_data`].
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Cuts the file, or lengthens it by zeros.
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Makes what was written durable, and the length with it.
+    /// Makes earlier writes and the file length durable (`fdatasync`).
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Gives the space of some bytes back to the file system; they read as zeros then, and the length stays. False,
-    /// and nothing happens, where the file system cannot do that.
+    /// Deallocates a byte range, which then reads as zeros; the file length is unchanged. Returns false, without any
+    /// effect, if the file system does not support hole punching.
     fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
         let _ = (offset, len);
         Ok(false)
     }
 
-    /// Whether the disk was found full, so that writes live on a small reserve. False where none is kept.
+    /// Returns whether the disk is full and writes are using the reserved space. Always false if there is no reserve.
     fn is_on_reserve(&self) -> bool {
         false
     }
@@ -87,9 +85,9 @@ pub trait StateFile: fmt::Debug + Send + Sync + 'static {
 
 /// A member's file system. Paths are relative to the data directory and separated by `/`.
 pub trait Disk: Send + Sync + 'static {
-    /// Names (not paths) of the entries of a directory, sorted. A missing directory is `NotFound`.
+    /// Returns the sorted names (not paths) of a directory's entries. Fails with `NotFound` if it is missing.
     fn list<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>>;
-    /// Creates a directory and its parents; present is fine.
+    /// Creates a directory and its parents. Succeeds if the directory already exists.
     fn create_dir<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, io::Result<()>>;
     /// Opens a file for reading and writing.
     fn open<'a>(&'a self, path: &'a str, mode: Open) -> BoxFuture<'a, io::Result<Arc<dyn File>>>;
@@ -99,30 +97,30 @@ pub trait Disk: Send + Sync + 'static {
     fn remove<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<()>>;
     /// Makes creations, renames and removals in a directory durable.
     fn sync_dir<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, io::Result<()>>;
-    /// Takes the data directory's lock for the life of the process; `WouldBlock` when it is taken.
+    /// Locks the data directory until the process exits. Fails with `WouldBlock` if another process holds the lock.
     fn lock(&self) -> BoxFuture<'_, io::Result<()>>;
-    /// Opens (or creates) a file of the sync face.
+    /// Opens or creates a file with the synchronous API.
     fn state_file(&self, path: &str) -> io::Result<Box<dyn StateFile>>;
-    /// Runs synchronous storage work and completes when its time on the disk has passed.
+    /// Runs synchronous storage work, and completes once the work's I/O time has elapsed.
     ///
-    /// One job at a time and in order of submission. Prefer [`blocking`], which returns a value.
+    /// Jobs run one at a time, in submission order. Prefer [`blocking`], which returns a value.
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
-    /// The same for work that touches no file and takes a moment: less than a millisecond. A real machine does it on
-    /// the caller's thread, since two changes of threads would take longer; a simulated one gives it its turn.
+    /// Like [`Disk::run`], for work that does no I/O and takes under a millisecond. The real disk runs it inline,
+    /// because two thread switches would cost more; the simulated disk queues it like any other job.
     ///
     /// Prefer [`briefly`], which returns a value.
     fn run_briefly(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.run(work)
     }
-    /// The same for work that gives the state's file what was applied: it waits for no job of [`Disk::run`], and none
-    /// waits for it.
+    /// Like [`Disk::run`], for work that flushes applied changes to the state file. Runs concurrently with the jobs of
+    /// [`Disk::run`].
     ///
     /// Prefer [`storing`], which returns a value.
     fn store(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.run(work)
     }
-    /// The same for work that only reads the state, or writes another file: it waits for no job of
-    /// [`Disk::run`], and none waits for it.
+    /// Like [`Disk::run`], for work that only reads the state or writes a different file. Runs concurrently with the
+    /// jobs of [`Disk::run`].
     ///
     /// Prefer [`reading`], which returns a value.
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
@@ -131,29 +129,29 @@ pub trait Disk: Send + Sync + 'static {
 /// How to open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Open {
-    /// It must be there.
+    /// Fail if the file does not exist.
     Existing,
-    /// Created empty when absent.
+    /// Create an empty file if none exists.
     Create,
-    /// Created, or cut to length 0.
+    /// Create the file, or truncate an existing one to length 0.
     Truncate,
 }
 
-/// One open file.
-#[allow(clippy::len_without_is_empty, reason = "it costs a call; nobody asks for emptiness alone")]
+/// An open file with an asynchronous API.
+#[allow(clippy::len_without_is_empty, reason = "`len` does I/O, and no caller needs `is_empty`")]
 pub trait File: Send + Sync {
-    /// Length in bytes.
+    /// Returns the file's length in bytes.
     fn len(&self) -> BoxFuture<'_, io::Result<u64>>;
     /// Reads up to `len` bytes at `offset`; shorter only at the end of the file.
     fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>>;
     /// Writes all bytes at `offset`, growing the file (with zeros) when needed.
     fn write_at(&self, offset: u64, bytes: Bytes) -> BoxFuture<'_, io::Result<()>>;
-    /// Cuts or grows (with zeros) the file.
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> BoxFuture<'_, io::Result<()>>;
     /// `fdatasync`: contents and length are durable when this returns `Ok`.
     fn sync_data(&self) -> BoxFuture<'_, io::Result<()>>;
-    /// [`File::write_at`] and, if that succeeds, [`File::sync_data`], whose outcome stands inside. `written`
-    /// is called in between. The real world does both in one go.
+    /// Calls [`File::write_at`], then `written`, then [`File::sync_data`]. The outer result is the write's and the
+    /// inner result is the fsync's. The real disk does all three in a single job.
     fn write_and_sync(
         &self,
         offset: u64,
@@ -166,8 +164,8 @@ pub trait File: Send + Sync {
             Ok(self.sync_data().await)
         })
     }
-    /// Gives up what the system keeps of the file in memory (`POSIX_FADV_DONTNEED`): what is read from now
-    /// on comes from the medium. Bytes that wait for a sync stay.
+    /// Evicts the file from the page cache (`POSIX_FADV_DONTNEED`), so that later reads come from the disk. Dirty
+    /// pages stay cached.
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>>;
 }
 
@@ -176,7 +174,7 @@ pub async fn blocking<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    answered(work, |work| disk.run(work)).await
+    run_for_value(work, |work| disk.run(work)).await
 }
 
 /// Runs `work` through [`Disk::run_briefly`] and returns its value.
@@ -184,7 +182,7 @@ pub async fn briefly<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    answered(work, |work| disk.run_briefly(work)).await
+    run_for_value(work, |work| disk.run_briefly(work)).await
 }
 
 /// Runs `work` through [`Disk::store`] and returns its value.
@@ -192,11 +190,11 @@ pub async fn storing<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    answered(work, |work| disk.store(work)).await
+    run_for_value(work, |work| disk.store(work)).await
 }
 
-/// Has `run` do the work, and returns its value.
-async fn answered<T: Send + 'static>(
+/// Submits `work` through `run` and returns the work's result.
+async fn run_for_value<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
     run: impl FnOnce(Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>,
 ) -> T {
@@ -205,8 +203,8 @@ async fn answered<T: Send + 'static>(
     value(rx).await
 }
 
-/// Runs `work`, which only reads, through [`Disk::read`] and returns its value. Work that nobody waits for
-/// any more when its turn comes is left out.
+/// Runs read-only `work` through [`Disk::read`] and returns its value. The work is skipped if the caller has dropped
+/// the future before the job starts.
 pub async fn reading<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     work: impl FnOnce() -> T + Send + 'static,
@@ -224,40 +222,40 @@ pub async fn reading<T: Send + 'static>(
 async fn value<T>(done: oneshot::Receiver<T>) -> T {
     match done.await {
         Ok(value) => value,
-        // The storage thread is gone: the process is ending. Wait for that end.
+        // The storage thread is gone, so the process is exiting. Never complete.
         Err(_) => std::future::pending().await,
     }
 }
 
 /// A member's sockets.
 pub trait Net: Send + Sync + 'static {
-    /// Binds a listener. Port 0 asks for a free one.
+    /// Binds a listener. Port 0 selects a free port.
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
-    /// Connects; may hang as long as TCP does, so callers bring a deadline.
+    /// Connects to `addr`. Can block for the full TCP connect timeout, so callers must apply their own deadline.
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>;
-    /// From now on a connection to `addr` is encrypted, and whoever answers there has to prove the name `host`.
-    /// For peers that come while the member runs; nothing where nothing is encrypted.
+    /// Requires TLS for later connections to `addr`, with a server certificate that is valid for `host`.
+    /// Used for peers added at run time. A no-op on platforms without TLS.
     fn secure(&self, addr: SocketAddr, host: &str) {
         let _ = (addr, host);
     }
-    /// The URL of this address asks for no TLS. That undoes [`Net::secure`] where this member has no means for TLS.
+    /// Records that the URL of `addr` is plaintext. Undoes [`Net::secure`] only if TLS to `addr` cannot be set up.
     fn plain(&self, _addr: SocketAddr) {}
-    /// Whether a connection to `addr` is encrypted.
+    /// Returns whether connections to `addr` use TLS.
     fn is_secure(&self, addr: SocketAddr) -> bool {
         let _ = addr;
         false
     }
-    /// From now on `addr` stands for the name in `HOST:PORT`, which is looked up at each connection: another
-    /// machine may have it by then. Nothing where there are no names.
+    /// Makes `addr` a placeholder for `place` (`HOST:PORT`). The host is resolved on every connect, because its DNS
+    /// record may change. A no-op on platforms without DNS.
     fn named(&self, addr: SocketAddr, place: &str) {
         let _ = (addr, place);
     }
-    /// What people call an address: the name that it stands for, or the address.
+    /// Returns the display name of `addr`: the name registered with [`Net::named`], or else the address itself.
     fn place_of(&self, addr: SocketAddr) -> String {
         addr.to_string()
     }
-    /// Passes one peer message just before it is written to `to`: the messages to write now, in
-    /// order. The real world answers with the message itself; the simulator may hold or copy it.
+    /// Intercepts a peer message just before it is written to `to`, and returns the messages to write, in order.
+    /// The real network returns the message unchanged; the simulator may delay or duplicate it.
     fn peer_message(&self, to: SocketAddr, message: Bytes) -> Vec<Bytes> {
         let _ = to;
         vec![message]
@@ -268,50 +266,49 @@ pub trait Net: Send + Sync + 'static {
 pub trait Listener: Send {
     /// Waits for the next connection.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>>;
-    /// The address really bound.
+    /// Returns the bound address, including the actual port.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
-/// One connection.
+/// A bidirectional byte stream: one network connection.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// A member's clocks.
 pub trait Clock: Send + Sync + 'static {
-    /// The member's monotonic clock.
+    /// Returns the current time on the member's monotonic clock.
     fn now(&self) -> Instant;
-    /// The member's wall clock.
+    /// Returns the current time on the member's wall clock.
     fn wall(&self) -> SystemTime;
-    /// A timer on the member's monotonic clock.
+    /// Returns a timer that fires at `deadline` on the member's monotonic clock.
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn Sleep>>;
-    /// The processor's time that handling so many events takes, where that is simulated. A real
-    /// machine takes it by itself.
+    /// Returns a timer for the simulated CPU time needed to handle `events` events, or `None` on a real machine.
     fn work(&self, events: usize) -> Option<Pin<Box<dyn Sleep>>> {
         let _ = events;
         None
     }
-    /// How many processors share the member's work. A simulated machine has one.
+    /// Returns the number of CPU cores available to the member. A simulated machine has one.
     fn cores(&self) -> usize {
         1
     }
-    /// A timer from now.
+    /// Returns a timer that fires after `duration`.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Sleep>> {
         self.sleep_until(self.now() + duration)
     }
 }
 
-/// A timer that can be moved without being made anew.
+/// A timer whose deadline can be changed without reallocating it.
 pub trait Sleep: Future<Output = ()> + Send + Sync {
-    /// Moves the deadline.
+    /// Sets a new deadline.
     fn reset(self: Pin<&mut Self>, deadline: Instant);
 }
 
-/// A deadline passed before the work was done.
+/// The error returned when a timeout expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("deadline passed")]
 pub struct Elapsed;
 
-/// Waits for `work`, at most `limit` by the member's clock.
+/// Awaits `work` for at most `limit`, measured on `clock`.
 pub async fn timeout<T>(
     clock: &dyn Clock,
     limit: Duration,
@@ -320,19 +317,19 @@ pub async fn timeout<T>(
     Timer::new(clock).limit(limit, work).await
 }
 
-/// One timer for many waits, one after another: a [`timeout`] for each would register a new one.
+/// A reusable timer for consecutive timeouts. Avoids registering a new timer for each, as [`timeout`] does.
 pub struct Timer<'a> {
     clock: &'a dyn Clock,
     sleep: Pin<Box<dyn Sleep>>,
 }
 
 impl<'a> Timer<'a> {
-    /// A timer of `clock` that limits nothing yet.
+    /// Creates an idle timer on `clock`.
     pub fn new(clock: &'a dyn Clock) -> Timer<'a> {
         Timer { clock, sleep: clock.sleep(Duration::ZERO) }
     }
 
-    /// Waits for `work`, at most `limit`.
+    /// Awaits `work` for at most `limit`.
     pub async fn limit<T>(
         &mut self,
         limit: Duration,
@@ -349,6 +346,6 @@ impl<'a> Timer<'a> {
 
 /// A member's randomness.
 pub trait Entropy: Send + Sync + 'static {
-    /// The next 64 random bits.
+    /// Returns 64 random bits.
     fn next_u64(&self) -> u64;
 }

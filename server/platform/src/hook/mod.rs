@@ -1,7 +1,7 @@
-//! The one static hook: rare paths reached, planted bugs, and facts for the observer.
+//! The process-wide hook through which a server reports probes and events to the simulator.
 //!
-//! Empty unless a simulator sets it with [`set`]. Without one, a probe is a load and a branch, a
-//! planted bug is a constant `false` (and not even compiled without `cfg(planted)`).
+//! The hook is unset unless a simulator installs one with [`set`]. Without a hook, a probe costs a load and a branch,
+//! and a planted bug is always disabled (it is only compiled with `cfg(planted)`).
 
 mod standing;
 mod talk;
@@ -11,198 +11,197 @@ use std::sync::OnceLock;
 pub use standing::{Follower, Said, Standing, is_watched, said, stands};
 pub use talk::{Note, Own, Talk, Word, talk};
 
-/// What the simulator hears.
+/// The simulator's callbacks. "The member" below is the member on whose task the callback runs.
 pub trait Hook: Send + Sync {
-    /// A rare path was reached (once for each time).
+    /// Records one hit of the probe `name`, which marks a rare code path.
     fn probe(&self, name: &'static str);
-    /// So many records were read, or keys visited, in a storage job.
+    /// Records the number of records read, or keys visited, by a storage job.
     fn worked(&self, records: u64);
-    /// Something that must hold across members happened.
+    /// Records an event that the simulator checks against cluster-wide invariants.
     fn fact(&self, fact: Fact);
-    /// Whether a planted bug is awake in the member that asks.
+    /// Returns whether the planted bug is enabled in the calling member.
     fn planted(&self, bug: &'static str) -> bool;
 
-    /// Whether anybody looks at the run, and wants to be told what follows.
+    /// Returns whether this run is being traced, which enables [`Hook::said`].
     fn is_watching(&self) -> bool {
         false
     }
-    /// Whether members are to say where they stand.
+    /// Returns whether members should report their status through [`Hook::stands`].
     fn is_asking(&self) -> bool {
         self.is_watching()
     }
-    /// The speaking member sends a message of consensus, or gets one.
+    /// Records a Raft message that the member sent or received, for display in a trace.
     fn said(&self, _said: &Said<'_>) {}
-    /// Something happens in the consensus of the speaking member.
+    /// Records a Raft event of the member, for the protocol checks.
     fn talk(&self, _talk: &Talk<'_>) {}
-    /// The speaking member stands here.
+    /// Records the member's current status.
     fn stands(&self, _standing: Standing) {}
-    /// Name and checksum of each part of the state that the next [`Fact::Digested`] covers.
+    /// Records the name and checksum of each part of the state that the next [`Fact::Digested`] covers.
     fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
 }
 
-/// What the observer checks while time runs.
+/// An event that a member reports so that the simulator can check invariants during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fact {
-    /// The speaking member leads this term.
+    /// The member became leader.
     BecameLeader {
-        /// The term.
+        /// The term that it leads.
         term: u64,
     },
-    /// The speaking member leads this term no longer. Nothing is said by one whose process ends.
+    /// The member stepped down as leader. Not reported when its process exits.
     SteppedDown {
-        /// The term.
+        /// The term that it led.
         term: u64,
     },
-    /// The speaking member drew anew how long it waits for a leader before it campaigns.
+    /// The member picked a new randomized election timeout.
     Waits {
-        /// So many ticks.
+        /// The randomized timeout, in ticks.
         ticks: u32,
-        /// The election timeout that is configured.
+        /// The configured election timeout, in ticks.
         timeout_ticks: u32,
     },
-    /// The speaking member is about to act on a message that can move its commit index.
+    /// The member is about to handle a message that can advance its commit index.
     Vouched {
-        /// The message shows entries up to here to be both committed and the sender's.
+        /// The highest index that the message proves to be committed and to match the sender's log.
         index: u64,
     },
-    /// The speaking member gave its vote (never a pre-vote).
+    /// The member granted a vote. Pre-votes are not reported.
     Voted {
-        /// In this term.
+        /// The term of the vote.
         term: u64,
-        /// To this member.
+        /// The member id of the candidate.
         candidate: u64,
     },
-    /// The speaking member holds this entry to be committed.
+    /// The member considers this log entry committed.
     Committed {
-        /// The entry's place.
+        /// The entry's index.
         index: u64,
         /// The entry's term.
         term: u64,
-        /// CRC32C of its payload.
+        /// CRC32C of the entry's payload.
         crc: u32,
     },
-    /// The speaking member holds an entry to be committed that changes voters or learners.
+    /// The member considers a membership change entry committed.
     ChangesMembers {
-        /// The entry's place.
+        /// The entry's index.
         index: u64,
-        /// CRC32C of voters and learners from then on.
+        /// CRC32C of the voters and learners after the change.
         members: u32,
     },
-    /// By which voters and learners the speaking member goes.
+    /// The membership configuration that the member currently uses.
     GoesBy {
-        /// The member knows entries up to here to be committed.
+        /// The member's commit index.
         commit: u64,
-        /// CRC32C of voters and learners.
+        /// CRC32C of the voters and learners.
         members: u32,
     },
-    /// The speaking member applied an entry.
+    /// The member applied a log entry.
     Applied {
-        /// The entry's place.
+        /// The entry's index.
         index: u64,
-        /// Store revision afterwards.
+        /// The store revision after the entry was applied.
         revision: i64,
     },
-    /// The speaking member told the leader that its log matches the leader's.
+    /// The member acknowledged to the leader that their logs match up to `index`.
     Acknowledged {
         /// The leader's term.
         term: u64,
-        /// Up to this entry.
+        /// The acknowledged match index.
         index: u64,
     },
-    /// What the speaking member read from its log at its start.
+    /// The hard state and log that the member recovered from its WAL at startup.
     Recovered {
-        /// The term.
+        /// The recovered term.
         term: u64,
-        /// The candidate with the member's vote in that term; 0 for nobody.
+        /// The candidate that the member voted for in that term; 0 if none.
         vote: u64,
-        /// The log begins after this entry.
+        /// The index just before the first entry of the log.
         start: u64,
-        /// The last entry, or `start`.
+        /// The index of the last entry, or `start` if the log is empty.
         last: u64,
-        /// CRC32C over index, term and payload's CRC of the entries.
+        /// CRC32C over the index, term and payload CRC of every entry.
         digest: u32,
     },
-    /// The speaking member has lost its log and begins a new one: what it promised counts no more.
+    /// The member lost its WAL and starts a new one, so its earlier votes and acknowledgements no longer hold.
     BeginsNewLog,
-    /// The speaking member's store stands here: it was opened, or a snapshot was put in its place.
+    /// The member opened its store, or replaced it with a snapshot.
     StandsAt {
-        /// The entry applied last.
+        /// The store's applied index.
         index: u64,
     },
-    /// What the speaking member's state knows after an entry: keys, leases, members, proposals.
+    /// A digest of the member's whole state machine: keys, leases, members and proposals.
     Digested {
-        /// The entry applied last.
+        /// The applied index at which the digest was taken.
         index: u64,
-        /// CRC32C of all that.
+        /// CRC32C of the state.
         digest: u32,
     },
-    /// Something that only a rule of a test's own understands.
+    /// A custom event, interpreted only by test-specific checks.
     Other {
-        /// What it is about.
+        /// The name of the event.
         what: &'static str,
-        /// What there is to say.
+        /// An event-specific value.
         number: u64,
     },
-    /// What the speaking member's store holds up to a revision.
+    /// The `HashKV` result of the member's store at a revision.
     Hashed {
-        /// Up to this revision.
+        /// The highest revision that the hash covers.
         revision: i64,
-        /// The compaction whose remains the checksum covers. Checksums compare only if their
-        /// compactions are equal.
+        /// The store's compact revision. Two hashes are comparable only if their compact revisions are equal.
         compact_revision: i64,
-        /// The checksum.
+        /// The hash of the key-value history.
         hash: u32,
     },
 }
 
 static HOOK: OnceLock<Box<dyn Hook>> = OnceLock::new();
 
-/// Sets the hook; once in a process.
+/// Installs the hook. Panics if called twice in one process.
 pub fn set(hook: Box<dyn Hook>) {
-    assert!(HOOK.set(hook).is_ok(), "the hook is set once in a process");
+    assert!(HOOK.set(hook).is_ok(), "the simulator hook must be installed only once per process");
 }
 
-/// Reports that a rare path was reached.
+/// Reports that the rare code path `name` was reached.
 pub fn reached(name: &'static str) {
     if let Some(hook) = HOOK.get() {
         hook.probe(name);
     }
 }
 
-/// Reports that so many records were read, or keys visited, in a storage job: the simulated
-/// machine charges for them, as a real one does.
+/// Reports the number of records read, or keys visited, by a storage job, so that the simulator can charge CPU time
+/// for the job.
 pub fn worked(records: u64) {
     if let Some(hook) = HOOK.get() {
         hook.worked(records);
     }
 }
 
-/// Whether anybody hears facts; one that costs something is made only then.
+/// Returns whether a hook is installed. Callers use it to skip building expensive facts in production.
 pub fn is_heard() -> bool {
     HOOK.get().is_some()
 }
 
-/// Reports a fact.
+/// Reports an event to the simulator, if a hook is installed.
 pub fn fact(fact: Fact) {
     if let Some(hook) = HOOK.get() {
         hook.fact(fact);
     }
 }
 
-/// Reports the parts of a state, so that a finding can say which part differs. See [`Hook::state_parts`].
+/// Reports a checksum per part of the state, so that a digest mismatch can name the part. See [`Hook::state_parts`].
 pub fn state_parts(parts: &[(&'static str, u32)]) {
     if let Some(hook) = HOOK.get() {
         hook.state_parts(parts);
     }
 }
 
-/// Asks whether a planted bug is awake.
+/// Returns whether the planted bug `bug` is enabled.
 #[cfg(planted)]
 pub fn planted(bug: &'static str) -> bool {
     HOOK.get().is_some_and(|hook| hook.planted(bug))
 }
 
-/// Whether `names` contains `name`. Macros use it to check a name at compile time.
+/// Returns whether `names` contains `name`. Macros use it to check a name at compile time.
 pub const fn is_one_of(names: &[&str], name: &str) -> bool {
     const fn equal(one: &[u8], other: &[u8]) -> bool {
         let mut at = 0;

@@ -1,88 +1,88 @@
-//! What a member says of itself to whoever looks at a run: where it stands, and its messages.
+//! Member status and Raft messages, reported to the simulator for traces.
 //!
-//! Nothing here is made unless somebody looks ([`is_watched`]), or asks where members stand.
+//! These reports are only built when the run is traced ([`is_watched`]) or the simulator requests member status.
 
 use std::fmt;
 
 use super::HOOK;
 
-/// Where a member stands between two turns of its event loop.
+/// A member's status between two iterations of its event loop.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     /// `follower`, `pre-candidate`, `candidate` or `leader`.
     pub role: &'static str,
-    /// The term.
+    /// The current Raft term.
     pub term: u64,
-    /// The candidate with the member's vote in that term; 0 for nobody.
+    /// The candidate that the member voted for in this term; 0 if none.
     pub vote: u64,
-    /// Who leads; 0 when unknown.
+    /// The leader's member id; 0 if unknown.
     pub leader: u64,
-    /// First entry that the log holds.
+    /// The first index in the Raft log.
     pub first: u64,
-    /// Last entry of the log.
+    /// The last index in the Raft log.
     pub last: u64,
-    /// Last entry that is durable here.
+    /// The last log index that is durable on this member.
     pub durable: u64,
-    /// Last entry known to be committed.
+    /// The commit index.
     pub commit: u64,
-    /// Last entry applied.
+    /// The applied index.
     pub applied: u64,
-    /// The followers as this member sees them; none unless it leads.
+    /// Replication progress of each follower; empty unless this member is the leader.
     pub peers: Vec<Follower>,
     /// The store's revision.
     pub revision: i64,
-    /// Up to where the store is compacted.
+    /// The store's compact revision.
     pub compact_revision: i64,
-    /// Watchers that listen here.
+    /// The number of watchers on this member.
     pub watchers: usize,
-    /// Bytes of messages that wait for peers.
+    /// Bytes of messages queued for peers.
     pub outbox_bytes: usize,
-    /// Bytes of proposals that the log has taken, as they count against what it may take.
+    /// Bytes of admitted proposals that count against the proposal admission limit.
     pub taken_bytes: usize,
-    /// Bytes of entries that log and state were given and have not done.
+    /// Bytes of entries submitted to the WAL writer and the state machine but not yet processed.
     pub backlog_bytes: usize,
-    /// The place beside the state is taken, by a snapshot that comes or by a new file.
+    /// Whether the temporary state file is in use, by an incoming snapshot or by a rewrite of the state file.
     pub is_beside_taken: bool,
 }
 
-/// A follower as its leader sees it.
+/// The leader's replication progress for one follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follower {
-    /// Who.
+    /// The follower's member id.
     pub id: u64,
-    /// Up to here its log is known to be the leader's.
+    /// The follower's match index.
     pub matched: u64,
-    /// Appends sent and not answered.
+    /// The number of unacknowledged append messages.
     pub in_flight: usize,
-    /// `probe`, `replicate` or `snapshot`.
+    /// The replication state: `probe`, `replicate` or `snapshot`.
     pub sending: &'static str,
 }
 
-/// A message of consensus, told by the member that sends it or gets it.
+/// A Raft message, as reported by its sender or receiver.
 pub struct Said<'a> {
-    /// The member at the other end.
+    /// The id of the other member.
     pub peer: u64,
-    /// Whether the speaking member sends it.
+    /// True if the reporting member sent the message, false if it received it.
     pub is_sent: bool,
     /// The message's term.
     pub term: u64,
-    /// What it says.
+    /// A human-readable description of the message.
     pub words: &'a dyn fmt::Display,
 }
 
-/// Whether anybody looks.
+/// Returns whether the simulator is tracing this run.
 pub fn is_watched() -> bool {
     HOOK.get().is_some_and(|hook| hook.is_watching())
 }
 
-/// Tells of a message.
+/// Reports a Raft message, if the run is traced.
 pub fn said(said: &Said<'_>) {
     if let Some(hook) = HOOK.get().filter(|hook| hook.is_watching()) {
         hook.said(said);
     }
 }
 
-/// Tells where the speaking member stands.
+/// Reports the calling member's status, if the simulator requests it.
 pub fn stands(describe: impl FnOnce() -> Standing) {
     if let Some(hook) = HOOK.get().filter(|hook| hook.is_asking()) {
         hook.stands(describe());

@@ -1,123 +1,123 @@
-//! What the consensus of a member hears and says, in the order in which that happens.
+//! The ordered trace of a member's Raft events, which the simulator checks against the protocol's rules.
 
 use super::HOOK;
 
-/// What a member knows of itself at a moment.
+/// A member's Raft state at the time of an event.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Own<'a> {
     /// The member's id.
     pub id: u64,
     /// The member's term.
     pub term: u64,
-    /// Who leads that term; 0 for nobody.
+    /// The leader of that term; 0 if unknown.
     pub leader: u64,
-    /// The first entry of the log.
+    /// The first index in the log.
     pub first: u64,
-    /// The last entry of the log.
+    /// The last index in the log.
     pub last: u64,
     /// The term of the last entry.
     pub last_term: u64,
-    /// The log is on the disk up to here.
+    /// The last log index that is durable on disk.
     pub durable: u64,
-    /// The log is committed up to here.
+    /// The commit index.
     pub commit: u64,
-    /// The log is applied up to here.
+    /// The applied index.
     pub applied: u64,
-    /// For so many ticks the member holds that its state machine has stood still.
+    /// Ticks for which the state machine has had entries to apply but made no progress.
     pub idle_ticks: u32,
-    /// The voters of the membership in force.
+    /// The voters of the current configuration.
     pub voters: &'a [u64],
-    /// The election timeout that is configured.
+    /// The configured election timeout, in ticks.
     pub election_ticks: u32,
-    /// The interval of heartbeats that is configured.
+    /// The configured heartbeat interval, in ticks.
     pub heartbeat_ticks: u32,
 }
 
-/// A message, as far as rules look into messages.
+/// The parts of a Raft message that the simulator's checks inspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// The other member.
+    /// The id of the other member.
     pub peer: u64,
     /// The message's term.
     pub term: u64,
-    /// What the message says.
+    /// The message's type and main fields.
     pub word: Word,
 }
 
-/// The kinds of messages.
+/// The type of a Raft message, with the fields that checks need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
-    /// Asks for a pre-vote, with term and index of the asker's last entry.
+    /// A pre-vote request, with the term and index of the candidate's last entry.
     PreVote((u64, u64)),
-    /// Asks for a vote.
+    /// A vote request.
     Vote {
-        /// Term and index of the asker's last entry.
+        /// The term and index of the candidate's last entry.
         log: (u64, u64),
-        /// Whether a leader wishes the election.
+        /// Whether the election is part of a leadership transfer.
         transfer: bool,
     },
-    /// A pre-vote is given.
+    /// A response that grants a pre-vote.
     PreVoteGranted,
-    /// A vote is given.
+    /// A response that grants a vote.
     VoteGranted,
-    /// A vote or a pre-vote is not given.
+    /// A response that rejects a vote or pre-vote.
     Refused,
-    /// Entries, or none.
+    /// An `AppendEntries` request, possibly empty.
     Append {
-        /// The entry before the first.
+        /// The index just before the first entry of the message.
         prev: u64,
-        /// The last entry, or `prev`.
+        /// The index of the last entry, or `prev` if the message is empty.
         last: u64,
     },
-    /// More is committed; the log was sent up to this entry.
+    /// A notice that the commit index advanced, with the last index sent to the follower.
     Committed(u64),
-    /// The log matches up to this entry.
+    /// A successful append response, with the match index.
     Accepted(u64),
-    /// The log does not match; at best it matches up to this entry.
+    /// A rejected append, with the highest index at which the logs might match.
     Rejected(u64),
-    /// The leader is alive.
+    /// A heartbeat from the leader.
     Heartbeat {
-        /// What is committed.
+        /// The commit index sent to the follower.
         commit: u64,
-        /// The round of reads; 0 for none.
+        /// The `ReadIndex` round that the heartbeat confirms; 0 if none.
         round: u64,
     },
-    /// The answer to a heartbeat of this round.
+    /// A heartbeat response, with the heartbeat's `ReadIndex` round.
     HeartbeatAnswer(u64),
-    /// Leadership is handed over.
+    /// The leader's order to campaign immediately, sent to transfer leadership.
     TimeoutNow,
     /// A snapshot was installed.
     Snapshot,
-    /// A proposal, or a read's question or answer.
+    /// A forwarded proposal, or a `ReadIndex` request or response.
     Other,
 }
 
-/// One thing that happens in the consensus of a member.
+/// One event in a member's Raft module.
 #[derive(Clone, Copy, Debug)]
 pub enum Talk<'a> {
-    /// A tick is about to pass.
+    /// The member is about to process a tick.
     Tick(Own<'a>),
-    /// The member is about to act on a message.
+    /// The member is about to handle a message.
     Hears(Own<'a>, Note),
-    /// The member has made a message, which may still wait for the disk.
+    /// The member queued a message, which may still wait for an fsync before it is sent.
     Says(Note),
-    /// The member has acted on the message that it heard last, and is in this term.
+    /// The member finished handling the last message, and is now in this term.
     Acted(u64),
-    /// The member is asked for a read index: by whom, and the name of the question.
+    /// The member received a `ReadIndex` request: the requester's id and the request context.
     Asked(Own<'a>, (u64, &'a [u8])),
-    /// The member answers such a question with an index.
+    /// The member responds to a `ReadIndex` request: the requester's id, the request context and the read index.
     Confirms(Own<'a>, (u64, &'a [u8]), u64),
-    /// The reads that wait at the member begin a round.
+    /// The member starts a `ReadIndex` round for its pending reads.
     BeginsReads,
-    /// The member asks for an index for the reads of the round: the name of the question.
+    /// The member sends a `ReadIndex` request with this context for the current round.
     Seeks(&'a [u8]),
-    /// The member serves the reads of the round by the answer to this question.
+    /// The member completes the current round using the `ReadIndex` response with this context.
     Finds(&'a [u8]),
-    /// The member chooses this one to hand over to. Nobody has told the member whom to choose.
+    /// The member picks this peer as the target of a leadership transfer for which no target was specified.
     Chooses(Own<'a>, u64),
 }
 
-/// Tells the hook, if there is one.
+/// Reports a Raft event, if a hook is installed.
 pub fn talk<'a>(talk: impl FnOnce() -> Talk<'a>) {
     if let Some(hook) = HOOK.get() {
         hook.talk(&talk());

@@ -1,5 +1,5 @@
 //! The system's clocks, and tokio's timers.
-#![expect(clippy::disallowed_methods, reason = "everybody else asks the platform; this is it")]
+#![expect(clippy::disallowed_methods, reason = "this module implements the platform's clock")]
 
 use std::future::Future;
 use std::pin::Pin;

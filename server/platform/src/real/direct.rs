@@ -1,7 +1,7 @@
-//! Writes whole pages past the page cache (`O_DIRECT`), where a sync follows at once (docs/decisions/0033).
+//! Direct I/O (`O_DIRECT`) for page-aligned writes that are fsynced immediately. See `docs/design/storage.md`.
 //!
-//! The system then takes no memory for them, and the sync has nothing to write back. It is still needed: the disk has a
-//! cache of its own.
+//! Such writes use no page cache, so the fsync has no dirty pages to write back. The fsync is still required to flush
+//! the device's own cache.
 
 use std::cell::RefCell;
 use std::fs;
@@ -10,26 +10,26 @@ use std::os::unix::fs::FileExt as _;
 
 use rustix::fs::{OFlags, fcntl_setfl};
 
-/// Memory, offset and length of a direct write are multiples of the disk's block. Hardly any disk has a larger one.
+/// Alignment of a direct write's buffer, offset and length. Hardly any device has a larger block size.
 const PAGE_BYTES: usize = 4096;
-/// Bytes of one direct write.
+/// Maximum size of one direct write, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
 thread_local! {
-    /// Holds a piece that begins on a page. Only the part that was used takes memory.
+    /// Bounce buffer with enough slack to page-align one write. Untouched pages use no physical memory.
     static PAGES: RefCell<Vec<u8>> = RefCell::new(vec![0; PAGE_BYTES + PIECE_BYTES]);
 }
 
-/// Writes all bytes: directly if they are whole pages and the file system can, else through the page cache.
+/// Writes all of `bytes`. Uses direct I/O if the range is page-aligned and the file system supports it.
 ///
-/// No other thread may use the file meanwhile.
+/// Changes the file's status flags, so no other thread may use the file during the call.
 pub(super) fn write(file: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let is_whole =
         offset.is_multiple_of(PAGE_BYTES as u64) && bytes.len().is_multiple_of(PAGE_BYTES);
     if is_whole && fcntl_setfl(file, OFlags::DIRECT).is_ok() {
         let written = PAGES.with_borrow_mut(|pages| write_pieces(file, offset, bytes, pages));
         fcntl_setfl(file, OFlags::empty())?;
-        // That is how a file system refuses the alignment.
+        // `EINVAL` means that the file system rejects the alignment; fall back to a buffered write.
         if !written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
             return written;
         }

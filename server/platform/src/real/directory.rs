@@ -23,12 +23,12 @@ pub fn create_dir_durably(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Only the server's user may read the new directories, since the files hold values such as Kubernetes' secrets.
+/// Creates `dir` and its parents with mode 0700, because the files hold sensitive values such as Kubernetes secrets.
 pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
 
-/// The directories that get a new entry when `dir` is created, innermost first.
+/// Returns the directories that get a new entry when `dir` is created, innermost first.
 fn parents_of_missing(dir: &Path) -> Vec<&Path> {
     dir.ancestors()
         .take_while(|path| !path.exists())

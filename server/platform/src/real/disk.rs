@@ -1,5 +1,7 @@
-//! Files below the data directory: one thread for the log's bytes, one for names, one for who applies, one that gives the
-//! state's file what was applied, and some for readers.
+//! The real data directory, accessed through dedicated I/O threads.
+//!
+//! There is one thread each for WAL I/O, path operations, applying entries and flushing the state file, plus a pool
+//! for readers.
 
 use std::fs::{self, OpenOptions, TryLockError};
 use std::io;
@@ -14,29 +16,29 @@ use super::state_file::RealStateFile;
 use super::worker::Worker;
 use crate::{BoxFuture, Disk, File, Open, StateFile};
 
-/// Locked for the life of the process: two servers on one directory would destroy it.
+/// The lock file, held until the process exits. Two servers sharing a data directory would corrupt it.
 const LOCK: &str = "LOCK";
 
-/// The file system below one directory.
+/// The file system under one root directory.
 pub(super) struct RealDisk {
     root: PathBuf,
     files: Worker,
-    /// Does all that takes a path, in order. A removal takes milliseconds, and no append waits for it.
+    /// Runs all path operations, in order. Separate from `files` so that a slow unlink never delays a WAL append.
     names: Worker,
     applier: Worker,
     store: Worker,
     readers: Worker,
     syncs: Syncs,
-    /// Held open, since closing it gives the lock back.
+    /// The lock file. Kept open, because closing it releases the lock.
     lock: Arc<Mutex<Option<fs::File>>>,
 }
 
-/// Whether what is written is made durable, and waited for.
+/// Whether fsync calls are executed or skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syncs {
-    /// It is.
+    /// Every fsync is executed.
     Real,
-    /// It stays in the page cache: a killed process loses nothing, a machine without power what it likes.
+    /// Data stays in the page cache. It survives a process crash, but a power failure can lose any of it.
     Skipped,
 }
 
@@ -45,7 +47,7 @@ impl Syncs {
         if self == Syncs::Real { file.sync_data() } else { Ok(()) }
     }
 
-    /// Writes what is synced next.
+    /// Writes bytes that the caller fsyncs next, using direct I/O where possible.
     fn write(self, file: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
         #[cfg(target_os = "linux")]
         if self == Syncs::Real {
@@ -67,19 +69,19 @@ impl RealDisk {
             names: Worker::start("mettle-names", 1)?,
             applier: Worker::start("mettle-applier", 1)?,
             store: Worker::start("mettle-store", 1)?,
-            readers: Worker::start_behind("mettle-reader", readers())?,
+            readers: Worker::start_background("mettle-reader", readers())?,
             syncs,
             lock: Arc::default(),
         })
     }
 
-    /// The real path; names that lead out of the directory are refused.
+    /// Resolves `path` against the root. Rejects paths that could escape the data directory.
     fn resolve(&self, path: &str) -> io::Result<PathBuf> {
         let inside = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
         if inside {
             Ok(self.root.join(path))
         } else {
-            let message = format!("path {path:?} leads out of the data directory");
+            let message = format!("path {path:?} is outside the data directory");
             Err(io::Error::new(io::ErrorKind::InvalidInput, message))
         }
     }
@@ -101,7 +103,7 @@ impl Disk for RealDisk {
         self.on(dir, |dir| {
             let mut names = Vec::new();
             for entry in fs::read_dir(dir)? {
-                // A name that is no text is none of ours.
+                // The server never creates a name that is not UTF-8, so skip such files.
                 if let Ok(name) = entry?.file_name().into_string() {
                     names.push(name);
                 }
@@ -119,7 +121,7 @@ impl Disk for RealDisk {
         let (files, syncs) = (self.files.clone(), self.syncs);
         Box::pin(async move {
             if mode == Open::Truncate {
-                // A write that nobody waits for any more must not land in the emptied file.
+                // Drain the queue first, so that a cancelled write cannot land in the truncated file.
                 files.submit(|| ()).await;
             }
             let opened = self.on(path, move |path| {
@@ -152,7 +154,7 @@ impl Disk for RealDisk {
     fn lock(&self) -> BoxFuture<'_, io::Result<()>> {
         let held = Arc::clone(&self.lock);
         self.on(LOCK, move |path| {
-            let mut held = held.lock().expect("nobody panics while holding the lock's file");
+            let mut held = held.lock().expect("lock poisoned");
             if held.is_some() {
                 return Ok(());
             }
@@ -197,7 +199,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// As many as the machine runs at once, and two at least: one long list delays no other reader.
+/// Returns the reader pool size: one thread per core, but at least two so that one long range read blocks no others.
 pub(super) fn readers() -> usize {
     std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2))
 }
@@ -235,7 +237,7 @@ impl File for RealFile {
 
     fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>> {
         self.on(move |file| {
-            // Never more than the file holds, whatever was asked for.
+            // Cap the buffer at the remaining file size, however large `len` is.
             let rest = file.metadata()?.len().saturating_sub(offset);
             let mut bytes = vec![0; len.min(usize::try_from(rest).unwrap_or(usize::MAX))];
             let mut read = 0;

@@ -4,7 +4,7 @@ use rand::RngCore;
 
 use crate::Entropy;
 
-/// The thread's generator, seeded and reseeded from the system.
+/// The thread-local random generator, seeded and reseeded by the operating system.
 pub(super) struct RealEntropy;
 
 impl Entropy for RealEntropy {

@@ -1,8 +1,8 @@
-//! The real world: files below a data directory, TCP, the system's clocks and its randomness.
+//! The production platform: a data directory, TCP, system clocks and OS randomness.
 //!
-//! A member has threads beside its executor. The *file* thread runs the async face of the disk,
-//! so that no `fdatasync` ever stops the event loop; the others run the synchronous work of
-//! the store. All end when the last handle to the disk is gone.
+//! Disk work runs on threads outside the async executor. One thread serves the async file API, so that `fdatasync`
+//! never blocks the event loop; the others run the store's synchronous work. All threads exit when the last handle to
+//! the disk is dropped.
 
 mod clock;
 #[cfg(target_os = "linux")]
@@ -26,23 +26,23 @@ pub use directory::create_dir_durably;
 pub use disk::Syncs;
 pub use tls::{Credentials, Dialect, Files, Guests, Outward, Security, Trust, Version};
 
-/// This machine's clocks.
+/// Returns the system clock.
 pub fn clock() -> Arc<dyn crate::Clock> {
     Arc::new(clock::RealClock)
 }
 
-/// The real platform, rooted at `data_dir`, which is created when absent.
+/// Builds the production platform on `data_dir`, creating the directory if it is missing.
 ///
 /// # Errors
-/// When the directory cannot be created, or a thread cannot be started.
+/// Fails if the directory cannot be created or a thread cannot be started.
 pub fn platform(data_dir: &Path) -> io::Result<Platform> {
     secure_platform(data_dir, Security::default(), Syncs::Real)
 }
 
-/// The same, with some addresses encrypted, and without syncs where nothing is to last.
+/// Like [`platform`], with TLS settings and the option to skip fsync.
 ///
 /// # Errors
-/// Also when a certificate cannot be used.
+/// Fails like [`platform`], or if a certificate cannot be loaded.
 pub fn secure_platform(data_dir: &Path, security: Security, syncs: Syncs) -> io::Result<Platform> {
     Ok(Platform {
         disk: Arc::new(disk::RealDisk::open(data_dir, syncs).map_err(|error| {

@@ -1,4 +1,4 @@
-//! TCP by tokio, without Nagle's delay, and socket files; encrypted where that is asked for.
+//! TCP (with `TCP_NODELAY`) and Unix domain sockets on tokio, with optional TLS.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,19 +10,19 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use super::tls::{Entrance, Lazy, Tls};
+use super::tls::{Lazy, Tls, TlsEndpoint};
 use crate::{BoxFuture, Listener, Net, Stream};
 
-/// The system asks after so long without a word whether the other end is there.
+/// The idle time before the first TCP keepalive probe, and the interval between probes.
 ///
 /// # Source
-/// Go's `net.KeepAliveConfig`, which etcd leaves as it is.
+/// The default of Go's `net.KeepAliveConfig`, which etcd uses.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The machine's sockets.
 pub(super) struct RealNet {
     tls: Tls,
-    /// What stands for a name, with the name.
+    /// Maps each placeholder address to its `HOST:PORT` or Unix socket URL.
     names: RwLock<BTreeMap<SocketAddr, String>>,
 }
 
@@ -32,7 +32,7 @@ impl RealNet {
     }
 
     fn name(&self, addr: SocketAddr) -> Option<String> {
-        self.names.read().expect("no holder panics").get(&addr).cloned()
+        self.names.read().expect("lock poisoned").get(&addr).cloned()
     }
 }
 
@@ -67,7 +67,7 @@ impl Net for RealNet {
     }
 
     fn named(&self, addr: SocketAddr, place: &str) {
-        self.names.write().expect("no holder panics").insert(addr, place.to_owned());
+        self.names.write().expect("lock poisoned").insert(addr, place.to_owned());
     }
 
     fn place_of(&self, addr: SocketAddr) -> String {
@@ -97,7 +97,7 @@ impl Net for RealNet {
     }
 }
 
-/// Nothing waits for more to say, and a machine that is gone is noticed also where nobody says anything.
+/// Disables Nagle's algorithm, and enables TCP keepalive so that a dead host is detected on an idle connection.
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;
@@ -105,7 +105,7 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
     Ok(sockopt::set_tcp_keepintvl(stream, KEEPALIVE)?)
 }
 
-/// The file in `unix://PATH`, for an address that stands for one.
+/// Returns the path in a `unix://PATH` or `unixs://PATH` URL.
 fn socket_file(name: &str) -> Option<&Path> {
     let path = name.strip_prefix("unix://").or_else(|| name.strip_prefix("unixs://"));
     path.map(Path::new)
@@ -113,8 +113,8 @@ fn socket_file(name: &str) -> Option<&Path> {
 
 struct RealListener {
     socket: Socket,
-    /// What is asked of those who come, where the address is encrypted.
-    entrance: Option<Entrance>,
+    /// The TLS acceptor; `None` on a plaintext listener.
+    entrance: Option<TlsEndpoint>,
 }
 
 enum Socket {
@@ -122,21 +122,21 @@ enum Socket {
     File(SocketFile),
 }
 
-/// A socket with a name among the files.
+/// A Unix domain socket listener. The socket file is removed on drop.
 struct SocketFile {
     listener: UnixListener,
     path: PathBuf,
-    stands: SocketAddr,
+    placeholder: SocketAddr,
 }
 
 impl SocketFile {
-    /// A file that a process left behind is in nobody's way.
-    async fn bind(path: &Path, stands: SocketAddr) -> io::Result<SocketFile> {
+    /// Binds to `path`, replacing a stale socket file. Fails with `AddrInUse` if a process still listens there.
+    async fn bind(path: &Path, placeholder: SocketAddr) -> io::Result<SocketFile> {
         if UnixStream::connect(path).await.is_ok() {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         let _ = std::fs::remove_file(path);
-        Ok(SocketFile { listener: UnixListener::bind(path)?, path: path.to_owned(), stands })
+        Ok(SocketFile { listener: UnixListener::bind(path)?, path: path.to_owned(), placeholder })
     }
 }
 
@@ -156,20 +156,21 @@ impl Listener for RealListener {
                     prepare(&stream)?;
                     let Some(entrance) = entrance else { return Ok((Box::new(stream) as _, addr)) };
                     let opened = async move {
-                        if entrance.is_passed_by(&stream).await? {
+                        if entrance.is_allowed_plaintext(&stream).await? {
                             return Ok(Box::new(stream) as Box<dyn Stream>);
                         }
-                        entrance.greet(stream, addr).await
+                        entrance.handshake(stream, addr).await
                     };
                     Ok((Box::new(Lazy::Handshake(Box::pin(opened))) as _, addr))
                 }
                 Socket::File(file) => {
                     let (stream, _) = file.listener.accept().await?;
                     let Some(entrance) = entrance else {
-                        return Ok((Box::new(stream) as _, file.stands));
+                        return Ok((Box::new(stream) as _, file.placeholder));
                     };
-                    let opened = Box::pin(entrance.without_addresses().greet(stream, file.stands));
-                    Ok((Box::new(Lazy::Handshake(opened)) as _, file.stands))
+                    let opened =
+                        Box::pin(entrance.without_addresses().handshake(stream, file.placeholder));
+                    Ok((Box::new(Lazy::Handshake(opened)) as _, file.placeholder))
                 }
             }
         })
@@ -178,7 +179,7 @@ impl Listener for RealListener {
     fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.socket {
             Socket::Tcp(listener) => listener.local_addr(),
-            Socket::File(file) => Ok(file.stands),
+            Socket::File(file) => Ok(file.placeholder),
         }
     }
 }
@@ -190,37 +191,40 @@ mod tests {
     use crate::real::platform;
 
     #[tokio::test]
-    async fn a_socket_file_is_taken_over_from_the_dead_alone() {
+    async fn only_a_stale_socket_file_is_replaced() {
         let dir = std::env::temp_dir().join(format!("mettle-socket-{}", std::process::id()));
         let net = platform(&dir).unwrap().net;
-        let (stands, path) = ("[100::8]:1".parse().unwrap(), dir.join("s"));
-        net.named(stands, &format!("unix://{}", path.display()));
+        let (placeholder, path) = ("[100::8]:1".parse().unwrap(), dir.join("s"));
+        net.named(placeholder, &format!("unix://{}", path.display()));
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
-        let mut listener = net.listen(stands).await.unwrap();
-        assert!(net.listen(stands).await.is_err(), "somebody listens there");
+        let mut listener = net.listen(placeholder).await.unwrap();
+        assert!(
+            net.listen(placeholder).await.is_err(),
+            "a socket that is in use must not be replaced"
+        );
         listener.accept().await.unwrap();
-        let mut sent = net.connect(stands).await.unwrap();
+        let mut sent = net.connect(placeholder).await.unwrap();
         let (mut came, from) = listener.accept().await.unwrap();
         sent.write_all(b"hello").await.unwrap();
         let mut heard = [0; 5];
         came.read_exact(&mut heard).await.unwrap();
-        assert_eq!((&heard, from), (b"hello", stands));
+        assert_eq!((&heard, from), (b"hello", placeholder));
         drop(listener);
         assert!(!path.exists());
         std::fs::remove_dir_all(dir).unwrap();
     }
 
     #[tokio::test]
-    async fn a_name_is_looked_up_when_somebody_connects() {
+    async fn a_name_is_resolved_on_each_connect() {
         let dir = std::env::temp_dir().join(format!("mettle-net-{}", std::process::id()));
         let net = platform(&dir).unwrap().net;
         let listener = net.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let stands = "[100::7]:2380".parse().unwrap();
+        let placeholder = "[100::7]:2380".parse().unwrap();
         for (name, is_reached) in [("nobody.invalid", false), ("localhost", true)] {
-            net.named(stands, &format!("{name}:{port}"));
-            assert_eq!(net.connect(stands).await.is_ok(), is_reached, "{name}");
-            assert_eq!(net.place_of(stands), format!("{name}:{port}"));
+            net.named(placeholder, &format!("{name}:{port}"));
+            assert_eq!(net.connect(placeholder).await.is_ok(), is_reached, "{name}");
+            assert_eq!(net.place_of(placeholder), format!("{name}:{port}"));
         }
         std::fs::remove_dir_all(dir).unwrap();
     }

@@ -1,5 +1,4 @@
-//! The state's file. Whoever reads its pages in order, as redb does when a member starts, asks the system once for
-//! many of them.
+//! The real state file, with read-ahead for sequential page reads such as redb's scan at startup.
 
 use std::fs;
 use std::io;
@@ -9,41 +8,42 @@ use std::sync::{Mutex, MutexGuard};
 use super::Syncs;
 use crate::StateFile;
 
-/// Read at once, where one page is wanted after another.
+/// Size of the read-ahead buffer, in bytes.
 const AHEAD_BYTES: usize = 128 << 10;
 
-/// redb's page. Reads of other lengths are of segments, and ask for all that they need.
+/// redb's page size. Reads of any other length come from the segment backend and bypass read-ahead.
 const PAGE_BYTES: usize = 4096;
 
-/// See the head of the file.
+/// A [`StateFile`] backed by a real file.
 #[derive(Debug)]
 pub(super) struct RealStateFile {
     file: fs::File,
     syncs: Syncs,
-    /// Held by whoever changes the file, so that nothing old is kept.
-    ahead: Mutex<Ahead>,
+    /// The read-ahead buffer. Writers hold this lock while they modify the file, so the buffer is never stale.
+    ahead: Mutex<ReadAhead>,
 }
 
-/// A piece of the file, as it is.
+/// An up-to-date copy of the file's bytes from offset `begin`.
 #[derive(Debug, Default)]
-struct Ahead {
+struct ReadAhead {
     begin: u64,
     bytes: Vec<u8>,
-    /// Where the last read from the file ended.
+    /// The offset at which the last read from the file ended.
     next: u64,
 }
 
 impl RealStateFile {
     pub(super) fn new(file: fs::File, syncs: Syncs) -> RealStateFile {
-        // A page of keys is hundreds of reads, and each would look at the clock. Only a file's owner may ask for this.
+        // One range request makes hundreds of reads, and each would check atime. `O_NOATIME` fails unless we own the
+        // file.
         #[cfg(target_os = "linux")]
         let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
         RealStateFile { file, syncs, ahead: Mutex::default() }
     }
 
-    /// Forgets what was read, until the change is done.
-    fn change(&self) -> MutexGuard<'_, Ahead> {
-        let mut ahead = self.ahead.lock().expect("nobody panics with it");
+    /// Clears the read-ahead buffer, and returns a guard that keeps it empty while the file is modified.
+    fn change(&self) -> MutexGuard<'_, ReadAhead> {
+        let mut ahead = self.ahead.lock().expect("lock poisoned");
         ahead.bytes.clear();
         ahead
     }
@@ -55,7 +55,7 @@ impl StateFile for RealStateFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        // Nobody waits here for another reader.
+        // `try_lock`, so that a reader never blocks on another reader.
         if out.len() == PAGE_BYTES
             && let Ok(mut ahead) = self.ahead.try_lock()
             && let Some(found) = ahead.read(&self.file, offset, out.len())
@@ -77,7 +77,7 @@ impl StateFile for RealStateFile {
     #[cfg(target_os = "linux")]
     fn forget_cached(&self, offset: u64, len: u64) -> io::Result<()> {
         use rustix::fs::{Advice, fadvise};
-        // No length would mean the rest of the file.
+        // To `fadvise`, a length of zero means the rest of the file.
         let Some(len) = std::num::NonZeroU64::new(len) else { return Ok(()) };
         drop(self.change());
         Ok(fadvise(&self.file, offset, Some(len), Advice::DontNeed)?)
@@ -110,9 +110,9 @@ impl StateFile for RealStateFile {
     }
 }
 
-impl Ahead {
-    /// Finds bytes that were read before, or reads them with what follows if they lie close behind the last ones.
-    /// None where they have to be read by themselves.
+impl ReadAhead {
+    /// Serves a read from the buffer, refilling it first if the access is nearly sequential.
+    /// Returns `None` if the caller must read the file directly.
     fn read(&mut self, file: &fs::File, offset: u64, len: usize) -> Option<&[u8]> {
         if self.place(offset, len).is_none() {
             let is_next = (self.next..self.next + AHEAD_BYTES as u64).contains(&offset);
@@ -131,7 +131,7 @@ impl Ahead {
         (place.checked_add(len)? <= self.bytes.len()).then_some(place)
     }
 
-    /// False, and nothing is kept, when the disk fails: maybe it does so on a page that nobody wanted.
+    /// Refills the buffer. On an I/O error, empties it and returns false: the bad page may be one that is not needed.
     fn fill(&mut self, file: &fs::File, offset: u64) -> bool {
         self.bytes.resize(AHEAD_BYTES, 0);
         let read = file.read_at(&mut self.bytes, offset);
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_ahead_is_never_old() {
+    fn read_ahead_is_never_stale() {
         let path = std::env::temp_dir().join(format!("mettle-state-{}", std::process::id()));
         let mut options = fs::OpenOptions::new();
         let options = options.read(true).write(true).create(true).truncate(true);
@@ -163,7 +163,10 @@ mod tests {
                 let end = wanted.len().min(at + 4096);
                 assert_eq!(read(at, end - at).unwrap(), wanted[at..end], "at {at}");
                 if at == 40 * 4096 {
-                    assert!(!file.ahead.lock().unwrap().bytes.is_empty(), "nothing is read ahead");
+                    assert!(
+                        !file.ahead.lock().unwrap().bytes.is_empty(),
+                        "the read-ahead buffer is empty"
+                    );
                     wanted[at + 5000] = 100 + change;
                     file.write(at as u64 + 5000, &[100 + change]).unwrap();
                 }

@@ -1,4 +1,4 @@
-//! The real platform on a temporary directory and loopback.
+//! Tests of the real platform, using a temporary directory and loopback sockets.
 
 use std::io;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ async fn a_synced_write_is_read_back_whether_or_not_it_is_whole_pages() {
     let dir = TempDir::new();
     let file = dir.platform().disk.open("f", Open::Create).await.unwrap();
     let mut wanted = Vec::new();
-    // Each of them overwrites bytes that the last read left in the page cache.
+    // Each write overwrites bytes that the previous read left in the page cache.
     for (offset, len) in [(0, 8192), (4096, (2 << 20) + 4096), (8192, 100), (1, 4096), (0, 4096)] {
         let bytes: Vec<u8> = (0..len).map(|at| ((at + offset + len) % 251) as u8).collect();
         wanted.resize(wanted.len().max(offset + len), 0);
@@ -127,7 +127,7 @@ async fn a_panic_in_blocking_work_reaches_the_caller() {
     let disk = dir.platform().disk;
     let task = tokio::spawn(disk.run(Box::new(|| panic!("halt"))));
     assert!(task.await.unwrap_err().is_panic());
-    assert_eq!(blocking(&disk, || 7).await, 7, "the thread goes on");
+    assert_eq!(blocking(&disk, || 7).await, 7, "the worker thread must survive a panic");
 }
 
 #[tokio::test]
@@ -150,7 +150,7 @@ async fn the_state_file_keeps_what_the_store_writes() {
 async fn a_full_disk_is_reported_as_such() {
     let dir = TempDir::new();
     let disk = dir.platform().disk;
-    // The device that is always full stands in for a disk.
+    // `/dev/full` emulates a full disk.
     std::os::unix::fs::symlink("/dev/full", dir.0.join("file")).unwrap();
     let file = disk.open("file", Open::Existing).await.unwrap();
     let error = file.write_at(0, Bytes::from_static(b"x")).await.err().unwrap();
@@ -198,7 +198,7 @@ fn entropy_does_not_repeat() {
 }
 
 #[tokio::test]
-async fn a_read_whose_caller_has_left_is_not_done() {
+async fn a_cancelled_read_is_skipped() {
     let dir = TempDir::new();
     let disk = dir.platform().disk;
     let readers = super::disk::readers();
@@ -210,9 +210,9 @@ async fn a_read_whose_caller_has_left_is_not_done() {
         })));
     }
     let (works, worked) = tokio::sync::oneshot::channel();
-    // The caller asks while every reader is busy, and leaves.
+    // Submit a read while every reader thread is busy, then cancel it.
     assert!(reading(&disk, move || works.send(()).is_ok()).now_or_never().is_none());
     gate.wait();
-    assert!(worked.await.is_err(), "the work is dropped, and not done");
+    assert!(worked.await.is_err(), "a cancelled read must be dropped without running");
     assert_eq!(reading(&disk, || 7).await, 7);
 }

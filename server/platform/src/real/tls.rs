@@ -1,6 +1,6 @@
-//! TLS below the seam: a server never knows whether a stream is encrypted.
+//! TLS inside the platform layer, so that the server handles encrypted and plaintext streams alike.
 //!
-//! Files are read again when they have changed, so certificates are replaced without a restart.
+//! Certificate files are reloaded when they change, which allows rotation without a restart.
 
 mod anybody;
 mod dialect;
@@ -26,64 +26,63 @@ use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use anybody::Anybody;
+use anybody::AcceptAnyCert;
 use files::{Reloading, roots, system_roots};
-use guests::Door;
+use guests::ClientVerifier;
 
 pub use dialect::{Dialect, Version};
-pub(super) use entrance::Entrance;
+pub(super) use entrance::TlsEndpoint;
 pub use guests::Guests;
 pub(super) use lazy::Lazy;
 pub use outward::{Outward, Trust};
 
-/// What a member shows on one kind of its addresses, and what it asks of those who connect.
+/// The TLS configuration for one kind of endpoint (client or peer).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
-    /// Who connects there: `client` or `peer`.
+    /// The kind of endpoint, for log messages: `client` or `peer`.
     pub whose: &'static str,
-    /// A certificate; none for one that is made up at each start, which nobody can verify.
+    /// The server certificate. If `None`, a self-signed certificate is generated at each start (auto TLS).
     pub certificate: Option<Files>,
-    /// The one that is shown where this member connects, if that is another.
+    /// The client certificate for outgoing connections, if it differs from `certificate`.
     pub abroad: Option<Files>,
-    /// What is asked of those who connect; their authority is also that of those this member connects to.
+    /// The requirements for client certificates. Its CA also verifies the servers that this member connects to.
     pub guests: Guests,
-    /// What is spoken.
+    /// The allowed TLS versions and cipher suites.
     pub dialect: Dialect,
 }
 
-/// A certificate with its chain, and its key, as PEM.
+/// The paths of a PEM certificate chain and its private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// The certificates.
+    /// The certificate chain file.
     pub certificate: PathBuf,
-    /// The key.
+    /// The private key file.
     pub key: PathBuf,
 }
 
-/// Which addresses are encrypted.
+/// The TLS configuration of a member, by address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
-    /// Addresses that this member listens on.
+    /// The listen addresses that use TLS.
     pub listens: BTreeMap<SocketAddr, Credentials>,
-    /// Those of them that take connections in the clear as well.
+    /// The subset of `listens` that also accepts plaintext connections.
     pub plain: BTreeSet<SocketAddr>,
-    /// Addresses that this member connects to, with the name that each has to prove, and what this
-    /// member shows there.
+    /// The remote addresses that use TLS, each with the expected server name and this member's credentials.
     pub connects: BTreeMap<SocketAddr, (String, Credentials)>,
-    /// What this member shows to peers that come later.
+    /// The credentials for connections to peers that are added at run time.
     pub peers: Option<Credentials>,
 }
 
-/// The same, ready for use.
+/// The acceptors and connectors built from a [`Security`].
 #[derive(Default)]
 pub(super) struct Tls {
-    listens: BTreeMap<SocketAddr, Entrance>,
-    connects: RwLock<BTreeMap<SocketAddr, Proof>>,
+    listens: BTreeMap<SocketAddr, TlsEndpoint>,
+    connects: RwLock<BTreeMap<SocketAddr, ServerCheck>>,
     peers: Option<TlsConnector>,
 }
 
-/// The name that somebody has to prove, and who checks that; or why this member cannot connect.
-type Proof = Result<(ServerName<'static>, TlsConnector), &'static str>;
+/// The expected server name and the connector that verifies it, or the reason why TLS to an address is impossible.
+type ServerCheck = Result<(ServerName<'static>, TlsConnector), &'static str>;
 
 impl Tls {
     pub(super) fn new(security: Security) -> io::Result<Tls> {
@@ -91,7 +90,7 @@ impl Tls {
         let listens = listens.into_iter().map(|(addr, own)| {
             let takes_plain = plain.contains(&addr);
             let (whose, checks_origin) = (own.whose, own.guests.checks_origin);
-            Ok((addr, Entrance { acceptor: acceptor(&own)?, whose, takes_plain, checks_origin }))
+            Ok((addr, TlsEndpoint { acceptor: acceptor(&own)?, whose, takes_plain, checks_origin }))
         });
         let connects = connects.into_iter().map(|(addr, (name, own))| {
             let name = ServerName::try_from(name).map_err(io::Error::other)?;
@@ -104,29 +103,31 @@ impl Tls {
         })
     }
 
-    pub(super) fn entrance(&self, addr: SocketAddr) -> Option<Entrance> {
+    pub(super) fn entrance(&self, addr: SocketAddr) -> Option<TlsEndpoint> {
         self.listens.get(&addr).cloned()
     }
 
-    pub(super) fn connector(&self, addr: SocketAddr) -> Option<Proof> {
-        self.connects.read().expect("no holder panics").get(&addr).cloned()
+    pub(super) fn connector(&self, addr: SocketAddr) -> Option<ServerCheck> {
+        self.connects.read().expect("lock poisoned").get(&addr).cloned()
     }
 
-    /// A peer came while the member runs. For an address that the flags name, the flags count.
+    /// Requires TLS for a peer added at run time. An address that is already configured keeps its settings.
     pub(super) fn expect(&self, addr: SocketAddr, host: &str) {
         let proof = match (&self.peers, ServerName::try_from(host.to_owned())) {
             (Some(connector), Ok(name)) => Ok((name, connector.clone())),
             (None, _) => {
-                Err("the URL asks for TLS: start with --peer-cert-file or --peer-auto-tls")
+                Err("the peer URL requires TLS: start with --peer-cert-file or --peer-auto-tls")
             }
-            (_, Err(_)) => Err("the URL asks for TLS, and no certificate can name its host"),
+            (_, Err(_)) => {
+                Err("the peer URL requires TLS, but its host is not a valid TLS server name")
+            }
         };
-        self.connects.write().expect("no holder panics").entry(addr).or_insert(proof);
+        self.connects.write().expect("lock poisoned").entry(addr).or_insert(proof);
     }
 
-    /// A peer's URL asks for no TLS any more. An address that this member can encrypt stays encrypted.
+    /// Handles a peer URL that changed to plaintext. An address with a working TLS configuration stays encrypted.
     pub(super) fn expect_plain(&self, addr: SocketAddr) {
-        let mut connects = self.connects.write().expect("no holder panics");
+        let mut connects = self.connects.write().expect("lock poisoned");
         connects.retain(|known, proof| *known != addr || proof.is_ok());
     }
 }
@@ -141,18 +142,17 @@ fn acceptor(own: &Credentials) -> io::Result<TlsAcceptor> {
         .map_err(io::Error::other)?;
     let builder = match &own.guests.trusted_ca {
         None => builder.with_no_client_auth(),
-        Some(authority) => {
-            builder.with_client_cert_verifier(Arc::new(Door::new(&own.guests, authority)?))
-        }
+        Some(authority) => builder
+            .with_client_cert_verifier(Arc::new(ClientVerifier::new(&own.guests, authority)?)),
     };
     let mut config = if let Some(files) = &own.certificate {
         builder.with_cert_resolver(Arc::new(Reloading::new(files.clone())?))
     } else {
-        let (certificates, key) = made_up()?;
+        let (certificates, key) = self_signed()?;
         builder.with_single_cert(certificates, key).map_err(io::Error::other)?
     };
     if own.guests.trusted_ca.is_some() {
-        // A resumed session shows no certificate, and would outlive the end or the revocation of that certificate.
+        // A resumed session skips certificate checks, so it would outlive the certificate's expiry or revocation.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -165,9 +165,9 @@ fn connector(own: &Credentials) -> io::Result<TlsConnector> {
         .map_err(io::Error::other)?;
     let builder = match &own.guests.trusted_ca {
         Some(path) => builder.with_root_certificates(roots(path)?),
-        // As Go does: whoever has no authority of his own believes those of the system.
+        // As in Go, fall back to the system's root CAs if no CA is configured.
         None if own.certificate.is_some() => builder.with_root_certificates(system_roots()),
-        None => builder.dangerous().with_custom_certificate_verifier(Arc::new(Anybody)),
+        None => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCert)),
     };
     let mut config = match own.abroad.as_ref().or(own.certificate.as_ref()) {
         Some(files) => builder.with_client_cert_resolver(Arc::new(Reloading::new(files.clone())?)),
@@ -177,8 +177,8 @@ fn connector(own: &Credentials) -> io::Result<TlsConnector> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// A certificate that signs itself.
-fn made_up() -> io::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
+/// Generates a self-signed certificate and its key.
+fn self_signed() -> io::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
     let names = vec!["localhost".to_owned()];
     let made = rcgen::generate_simple_self_signed(names).map_err(io::Error::other)?;
     let key =

@@ -1,4 +1,4 @@
-//! Threads that take jobs in order, and futures that complete when theirs is done.
+//! A thread pool that starts jobs in FIFO order and returns a future for each result.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -11,10 +11,10 @@ use crate::BoxFuture;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// How much nicer a thread is that stands behind: it gets a third of what another gets.
-const BEHIND: i32 = 5;
+/// The nice increment of background threads, which gives them about a third of a normal thread's CPU share.
+const BACKGROUND_NICE: i32 = 5;
 
-/// Hands jobs to its threads; they end with the last clone of this.
+/// A handle to a thread pool. The threads exit when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct Worker {
     jobs: mpsc::Sender<Job>,
@@ -25,26 +25,26 @@ impl Worker {
         Worker::start_with(name, threads, false)
     }
 
-    /// The same with threads that let the others of the process go first where processors are short.
-    pub(super) fn start_behind(name: &str, threads: usize) -> io::Result<Worker> {
+    /// Like [`Worker::start`], with low-priority threads that yield to the rest of the process under CPU contention.
+    pub(super) fn start_background(name: &str, threads: usize) -> io::Result<Worker> {
         Worker::start_with(name, threads, true)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the real world's disk has a thread")]
-    fn start_with(name: &str, threads: usize, is_behind: bool) -> io::Result<Worker> {
+    #[expect(clippy::disallowed_methods, reason = "real disk I/O runs on OS threads")]
+    fn start_with(name: &str, threads: usize, is_background: bool) -> io::Result<Worker> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let queue = Arc::new(Mutex::new(queue));
         for _ in 0..threads {
             let queue = Arc::clone(&queue);
             thread::Builder::new().name(name.to_owned()).spawn(move || {
-                // On Linux a priority is that of one thread; elsewhere it would be the process's.
-                if is_behind && cfg!(target_os = "linux") {
-                    let _ = rustix::process::nice(BEHIND);
+                // On Linux, `nice` applies to one thread; elsewhere it would affect the whole process.
+                if is_background && cfg!(target_os = "linux") {
+                    let _ = rustix::process::nice(BACKGROUND_NICE);
                 }
                 while let Some(job) = next(&queue) {
                     job();
-                    if is_behind {
-                        // A thread that was woken meanwhile would wait for the scheduler's next tick.
+                    if is_background {
+                        // Otherwise a thread that the job woke could wait until the next scheduler tick.
                         thread::yield_now();
                     }
                 }
@@ -53,20 +53,19 @@ impl Worker {
         Ok(Worker { jobs })
     }
 
-    /// Queues `work` at once; the future completes with its value. A panic in `work` goes on in
-    /// whoever awaits the future.
+    /// Queues `work` immediately and returns a future for its result. A panic in `work` resumes in the awaiting task.
     pub(super) fn submit<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> BoxFuture<'static, T> {
         let (done, value) = oneshot::channel();
         let job = move || {
-            // Nobody waits any more: the value is dropped, the work is done all the same.
+            // The job runs even if the future was dropped; only its result is discarded.
             drop(done.send(catch_unwind(AssertUnwindSafe(work))));
         };
-        self.jobs.send(Box::new(job)).expect("the threads live as long as their sender");
+        self.jobs.send(Box::new(job)).expect("worker threads run until the sender is dropped");
         Box::pin(async move {
-            match value.await.expect("the threads run every job they are given") {
+            match value.await.expect("worker threads run every queued job") {
                 Ok(value) => value,
                 Err(panic) => resume_unwind(panic),
             }
@@ -74,7 +73,7 @@ impl Worker {
     }
 }
 
-/// Waits for a job; one thread at a time does. `None` when none will come any more.
+/// Waits for the next job, holding the queue's lock. Returns `None` once all senders are dropped.
 fn next(queue: &Mutex<mpsc::Receiver<Job>>) -> Option<Job> {
-    queue.lock().expect("nobody panics while waiting").recv().ok()
+    queue.lock().expect("lock poisoned").recv().ok()
 }

@@ -1,11 +1,11 @@
-//! Lets clients in whose `:authority` is none: older ones of etcd send an endpoint's whole URL.
+//! Accepts requests with an invalid HTTP/2 `:authority`, which older etcd clients set to the full endpoint URL.
 //!
-//! etcd serves such requests, while h2 refuses them as malformed and hands them to nobody. So the value is overwritten
-//! on its way to h2. No service asks for the authority.
+//! etcd serves such requests, but h2 rejects them as malformed before any service sees them. This module therefore
+//! overwrites the value before h2 reads it. No service uses the authority.
 //!
-//! The client may keep the field in its HPACK table and name it by a number in later requests (RFC 7541, section 2.3).
-//! The numbers stay right, since they count from the newest entry. The new value is never longer than the old one, so
-//! h2 drops no entry before the client does.
+//! The client may store the field in its HPACK dynamic table and refer to it by index later (RFC 7541, section 2.3).
+//! The indexes stay valid, because they count from the newest entry. The new value is never longer than the old one,
+//! so h2 never evicts an entry before the client does.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -21,29 +21,29 @@ mod block;
 #[cfg(test)]
 mod tests;
 
-/// How a connection of HTTP/2 begins.
+/// The HTTP/2 connection preface.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// A frame begins with its length, kind, flags and stream.
+/// Size of an HTTP/2 frame header (length, type, flags and stream id), in bytes.
 pub(super) const FRAME_HEAD: usize = 9;
-/// The kind of the frames that begin a request.
+/// The frame type of HEADERS, which starts a request.
 pub(super) const HEADERS: u8 = 1;
-/// The longest frame that h2 takes unless it is told otherwise.
+/// h2's default maximum frame size, in bytes.
 pub(super) const FRAME_MAX_BYTES: usize = 16 << 10;
-/// Room for one read.
+/// Buffer space for one read, in bytes.
 const READ_BYTES: usize = 8 << 10;
 
-/// The connection of a client that may send any `:authority`.
+/// A client connection on which invalid `:authority` values are rewritten.
 pub(super) struct AnyAuthority {
     stream: Box<dyn Stream>,
-    /// None as soon as nothing is left to look for: then the bytes go straight to h2.
-    arrived: Option<Arrived>,
-    /// Is told when the preface has come.
+    /// The scan state. `None` once scanning has ended and bytes go straight to h2.
+    arrived: Option<Scanner>,
+    /// Marked as finished when the HTTP/2 preface arrives.
     opening: Opening,
 }
 
 impl AnyAuthority {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
-        AnyAuthority { stream, arrived: Some(Arrived::default()), opening: Opening::default() }
+        AnyAuthority { stream, arrived: Some(Scanner::default()), opening: Opening::default() }
     }
 
     pub(super) fn opening(&self) -> Opening {
@@ -51,13 +51,13 @@ impl AnyAuthority {
     }
 }
 
-/// What a client has sent and h2 has not read: at most one frame of headers and one read.
+/// Bytes received from the client but not yet read by h2: at most one HEADERS frame plus one read.
 #[derive(Default)]
-struct Arrived {
+struct Scanner {
     bytes: BytesMut,
-    /// How many of the bytes h2 may read.
+    /// The number of leading bytes that h2 may read.
     ready: usize,
-    /// How many bytes come before the next frame.
+    /// The number of bytes until the next frame header.
     skip: usize,
     stage: Stage,
 }
@@ -66,16 +66,16 @@ struct Arrived {
 enum Stage {
     #[default]
     Preface,
-    /// The first request shows whether the client needs any help.
+    /// Waiting for the first request, which shows whether this client needs rewriting.
     FirstRequest,
-    /// The client does, and may send the value again when its table has lost it.
+    /// The client sent an invalid value, and may resend it after evicting it from its HPACK table.
     EveryRequest,
     Over,
 }
 
-impl Arrived {
-    /// Makes all bytes ready but those of a frame of headers that is not complete.
-    fn look(&mut self) {
+impl Scanner {
+    /// Scans the buffer and releases all bytes to h2, except those of an incomplete HEADERS frame.
+    fn scan(&mut self) {
         if self.stage == Stage::Preface {
             let length = self.bytes.len().min(PREFACE.len());
             if self.bytes[..length] != PREFACE[..length] {
@@ -86,14 +86,14 @@ impl Arrived {
                 return;
             }
         }
-        while self.stage != Stage::Over && self.look_at_frame().is_some() {}
+        while self.stage != Stage::Over && self.scan_frame().is_some() {}
         if self.stage == Stage::Over {
             self.ready = self.bytes.len();
         }
     }
 
-    /// None where the bytes end before the frame can be judged.
-    fn look_at_frame(&mut self) -> Option<()> {
+    /// Scans the next frame. Returns `None` if more bytes are needed.
+    fn scan_frame(&mut self) -> Option<()> {
         let before = self.skip.min(self.bytes.len() - self.ready);
         self.ready += before;
         self.skip -= before;
@@ -101,7 +101,7 @@ impl Arrived {
         let [high, middle, low, kind, flags, ..] = *head;
         let length = u32::from_be_bytes([0, high, middle, low]) as usize;
         if kind == HEADERS && length <= FRAME_MAX_BYTES {
-            if block::mend(flags, rest.get_mut(..length)?) {
+            if block::rewrite_authority(flags, rest.get_mut(..length)?) {
                 self.stage = Stage::EveryRequest;
             } else if self.stage == Stage::FirstRequest {
                 self.stage = Stage::Over;
@@ -135,7 +135,7 @@ impl AsyncRead for AnyAuthority {
             if ready!(pin!(stream.read_buf(&mut arrived.bytes)).poll(cx))? == 0 {
                 arrived.stage = Stage::Over;
             }
-            arrived.look();
+            arrived.scan();
             if matches!(arrived.stage, Stage::FirstRequest | Stage::EveryRequest) {
                 opening.finish();
             }

@@ -1,4 +1,4 @@
-//! What a generated client calls: one connection, made when first needed and again when it is gone.
+//! The gRPC client channel: one HTTP/2 connection, opened lazily and reopened after it closes.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,15 +18,14 @@ use super::dial::dial;
 use super::{Executor, Settings, Timer, deadline, error};
 use crate::{BoxFuture, Clock, Net};
 
-/// How often a request that hyper hands back untouched is tried on a new connection.
-const UNTOUCHED_RETRIES_MAX: u32 = 2;
+/// Maximum retries, each on a new connection, of a request that hyper returns unsent.
+const UNSENT_RETRIES_MAX: u32 = 2;
 
-/// A connection to one address, shared by its clones. See the module for what it promises.
+/// A gRPC connection to one address, shared by its clones. Never sends a request twice.
 #[derive(Clone)]
 pub struct Channel(Arc<Inner>);
 
-/// The connection that an answer came on, by its number among those of its channel; among the
-/// extensions of the answer.
+/// A response extension: the sequence number, within its channel, of the connection that carried the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dial(pub u64);
 
@@ -43,33 +42,33 @@ struct Inner {
 #[derive(Default)]
 struct State {
     connection: Option<SendRequest<Body>>,
-    /// Dials that have ended. All callers that waited for a dial share its failure.
+    /// The number of completed connection attempts. All callers that waited for an attempt share its failure.
     dials: u64,
     failure: Option<Status>,
 }
 
 impl Channel {
-    /// A channel to `to`. Nothing is connected before the first call.
+    /// Creates a channel to `to`. The first call opens the connection.
     pub fn new(
         net: Arc<dyn Net>,
         clock: Arc<dyn Clock>,
         to: SocketAddr,
         settings: Settings,
     ) -> Channel {
-        let authority = to.to_string().parse().expect("a socket address is an authority");
+        let authority = to.to_string().parse().expect("a socket address is a valid URI authority");
         let state = Mutex::new(State::default());
         let dial = tokio::sync::Mutex::new(());
         Channel(Arc::new(Inner { net, clock, to, authority, settings, state, dial }))
     }
 
-    /// Where it leads.
+    /// Returns the remote address.
     pub fn to(&self) -> SocketAddr {
         self.0.to
     }
 
-    /// Has the next call make a new connection, for whoever does not trust this one although it stands.
+    /// Forces the next call to open a new connection, for use when the current one is open but suspected dead.
     pub fn renew(&self) {
-        self.0.state.lock().expect("no holder panics").connection = None;
+        self.0.state.lock().expect("lock poisoned").connection = None;
     }
 
     async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
@@ -93,7 +92,7 @@ impl Channel {
 }
 
 impl Inner {
-    /// Sends on a live connection; `handed_over` is set as long as hyper holds the request.
+    /// Sends the request on a live connection. `handed_over` is true while hyper owns the request.
     async fn send(
         &self,
         mut request: Request<Body>,
@@ -117,7 +116,7 @@ impl Inner {
             };
             handed_over.store(false, Ordering::Relaxed);
             self.forget(dial);
-            if retries == UNTOUCHED_RETRIES_MAX {
+            if retries == UNSENT_RETRIES_MAX {
                 return Err(error::mark_never_sent(error::status(&failed.into_error())));
             }
             retries += 1;
@@ -125,26 +124,26 @@ impl Inner {
         }
     }
 
-    /// Generated clients made without an origin leave scheme and authority out.
+    /// Fills in the URI scheme and authority, which generated clients without an origin omit.
     fn address(&self, request: &mut Request<Body>) {
         let mut parts = std::mem::take(request.uri_mut()).into_parts();
         parts.scheme.get_or_insert(Scheme::HTTP);
         parts.authority.get_or_insert_with(|| self.authority.clone());
         parts.path_and_query.get_or_insert_with(|| PathAndQuery::from_static("/"));
-        *request.uri_mut() = Uri::from_parts(parts).expect("all three parts are there");
+        *request.uri_mut() = Uri::from_parts(parts).expect("scheme, authority and path are set");
         *request.version_mut() = Version::HTTP_2;
     }
 
-    /// The live connection and the dial that made it, or else how many dials there were.
+    /// Returns the live connection and its sequence number, or else the number of connection attempts so far.
     fn live(&self) -> Result<(SendRequest<Body>, u64), u64> {
-        let state = self.state.lock().expect("no holder panics");
+        let state = self.state.lock().expect("lock poisoned");
         let live = state.connection.as_ref().filter(|connection| !connection.is_closed());
         live.map(|connection| (connection.clone(), state.dials)).ok_or(state.dials)
     }
 
-    /// Drops the connection of this dial: `is_closed` lags behind its end.
+    /// Drops connection number `dial`. Needed because `is_closed` can still be false after the connection has failed.
     fn forget(&self, dial: u64) {
-        let mut state = self.state.lock().expect("no holder panics");
+        let mut state = self.state.lock().expect("lock poisoned");
         if state.dials == dial {
             state.connection = None;
         }
@@ -159,7 +158,7 @@ impl Inner {
         match self.live() {
             Ok(live) => return Ok(live),
             Err(now) if now != dials => {
-                let state = self.state.lock().expect("no holder panics");
+                let state = self.state.lock().expect("lock poisoned");
                 if let Some(failure) = &state.failure {
                     return Err(failure.clone());
                 }
@@ -167,7 +166,7 @@ impl Inner {
             Err(_) => {}
         }
         let dialled = self.connect().await;
-        let mut state = self.state.lock().expect("no holder panics");
+        let mut state = self.state.lock().expect("lock poisoned");
         state.dials += 1;
         state.connection = dialled.as_ref().ok().cloned();
         state.failure = dialled.as_ref().err().cloned();
@@ -207,7 +206,7 @@ fn from_wire(body: hyper::body::Incoming) -> Body {
 }
 
 impl Service<Request<Body>> for Channel {
-    // tonic's own body, since an intercepted client wants one that has a default.
+    // Uses tonic's body type, because a client with an interceptor requires a body that implements `Default`.
     type Response = Response<Body>;
     type Error = Status;
     type Future = BoxFuture<'static, Result<Response<Body>, Status>>;

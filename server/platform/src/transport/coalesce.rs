@@ -49,14 +49,14 @@ impl Coalescer {
     }
 
     fn frames(&self) -> MutexGuard<'_, Frames> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("lock poisoned")
     }
 }
 
 /// A connection whose small DATA frames are merged. Writes and HTTP/1 pass unchanged.
 pub(super) struct Coalesced {
     stream: Box<dyn Stream>,
-    /// Bytes that were read and are not scanned yet.
+    /// Bytes that were read but not yet scanned.
     input: BytesMut,
     coalescer: Coalescer,
 }
@@ -79,7 +79,8 @@ impl AsyncRead for Coalesced {
                 Next::PassThrough => return Pin::new(stream).poll_read(cx, buffer),
                 Next::Wait => return Poll::Pending,
                 Next::Dispatch => {
-                    // h2 has processed all earlier frames, and hyper dispatches as soon as a read is pending.
+                    // h2 has processed all earlier frames, and hyper dispatches the request once a read returns
+                    // `Pending`.
                     if frames.offer() {
                         cx.waker().wake_by_ref();
                         return Poll::Pending;
@@ -169,7 +170,7 @@ impl http_body::Body for RequestBody {
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
-        // A second panic would abort the process.
+        // Ignore a poisoned lock: a panic during unwinding would abort the process.
         if let (Some(id), Ok(mut frames)) = (self.id, self.coalescer.0.lock()) {
             frames.close(id);
         }

@@ -1,7 +1,7 @@
-//! Holds back what a connection writes while it runs, and writes that together when the connection waits.
+//! Batches a connection's writes: buffers them while the connection is polled, and flushes when the poll returns.
 //!
-//! h2 makes a system call for each frame with 256 bytes of data or more: one for each answer with a value, and one for
-//! every 16 KiB of a page.
+//! Without this, h2 makes a system call for each frame with at least 256 bytes of data: one per response that holds a
+//! value, and one per 16 KiB of a range response.
 
 use std::future::{Future, poll_fn};
 use std::io::{self, IoSlice};
@@ -14,21 +14,21 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Stream;
 
-/// Most bytes that are held back. The next write waits until the stream has taken them.
+/// Maximum buffered bytes. Further writes wait until the buffer is written to the stream.
 const HELD_BYTES_MAX: usize = 64 << 10;
 
-/// A stream whose flush does nothing: [`Corked::flushing`] writes. Clones are the same stream.
+/// A buffered stream whose `flush` is a no-op; [`Corked::flushing`] flushes instead. Clones share the stream.
 #[derive(Clone)]
-pub(super) struct Corked(Arc<Mutex<Held>>);
+pub(super) struct Corked(Arc<Mutex<WriteBuffer>>);
 
-struct Held {
+struct WriteBuffer {
     stream: Box<dyn Stream>,
     bytes: BytesMut,
-    /// Only then is the stream flushed: a stream whose handshake has failed must not be used again.
+    /// Whether a flush is due. Avoids touching a stream whose TLS handshake failed, which must not be used again.
     has_written: bool,
 }
 
-impl Held {
+impl WriteBuffer {
     fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.bytes.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.bytes))? {
@@ -52,10 +52,14 @@ impl Held {
 
 impl Corked {
     pub(super) fn new(stream: Box<dyn Stream>) -> Corked {
-        Corked(Arc::new(Mutex::new(Held { stream, bytes: BytesMut::new(), has_written: false })))
+        Corked(Arc::new(Mutex::new(WriteBuffer {
+            stream,
+            bytes: BytesMut::new(),
+            has_written: false,
+        })))
     }
 
-    /// Runs the connection that writes to this stream. A write that fails ends the connection.
+    /// Drives `connection`, flushing this stream after each poll. A write error ends the connection.
     pub(super) fn flushing<'a, E: From<io::Error>>(
         &'a self,
         mut connection: Pin<&'a mut (dyn Future<Output = Result<(), E>> + Send)>,
@@ -66,8 +70,8 @@ impl Corked {
         })
     }
 
-    fn held(&self) -> MutexGuard<'_, Held> {
-        self.0.lock().expect("no holder panics")
+    fn held(&self) -> MutexGuard<'_, WriteBuffer> {
+        self.0.lock().expect("lock poisoned")
     }
 }
 
@@ -134,7 +138,7 @@ mod tests {
 
     use super::*;
 
-    /// The way between the two takes 1,000 bytes.
+    /// Returns both ends of a pipe with a capacity of 1,000 bytes.
     fn pair() -> (Corked, DuplexStream) {
         let (near, far) = duplex(1000);
         (Corked::new(Box::new(near)), far)
@@ -153,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn beyond_the_bound_a_write_waits_and_nothing_is_lost() {
+    async fn a_full_buffer_blocks_writes_and_loses_nothing() {
         let ((corked, mut far), mut read) = (pair(), Vec::new());
         let bytes: Vec<u8> = (0..3 * HELD_BYTES_MAX).map(|at| (at % 251) as u8).collect();
         let mut near = corked.clone();

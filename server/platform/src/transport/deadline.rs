@@ -1,4 +1,4 @@
-//! Holds a call to its `grpc-timeout`, from the request's head to the last byte of the response.
+//! Enforces a call's `grpc-timeout`, from the request headers to the last byte of the response.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -16,13 +16,13 @@ use tower_service::Service;
 use super::PREFIX_BYTES;
 use crate::{BoxFuture, Clock, Sleep, hook};
 
-/// The text of a call that ran out of time.
+/// The status message of a call that timed out.
 const TEXT: &str = "context deadline exceeded";
 
-/// The probe of a server that gives such a call up.
+/// The probe reported when the server abandons a call at its deadline.
 pub(super) const REFUSED: &str = "refused a call whose deadline has passed";
 
-/// The time a caller gives its call.
+/// Parses the `grpc-timeout` header. Returns `None` if it is missing or malformed.
 ///
 /// # Source
 /// gRPC over HTTP/2, `Timeout`: up to 8 digits and a unit.
@@ -51,7 +51,7 @@ pub struct DeadlineLayer {
 }
 
 impl DeadlineLayer {
-    /// Deadlines by this clock.
+    /// Creates a layer that measures deadlines on `clock`.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         DeadlineLayer { clock }
     }
@@ -65,7 +65,7 @@ impl<S> tower_layer::Layer<S> for DeadlineLayer {
     }
 }
 
-/// A service that answers `DeadlineExceeded`, and drops the work, when the caller's time is over.
+/// A service that cancels the call and returns `DeadlineExceeded` when the call's deadline passes.
 #[derive(Clone)]
 pub struct Deadline<S> {
     inner: S,
@@ -97,7 +97,7 @@ where
                 response = work => Some(response?),
                 () = &mut timer => None,
             };
-            // The timer counts in milliseconds.
+            // The timer has millisecond resolution, so check the clock too.
             let Some(in_time) = response.filter(|_| clock.now() <= until) else {
                 hook::reached(REFUSED);
                 return Ok(exceeded().into_http());
@@ -107,42 +107,42 @@ where
     }
 }
 
-/// Whether a request is a call of gRPC, and wants an answer in its forms.
+/// Returns whether the request's content type is gRPC.
 pub fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     kind.is_some_and(|kind| kind.starts_with("application/grpc"))
 }
 
-/// The status of a call that ran out of time.
+/// Returns the status of a call that timed out.
 pub(super) fn exceeded() -> Status {
     Status::deadline_exceeded(TEXT)
 }
 
-/// Holds a response's body to what is left of the time.
+/// Applies the call's remaining time to the response body.
 pub(super) fn hold(response: Response<Body>, timer: Pin<Box<dyn Sleep>>) -> Response<Body> {
     response.map(|body| {
         if body.is_end_stream() {
             body
         } else {
-            Body::new(Held { body, timer, place: Place::default(), over: false })
+            Body::new(DeadlineBody { body, timer, place: MessagePosition::default(), over: false })
         }
     })
 }
 
-/// How far a body has come in its last message.
+/// The position of a body within its current gRPC message.
 #[derive(Default)]
-struct Place {
-    /// Bytes of the prefix that have passed; none between two messages.
+struct MessagePosition {
+    /// Bytes of the five-byte message prefix seen so far; 0 between messages.
     prefix: usize,
-    /// Bytes of the message that are still to come, once the prefix is whole.
+    /// Bytes of the message still to come. Valid once the prefix is complete.
     left: u32,
 }
 
-impl Place {
+impl MessagePosition {
     fn pass(&mut self, mut data: &[u8]) {
         while let Some((byte, rest)) = data.split_first() {
             if self.prefix < PREFIX_BYTES {
-                // The four bytes of the length push the first one out.
+                // The four length bytes shift the compression flag out.
                 self.left = (self.left << 8) | u32::from(*byte);
                 self.prefix += 1;
                 data = rest;
@@ -158,18 +158,18 @@ impl Place {
     }
 }
 
-/// A body that ends with the status in its trailers when the time is over.
+/// A response body that ends with `DeadlineExceeded` in its trailers when the timer fires.
 ///
-/// Inside a message it fails with the status, since trailers there mean a broken message. A server then resets the
-/// stream with `CANCEL`, which grpc-go takes for `DeadlineExceeded` once its own time is over.
-struct Held {
+/// In the middle of a message it returns an error instead, since trailers would truncate the message. The server then
+/// resets the stream with `CANCEL`, which grpc-go reports as `DeadlineExceeded` once its own deadline has passed.
+struct DeadlineBody {
     body: Body,
     timer: Pin<Box<dyn Sleep>>,
-    place: Place,
+    place: MessagePosition,
     over: bool,
 }
 
-impl http_body::Body for Held {
+impl http_body::Body for DeadlineBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -192,7 +192,7 @@ impl http_body::Body for Held {
             return Poll::Pending;
         }
         self.over = true;
-        // Dropping the real body ends the work behind it.
+        // Dropping the inner body cancels the work that produces it.
         self.body = Body::empty();
         if self.place.prefix > 0 {
             let mut status = exceeded();
@@ -211,7 +211,7 @@ impl http_body::Body for Held {
     }
 
     fn size_hint(&self) -> SizeHint {
-        // The trailers may come early, so only an upper bound would be true.
+        // The body may end early at the deadline, so the inner lower bound does not hold.
         SizeHint::default()
     }
 }

@@ -1,8 +1,8 @@
-//! Opens the byte stream of a channel.
+//! Opens a channel's connection, using hedged connection attempts.
 //!
-//! A dial that began in a partition waits for TCP to send its first packet again, which takes a second. A new dial
-//! gets through as soon as the partition ends. But a dial may also be slow and sound, as with a slow lookup of a name.
-//! So the first dial gets all of `connect_timeout`, and new dials run beside it, one at a time.
+//! An attempt that starts during a partition waits a second for TCP to retransmit its SYN, whereas a fresh attempt
+//! succeeds as soon as the partition heals. But an attempt may also be slow and healthy, for example due to slow DNS.
+//! So the first attempt gets the full `connect_timeout`, and further attempts run alongside it, one at a time.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::{Clock, Elapsed, Net, Stream, timeout};
 
 type Dialled = io::Result<Box<dyn Stream>>;
 
-/// The outcome of the dial that ends first.
+/// Connects to `to`, and returns the result of whichever attempt completes first.
 pub(super) async fn dial(
     net: &dyn Net,
     clock: &dyn Clock,
@@ -32,7 +32,7 @@ pub(super) async fn dial(
     }
 }
 
-/// Waits for `every`, and then gives each new dial so long.
+/// Sleeps for `every`, then makes repeated connection attempts with a timeout of `every` each.
 async fn redial(net: &dyn Net, clock: &dyn Clock, to: SocketAddr, every: Duration) -> Dialled {
     clock.sleep(every).await;
     loop {

@@ -31,7 +31,8 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// `is_endless` selects, by path, the calls that only a client ends. A drain does not wait for those calls.
+    /// Creates a drain. `is_endless` selects, by path, the streams that only a client ends; a drain does not wait for
+    /// them.
     pub fn new(is_endless: fn(&str) -> bool) -> Drain {
         Drain {
             is_endless,
@@ -41,7 +42,8 @@ impl Drain {
         }
     }
 
-    /// Closes the listeners and sends GOAWAY on every connection. An HTTP/1 connection closes after its current request.
+    /// Closes the listeners and sends GOAWAY on every connection. An HTTP/1 connection closes after its current
+    /// request.
     ///
     /// Returns when all connections are closed, when no call has been in flight for 100 ms, or after `timeout`.
     pub async fn run(&self, clock: &dyn Clock, timeout: Duration) {

@@ -1,4 +1,4 @@
-//! From hyper's and h2's errors to a gRPC status, and the mark of a request that never left.
+//! Converts hyper and h2 errors to gRPC statuses, and marks requests that were never sent.
 
 use std::error::Error;
 use std::fmt;
@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use tonic::{Code, Status};
 
-/// The source of a status whose request was certainly not put on the wire.
+/// The error source attached to a status whose request was definitely not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the request was never sent")]
 pub struct NeverSent;
 
-/// Whether it is certain that the request of this failed call never left this process.
+/// Returns true if the failed call's request definitely never left this process.
 pub fn never_sent(status: &Status) -> bool {
     status.source().and_then(<dyn Error>::downcast_ref::<NeverSent>).is_some()
 }
 
-/// Marks a status: its request never left.
+/// Marks `status` as belonging to a request that was never sent.
 pub(super) fn mark_never_sent(mut status: Status) -> Status {
     status.set_source(Arc::new(NeverSent));
     status
 }
 
-/// The status of a call whose connection or stream broke.
+/// Converts a connection or stream error to a gRPC status.
 ///
 /// # Source
 /// gRPC over HTTP/2, "Errors": the table from RST_STREAM codes to status codes.
@@ -46,7 +46,7 @@ fn h2_reason(error: &hyper::Error) -> Option<h2::Reason> {
     None
 }
 
-/// The error with its causes, `outer: inner`.
+/// Formats an error and its causes as `outer: inner`.
 pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     struct Chain<'a>(&'a (dyn Error + 'static));
     impl fmt::Display for Chain<'_> {

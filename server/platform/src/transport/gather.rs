@@ -1,7 +1,8 @@
-//! Runs a connection and all its calls in one task (docs/decisions/0034).
+//! Runs a connection and all its calls in a single task.
 //!
-//! hyper would give each call a task. These tasks share the connection's lock and move between processors, and the
-//! first answer of a batch leaves alone. Here all calls that are ready run first, and their answers leave with one write.
+//! By default hyper spawns a task per call. Those tasks contend for the connection's lock and migrate between cores,
+//! and the first response of a batch is written alone. Here all ready calls run first, and their responses go out in
+//! one write.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -14,15 +15,15 @@ use futures_util::task::AtomicWaker;
 
 use crate::BoxFuture;
 
-/// In a *round* the connection runs, and then its calls. After so many rounds other tasks come first.
+/// Maximum rounds before the task yields. A round polls the connection and then its calls.
 const ROUNDS_MAX: usize = 3;
 
-/// Bits of [`Due::bits`]: the connection was woken, a call was woken, the task runs and will see both.
+/// Bits of [`Due::bits`]: the connection was woken; a call was woken; the task is running and will see both bits.
 const CONNECTION: u8 = 1;
 const CALLS: u8 = 2;
 const RUNNING: u8 = 4;
 
-/// Whether tokio lets the task go on. Without budget its sockets, channels and timers say that they are not ready.
+/// Returns whether the task has tokio coop budget left. Without it, sockets, channels and timers return `Pending`.
 fn has_budget() -> bool {
     #[cfg(not(madsim))]
     return tokio::task::coop::has_budget_remaining();
@@ -30,7 +31,7 @@ fn has_budget() -> bool {
     true
 }
 
-/// A call that yields when the budget is spent. That ends the round; else all ready calls would be asked in vain.
+/// A call that yields once the coop budget is spent. This ends the round, instead of polling every ready call in vain.
 struct Call(BoxFuture<'static, ()>);
 
 impl Future for Call {
@@ -45,25 +46,25 @@ impl Future for Call {
     }
 }
 
-/// hyper's executor for one connection: it holds the calls that have not run yet.
+/// hyper's executor for one connection. It queues new calls instead of spawning tasks.
 #[derive(Clone, Default)]
-pub(super) struct Arrived(Arc<Mutex<Vec<Call>>>);
+pub(super) struct CallQueue(Arc<Mutex<Vec<Call>>>);
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Arrived {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for CallQueue {
     fn execute(&self, call: F) {
-        self.0.lock().expect("no holder panics").push(Call(Box::pin(call)));
+        self.0.lock().expect("lock poisoned").push(Call(Box::pin(call)));
     }
 }
 
 /// The calls of one connection.
 #[derive(Default)]
 pub(super) struct Calls {
-    arrived: Arrived,
+    arrived: CallQueue,
     running: FuturesUnordered<Call>,
 }
 
 impl Calls {
-    pub(super) fn executor(&self) -> Arrived {
+    pub(super) fn executor(&self) -> CallQueue {
         self.arrived.clone()
     }
 
@@ -99,8 +100,8 @@ impl Calls {
         })
     }
 
-    /// Runs the calls that are ready. h2 wakes a stream for each message that it sends, and the set of calls pauses
-    /// after two that woke themselves. So the set goes on, until as many have done that as there are calls.
+    /// Polls the ready calls. h2 wakes a stream for each message sent, and `FuturesUnordered` yields after two
+    /// self-wakes. So polling is repeated until every call could have woken itself once.
     fn run_ready(&mut self, due: &Due, cx: &mut Context<'_>) {
         for pauses_left in (0..=self.running.len() / 2).rev() {
             while self.running.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
@@ -112,17 +113,17 @@ impl Calls {
 
     fn take_arrived(&mut self) -> bool {
         let before = self.running.len();
-        self.running.extend(self.arrived.0.lock().expect("no holder panics").drain(..));
+        self.running.extend(self.arrived.0.lock().expect("lock poisoned").drain(..));
         self.running.len() > before
     }
 
-    /// Runs the calls that a connection has left. They read what came before the end, and then meet the end.
+    /// Runs the remaining calls after the connection has closed. They read their buffered input and then see the close.
     pub(super) async fn finish(mut self) {
         while self.running.next().await.is_some() {}
     }
 }
 
-/// Which parts of a task were woken.
+/// Tracks which parts of the task (the connection or its calls) were woken.
 struct Due {
     bits: AtomicU8,
     task: AtomicWaker,
@@ -134,7 +135,7 @@ impl Due {
     }
 }
 
-/// Wakes one part. A task that runs is not woken: the runtime would call another thread for it.
+/// The waker for one part of the task. It does not wake a running task, because tokio would unpark another thread.
 struct Part {
     due: Arc<Due>,
     bit: u8,
@@ -164,7 +165,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn answers_that_are_ready_together_leave_together() {
+    async fn ready_responses_are_batched() {
         let mut calls = Calls::default();
         let (executor, (answer, mut answers)) = (calls.executor(), mpsc::unbounded_channel());
         let connection = pin!(async move {
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn thousands_of_ready_calls_are_each_asked_once() {
+    async fn thousands_of_ready_calls_are_each_polled_once() {
         let (mut calls, (asked, mut asks)) = (Calls::default(), mpsc::unbounded_channel());
         for _ in 0..5000 {
             let (asked, (_, mut ready)) = (asked.clone(), oneshot::channel::<()>());

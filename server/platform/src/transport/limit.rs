@@ -1,4 +1,4 @@
-//! Refuses messages above a size as grpc-go does, from their heads: nothing of them is kept.
+//! Rejects oversized gRPC messages by their length prefix, as grpc-go does, without buffering them.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -24,7 +24,7 @@ pub struct LimitLayer {
 }
 
 impl LimitLayer {
-    /// Takes messages of up to so many bytes, and counts those of all requests.
+    /// Creates a layer that accepts messages of up to `max_bytes`, and adds all received gRPC bytes to `taken_bytes`.
     pub fn new(max_bytes: usize, taken_bytes: Arc<AtomicU64>) -> Self {
         LimitLayer { max_bytes, taken_bytes }
     }
@@ -38,9 +38,9 @@ impl<S> tower_layer::Layer<S> for LimitLayer {
     }
 }
 
-/// A service whose requests end with `ResourceExhausted` at the first message that is too large.
+/// A service that fails a request with `ResourceExhausted` at its first oversized message.
 ///
-/// tonic has a limit of its own, which answers with another code (`OutOfRange`) and other words.
+/// tonic's built-in limit returns a different code (`OutOfRange`) and message than etcd does.
 #[derive(Clone, Debug)]
 pub struct Limit<S> {
     inner: S,
@@ -62,7 +62,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> S::Future {
         let lengths = Lengths { max_bytes: self.max_bytes, head: 0, length: 0, left: 0 };
-        // Anything else has no messages; whoever reads it has a limit of its own.
+        // Non-gRPC requests have no message framing; their handlers enforce their own size limit.
         let kind = request.headers().get(CONTENT_TYPE).map(http::HeaderValue::as_bytes);
         let is_grpc = kind.is_some_and(|kind| kind.starts_with(b"application/grpc"));
         let taken_bytes = &self.taken_bytes;
@@ -76,10 +76,10 @@ where
     }
 }
 
-/// The probe of [`too_large`].
+/// The probe reported by [`too_large`].
 pub(super) const REFUSED: &str = "refused a message that is too large";
 
-/// The refusal of a message, in the words of grpc-go.
+/// Builds the status for an oversized message, with the same text as grpc-go.
 ///
 /// # Source
 /// grpc-go `rpc_util.go`, `recvMsg`.
@@ -90,13 +90,13 @@ fn too_large(length: usize, max_bytes: usize) -> Status {
     ))
 }
 
-/// Follows the messages in a stream of bytes that is cut anywhere.
+/// Tracks gRPC message boundaries in a byte stream that arrives in arbitrary chunks.
 struct Lengths {
     max_bytes: usize,
-    /// How much of a head was seen, and of its length.
+    /// Bytes of the current message prefix seen so far. `length` accumulates the length that they encode.
     head: usize,
     length: usize,
-    /// What is to come of the message behind it.
+    /// Bytes of the current message still to come.
     left: usize,
 }
 
@@ -110,7 +110,7 @@ impl Lengths {
                 continue;
             }
             let byte = bytes.get_u8();
-            // The first byte is the flag of compression; shifted out, it does not count.
+            // The first byte is the compression flag, which is not part of the length.
             self.length = if self.head == 0 { 0 } else { self.length << 8 | usize::from(byte) };
             self.head += 1;
             if self.head == PREFIX_BYTES {
@@ -124,7 +124,7 @@ impl Lengths {
     }
 }
 
-/// A body that ends with an error at the head of a message that is too large.
+/// A request body that fails at the length prefix of an oversized message.
 struct Limited {
     body: Body,
     lengths: Lengths,
@@ -171,7 +171,7 @@ mod tests {
 
     fn message(length: usize) -> Vec<u8> {
         let head = u32::try_from(length).unwrap().to_be_bytes();
-        // Contents that look like heads of very large messages.
+        // The payload would parse as the prefix of a huge message if the boundaries were lost.
         [&[0][..], &head, &vec![0xff; length]].concat()
     }
 

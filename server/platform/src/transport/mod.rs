@@ -1,25 +1,24 @@
-//! gRPC over our own byte streams: tonic's codecs and hyper's HTTP/2, without tonic's transport.
+//! gRPC over the platform's byte streams, using tonic's codecs and hyper's HTTP/2 but not tonic's transport.
 //!
-//! tonic's own transport arms real tokio timers and so cannot run in a simulated world. The
-//! replacement is the same source in both worlds:
+//! tonic's transport uses real tokio timers, so it cannot run in the simulator. This replacement runs the same code in
+//! production and in simulation:
 //!
-//! - [`Executor`] and [`Timer`] give hyper the runtime and the member's [`Clock`](crate::Clock).
-//! - [`serve`] accepts connections and serves a tower service on them. A broken connection ends
-//!   alone; a failing `accept` is tried again.
-//! - [`Drain`] shuts down gracefully: GOAWAY first, then a wait for the calls in flight.
-//! - [`Channel`] is what a generated client calls: it connects when first asked, connects again
-//!   when the connection is gone, and makes one connection at a time.
-//! - [`DeadlineLayer`] holds a whole RPC, response body included, to its `grpc-timeout`.
-//! - [`Patience`] has a client take its large answer, or lose its connection.
-//! - [`SlowClients`] has a client open its connection and send its requests in time.
-//! - [`LimitLayer`] refuses messages that are too large, in the words of grpc-go.
+//! - [`Executor`] and [`Timer`] adapt the runtime and the member's [`Clock`](crate::Clock) to hyper.
+//! - [`serve`] accepts connections and runs a tower service on them. A broken connection does not affect others, and
+//!   a failed `accept` is retried.
+//! - [`Drain`] shuts down gracefully: it sends GOAWAY, then waits for the calls in flight.
+//! - [`Channel`] is the transport for generated clients. It connects lazily, reconnects after a failure, and holds one
+//!   connection at a time.
+//! - [`DeadlineLayer`] enforces `grpc-timeout` on a whole RPC, including the response body.
+//! - [`Patience`] disconnects a client that stops reading a large response.
+//! - [`SlowClients`] sets timeouts for opening a connection and for sending a request.
+//! - [`LimitLayer`] rejects oversized messages with the same status as grpc-go.
 //!
-//! # What was sent
+//! # Delivery guarantee
 //!
-//! A channel **never sends a request twice**. A request that hyper hands back untouched (the
-//! connection turned out to be dead before a byte of it was written) is tried on a new connection;
-//! any other failure is the caller's to judge. When it is certain that the request never left, the
-//! status says so: ask [`never_sent`]. All other failures may have happened after the server acted.
+//! A channel **never sends a request twice**. It only retries a request that hyper returns unsent, because the
+//! connection was dead before any byte was written. Every other failure goes to the caller. [`never_sent`] returns
+//! true if the request definitely was not sent; after any other failure, the server may have executed it.
 
 mod authority;
 mod channel;
@@ -48,10 +47,10 @@ pub use settings::Settings;
 pub use slow::SlowClients;
 pub use taken::Patience;
 
-/// A gRPC message begins with a byte for its compression and four for its length.
+/// Size of a gRPC message prefix: a one-byte compression flag and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// The probe of each refusal that a server gives from this room.
+/// The names of the probes that this module reports when it rejects a request.
 pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, slow::REFUSED];
 
 #[cfg(test)]

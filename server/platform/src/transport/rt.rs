@@ -1,4 +1,4 @@
-//! hyper's executor and timer: the runtime's tasks and the member's clock.
+//! Adapts the async runtime and the member's clock to hyper's executor and timer traits.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -22,12 +22,12 @@ where
     }
 }
 
-/// Tells hyper the time by a member's clock.
+/// A hyper timer backed by the member's clock.
 #[derive(Clone)]
 pub struct Timer(Arc<dyn Clock>);
 
 impl Timer {
-    /// A timer on this clock.
+    /// Creates a timer on `clock`.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Timer(clock)
     }

@@ -1,4 +1,4 @@
-//! The accept loop: HTTP/2 or HTTP/1.1 on every connection, until the future is dropped or a drain starts.
+//! The accept loop, which serves HTTP/2 or HTTP/1.1 on each connection until it is dropped or a drain starts.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -22,28 +22,28 @@ use super::authority::AnyAuthority;
 use super::coalesce::{Coalescer, RequestBody};
 use super::cork::Corked;
 use super::drain::{Drain, InFlight};
-use super::gather::{Arrived, Calls};
-use super::slow::{SlowClients, awaited};
-use super::taken::Takes;
+use super::gather::{CallQueue, Calls};
+use super::slow::{SlowClients, with_read_timeout};
+use super::taken::ReadProgress;
 use super::{Settings, Timer, error};
 use crate::{BoxFuture, Clock, Listener, Stream};
 
-/// The first pause after a failed `accept`; it doubles up to [`ACCEPT_PAUSE_MAX`].
+/// The initial backoff after a failed `accept`; it doubles up to [`ACCEPT_PAUSE_MAX`].
 const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The longest pause after a failed `accept` (no descriptors left, say).
+/// The maximum backoff after a failed `accept`, for example when out of file descriptors.
 const ACCEPT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// An HTTP/1.1 client sends the head of its next request within this time, or the connection is closed. Go's clients
-/// keep an idle connection for 90 s.
+/// An HTTP/1.1 connection is closed if the next request's headers do not arrive within this time. Longer than the
+/// 90 s for which Go clients keep an idle connection.
 const HEADER_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Most bytes of a request's headers over HTTP/2: tokens and baggage of a mesh may be long.
+/// Maximum size of HTTP/2 request headers, in bytes. Auth tokens and service mesh metadata can be long.
 const HEADERS_MAX: u32 = 1 << 20;
 
 /// Serves `service` on every connection that arrives. Never returns.
 ///
-/// Drop the future to stop: nothing more is accepted, connections are told to go away, and calls
-/// that still run have [`Settings::drain_timeout`] to finish.
+/// Drop the future to stop. The listener then closes, connections receive GOAWAY, and calls in flight have
+/// [`Settings::drain_timeout`] to finish.
 pub async fn serve<S>(
     listener: Box<dyn Listener>,
     service: S,
@@ -78,7 +78,7 @@ pub async fn serve_with_drain<S>(
     }
 }
 
-/// What the connections of one listener share.
+/// The state shared by the connections of one listener.
 #[derive(Clone)]
 struct Server {
     clock: Arc<dyn Clock>,
@@ -98,7 +98,7 @@ where
     let places = server.settings.max_connections.min(Semaphore::MAX_PERMITS);
     let places = Arc::new(Semaphore::new(places));
     loop {
-        let place = places.clone().acquire_owned().await.expect("nobody closes it");
+        let place = places.clone().acquire_owned().await.expect("the semaphore is never closed");
         match listener.accept().await {
             Ok((stream, _)) => {
                 pause = ACCEPT_PAUSE_MIN;
@@ -110,7 +110,7 @@ where
                 let (server, open) = (server.clone(), server.drain.track_connection());
                 tokio::spawn(async move {
                     let mut calls = Calls::default();
-                    one(stream, service, &mut calls, server).await;
+                    serve_one(stream, service, &mut calls, server).await;
                     drop((place, open));
                     calls.finish().await;
                 });
@@ -124,7 +124,7 @@ where
     }
 }
 
-fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::Builder<Arrived> {
+fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::Builder<CallQueue> {
     let mut builder = auto::Builder::new(calls.executor());
     builder.http1().timer(Timer::new(clock.clone())).header_read_timeout(HEADER_TIMEOUT);
     builder
@@ -140,7 +140,7 @@ fn builder(calls: &Calls, clock: &Arc<dyn Clock>, settings: &Settings) -> auto::
     builder
 }
 
-async fn one<S>(stream: Box<dyn Stream>, service: S, calls: &mut Calls, server: Server)
+async fn serve_one<S>(stream: Box<dyn Stream>, service: S, calls: &mut Calls, server: Server)
 where
     S: Service<Request<RequestBody>, Response = Response<Body>, Error = Infallible>,
     S: Clone + Send + 'static,
@@ -148,7 +148,7 @@ where
 {
     let Server { clock, settings, stopped, drain } = server;
     let builder = builder(calls, &clock, &settings);
-    let takes = Takes::new(clock.clone());
+    let takes = ReadProgress::new(clock.clone());
     let corked = Corked::new(stream);
     let stream = AnyAuthority::new(Box::new(corked.clone()));
     let opening = stream.opening();
@@ -161,7 +161,7 @@ where
             opening.finish();
             let request = request.map(|body| coalescer.track(body));
             let (takes, in_flight) = (takes.clone(), drain.track_call(request.uri().path()));
-            let called = call(&mut *service.lock().expect("no holder panics"), request);
+            let called = call(&mut *service.lock().expect("lock poisoned"), request);
             called.map(move |answer| {
                 answer
                     .map(|answer| takes.watched(answer).map(|body| InFlight::new(body, in_flight)))
@@ -173,7 +173,7 @@ where
     let ended = tokio::select! {
         biased;
         () = takes.end() => {
-            tracing::warn!("a client takes nothing of its answer: its connection ends");
+            tracing::warn!("closing a connection whose client stopped reading a response");
             return;
         }
         _ = stopped => {
@@ -185,10 +185,10 @@ where
                 ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
             }
         }
-        // Busy calls spend the task's budget, so the two ends above are asked first.
+        // Busy calls can exhaust the task's coop budget, so the two branches above are polled first.
         ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
         () = opening.missed(&*clock, settings.slow_clients) => {
-            tracing::debug!("a client does not begin to speak in time: its connection ends");
+            tracing::debug!("closing a connection whose client did not open it in time");
             return;
         }
     };
@@ -197,7 +197,7 @@ where
     }
 }
 
-/// Calls a service. Only one that is not ready is cloned: a clone touches a shared count in each of its layers.
+/// Calls `service`, cloning it only if it is not ready: a clone updates a shared reference count in every layer.
 fn call<S>(
     service: &mut S,
     request: Request<RequestBody>,
@@ -210,7 +210,7 @@ where
     if service.poll_ready(&mut Context::from_waker(Waker::noop())).is_ready() {
         return Either::Left(service.call(request));
     }
-    // The service that was asked may have a place in a queue by now.
+    // The instance that was polled may have reserved capacity, so that instance must make the call.
     let mut asked = std::mem::replace(service, service.clone());
     Either::Right(Box::pin(async move {
         poll_fn(|cx| asked.poll_ready(cx)).await?;
@@ -218,7 +218,7 @@ where
     }))
 }
 
-/// Gives a service the body of a request as tonic knows it, its errors as statuses.
+/// Converts request bodies to tonic's body type, mapping their errors to gRPC statuses.
 #[derive(Clone)]
 struct FromWire<S> {
     inner: S,
@@ -236,6 +236,6 @@ impl<S: Service<Request<Body>>> Service<Request<RequestBody>> for FromWire<S> {
     }
 
     fn call(&mut self, request: Request<RequestBody>) -> S::Future {
-        self.inner.call(awaited(request, &self.clock, self.slow))
+        self.inner.call(with_read_timeout(request, &self.clock, self.slow))
     }
 }

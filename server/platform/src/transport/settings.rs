@@ -1,36 +1,36 @@
-//! How a connection is kept, by a server and by a channel.
+//! Connection settings for servers and client channels.
 
 use std::time::Duration;
 
 use super::SlowClients;
 
-/// How a connection is kept.
+/// Keepalive, flow control, limits and timeouts of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// A ping goes out after so long without a frame; `None` sends none.
+    /// Idle time before an HTTP/2 ping is sent; `None` disables pings.
     pub keepalive_interval: Option<Duration>,
-    /// The connection is dead when a ping has no answer for so long.
+    /// Time to wait for a ping's acknowledgement before closing the connection.
     pub keepalive_timeout: Duration,
-    /// Connections a server takes at once on one address; the next one waits until another ends.
+    /// Maximum concurrent connections per listener. Further connections wait in the accept queue.
     pub max_connections: usize,
-    /// Streams a server takes at once on one connection.
+    /// Maximum concurrent streams per connection, on a server.
     pub max_concurrent_streams: u32,
-    /// Bytes in flight on one stream.
+    /// The HTTP/2 flow control window of each stream, in bytes.
     pub stream_window_bytes: u32,
-    /// Bytes in flight on one connection.
+    /// The HTTP/2 flow control window of the connection, in bytes.
     pub connection_window_bytes: u32,
-    /// How long a channel waits for a connection.
+    /// A channel's connect timeout.
     pub connect_timeout: Duration,
-    /// A channel dials anew, beside its first dial, each time that so long has passed without an answer.
+    /// Interval between additional connection attempts while the first is pending; `None` disables them.
     pub redial_after: Option<Duration>,
-    /// How long a server that stops lets running calls finish.
+    /// Time that a stopping server gives calls in flight to finish.
     pub drain_timeout: Duration,
-    /// How long a server waits for what clients have to send; `None` waits for ever, and sets no timer.
+    /// Timeouts for clients that send too slowly; `None` disables them.
     pub slow_clients: Option<SlowClients>,
 }
 
 impl Settings {
-    /// Settings with this keepalive and windows that fill a link of 1 Gbit/s at 10 ms.
+    /// Returns settings with the given keepalive, and windows sized for 1 Gbit/s at a round-trip time of 10 ms.
     pub const fn new(keepalive_interval: Option<Duration>, keepalive_timeout: Duration) -> Self {
         Settings {
             keepalive_interval,
@@ -46,7 +46,7 @@ impl Settings {
         }
     }
 
-    /// What a server offers clients.
+    /// Returns the settings for client listeners.
     ///
     /// # Source
     /// etcd's defaults of `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`.
@@ -54,7 +54,7 @@ impl Settings {
         Settings::new(Some(Duration::from_hours(2)), Duration::from_secs(20))
     }
 
-    /// Between members, where a silent peer must be noticed within seconds.
+    /// Returns the settings for peer connections, on which a dead peer must be detected within seconds.
     pub const fn peer() -> Self {
         Settings::new(Some(Duration::from_secs(2)), Duration::from_secs(3))
     }

@@ -1,7 +1,7 @@
-//! A client that trickles its first words or a request, or says nothing, is not waited for.
+//! Timeouts for clients that send their connection preface or a request too slowly.
 //!
-//! A connection is open once it has brought the preface of HTTP/2 or a whole head of HTTP/1. The handshake of TLS lies
-//! before both. A connection that is open may be idle.
+//! A connection counts as open once the HTTP/2 preface or complete HTTP/1 request headers have arrived, after any TLS
+//! handshake. An open connection may stay idle.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,23 +19,23 @@ use super::coalesce::RequestBody;
 use super::error;
 use crate::{Clock, Sleep, hook};
 
-/// So many bytes of a request earn more time: a large request may come over a thin line.
+/// Each time this many bytes of a request arrive, the timeout restarts. This allows large requests on slow links.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// The probe of a request that is late.
+/// The probe reported when a request times out.
 pub(super) const REFUSED: &str = "refused a request that came too slowly";
 
-/// How long a server waits for what a client has to send.
+/// Read timeouts that protect a server from slow clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowClients {
-    /// A connection opens within this time, or it ends. The next 64 KiB or the end of a request come within this time,
-    /// or the call is refused.
+    /// The time allowed for a connection to open, and for the next 64 KiB or the end of a request to arrive. On expiry
+    /// the connection is closed, or the call is rejected.
     pub patience: Duration,
-    /// The paths whose requests are streams. They may be silent for ever.
+    /// The paths of client-streaming RPCs, which are exempt and may stay idle indefinitely.
     pub streams: &'static [&'static str],
 }
 
-/// Whether a connection is open.
+/// A shared flag, set once the connection's HTTP/2 preface or first request has arrived.
 #[derive(Clone, Default)]
 pub(super) struct Opening(Arc<AtomicBool>);
 
@@ -56,28 +56,28 @@ impl Opening {
     }
 }
 
-/// Gives a request the body that tonic knows, with its errors as statuses.
-pub(super) fn awaited(
+/// Converts the request body to tonic's body type, and applies the read timeout unless the path is exempt.
+pub(super) fn with_read_timeout(
     request: Request<RequestBody>,
     clock: &Arc<dyn Clock>,
     slow: Option<SlowClients>,
 ) -> Request<Body> {
     let slow = slow.filter(|slow| !slow.streams.contains(&request.uri().path()));
     let patience = slow.map(|slow| (clock.clone(), slow.patience));
-    request.map(|body| Body::new(Awaited { body, patience, timer: None, came_bytes: 0 }))
+    request.map(|body| Body::new(TimedBody { body, patience, timer: None, came_bytes: 0 }))
 }
 
-/// A body that fails when its next piece is late.
-struct Awaited {
+/// A request body that fails if the next [`PIECE_BYTES`] do not arrive in time.
+struct TimedBody {
     body: RequestBody,
     patience: Option<(Arc<dyn Clock>, Duration)>,
-    /// Most requests are whole when they are first read, and need none.
+    /// Created lazily, because most requests are already complete when first read.
     timer: Option<Pin<Box<dyn Sleep>>>,
-    /// What has come of the next piece.
+    /// Bytes received since the timeout last restarted.
     came_bytes: usize,
 }
 
-impl http_body::Body for Awaited {
+impl http_body::Body for TimedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -85,7 +85,7 @@ impl http_body::Body for Awaited {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Awaited { body, patience, timer, came_bytes } = self.get_mut();
+        let TimedBody { body, patience, timer, came_bytes } = self.get_mut();
         if let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) {
             if let Some(Ok(frame)) = &frame {
                 *came_bytes += frame.data_ref().map_or(0, Bytes::len);

@@ -1,9 +1,8 @@
-//! A client that asks for a large answer and takes nothing of it loses its connection: others wait for the room that the
-//! answer has.
+//! Disconnects a client that stops reading a large response, whose memory other requests may be waiting for.
 //!
-//! Who hears nothing from a connection asks after hours whether anybody is there, and a client that lets one stream wait
-//! answers. hyper asks for the next piece of an answer only once the client has taken the last, so no timer of the
-//! answer's own is looked at meanwhile: a task beside the connection watches the clock.
+//! Keepalive does not help: it pings only after hours, and a client that stalls one stream still acknowledges pings.
+//! hyper polls a response body only after the client has consumed the previous chunk, so a timer inside the body would
+//! never be polled either. A separate watchdog task therefore enforces the timeout.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, Weak};
@@ -19,53 +18,56 @@ use tonic::body::Body;
 
 use crate::Clock;
 
-/// Most bytes that hyper is given at a time. It keeps what the client has not taken.
+/// Maximum bytes passed to hyper at a time. hyper buffers whatever the client has not read.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// A server that was paused hears what its clients took meanwhile within this time.
-const PAUSED: Duration = Duration::from_millis(200);
+/// Grace period after the timeout, in which a server process that was paused can notice its clients' progress.
+const PAUSE_GRACE: Duration = Duration::from_millis(200);
 
-/// Among the extensions of a response: the client takes the next piece within this time, or its connection ends. Several
-/// such answers share what a connection carries, so a piece of any of them counts.
+/// A response extension: the connection is closed unless the client reads the next chunk within this time. Responses
+/// share the connection's bandwidth, so progress on any response with this extension counts.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience(pub Duration);
 
-/// The large answers of one connection.
-pub(super) struct Takes {
+/// Tracks the client's progress on the large responses of one connection.
+pub(super) struct ReadProgress {
     clock: Arc<dyn Clock>,
-    /// When the client last took a piece of one of them.
+    /// The last time that the client consumed a chunk of any of these responses.
     last: Mutex<Instant>,
     over: Notify,
 }
 
-/// Since when a piece waits for the client; nothing while the client waits for a piece.
-type Waits = Mutex<Option<Instant>>;
+/// The time at which the pending chunk was passed to hyper; `None` while the client is waiting for the server.
+type PendingSince = Mutex<Option<Instant>>;
 
-impl Takes {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<Takes> {
-        Arc::new(Takes { last: Mutex::new(clock.now()), clock, over: Notify::new() })
+impl ReadProgress {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<ReadProgress> {
+        Arc::new(ReadProgress { last: Mutex::new(clock.now()), clock, over: Notify::new() })
     }
 
-    /// Waits until the client has exhausted the patience with it.
+    /// Completes when the client has exceeded a response's timeout.
     pub(super) async fn end(&self) {
         self.over.notified().await;
     }
 
-    /// Watches over an answer that has a [`Patience`].
-    pub(super) fn watched(self: &Arc<Takes>, mut response: Response<Body>) -> Response<Body> {
+    /// Starts a watchdog for `response` if it has a [`Patience`] extension.
+    pub(super) fn watched(
+        self: &Arc<ReadProgress>,
+        mut response: Response<Body>,
+    ) -> Response<Body> {
         let Some(Patience(patience)) = response.extensions_mut().remove() else { return response };
-        let waits = Arc::new(Waits::new(Some(self.clock.now())));
+        let waits = Arc::new(PendingSince::new(Some(self.clock.now())));
         tokio::spawn(self.clone().watch(Arc::downgrade(&waits), patience));
         let takes = self.clone();
-        response.map(|body| Body::new(Taken { body, rest: Bytes::new(), waits, takes }))
+        response.map(|body| Body::new(ChunkedBody { body, rest: Bytes::new(), waits, takes }))
     }
 
-    async fn watch(self: Arc<Takes>, waits: Weak<Waits>, patience: Duration) {
+    async fn watch(self: Arc<ReadProgress>, waits: Weak<PendingSince>, patience: Duration) {
         let mut is_sure = false;
         while let Some(waits) = waits.upgrade() {
-            let since = *waits.lock().expect("no holder panics");
+            let since = *waits.lock().expect("lock poisoned");
             drop(waits);
-            let last = *self.last.lock().expect("no holder panics");
+            let last = *self.last.lock().expect("lock poisoned");
             let now = self.clock.now();
             let until = since.map_or(now, |since| since.max(last)) + patience;
             let left = until.saturating_duration_since(now);
@@ -73,20 +75,20 @@ impl Takes {
                 return self.over.notify_one();
             }
             is_sure = left.is_zero();
-            self.clock.sleep(if is_sure { PAUSED } else { left }).await;
+            self.clock.sleep(if is_sure { PAUSE_GRACE } else { left }).await;
         }
     }
 }
 
-/// An answer, in pieces of which each is asked for when the client has taken the last.
-struct Taken {
+/// A response body split into chunks, so that each poll shows that the client consumed the previous chunk.
+struct ChunkedBody {
     body: Body,
     rest: Bytes,
-    waits: Arc<Waits>,
-    takes: Arc<Takes>,
+    waits: Arc<PendingSince>,
+    takes: Arc<ReadProgress>,
 }
 
-impl Taken {
+impl ChunkedBody {
     fn next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         if self.rest.is_empty() {
             let frame = match Pin::new(&mut self.body).poll_frame(cx) {
@@ -103,7 +105,7 @@ impl Taken {
     }
 }
 
-impl http_body::Body for Taken {
+impl http_body::Body for ChunkedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -113,8 +115,8 @@ impl http_body::Body for Taken {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let next = self.next(cx);
         let now = self.takes.clock.now();
-        *self.takes.last.lock().expect("no holder panics") = now;
-        *self.waits.lock().expect("no holder panics") = next.is_ready().then_some(now);
+        *self.takes.last.lock().expect("lock poisoned") = now;
+        *self.waits.lock().expect("lock poisoned") = next.is_ready().then_some(now);
         next
     }
 
@@ -122,7 +124,7 @@ impl http_body::Body for Taken {
         self.rest.is_empty() && self.body.is_end_stream()
     }
 
-    /// Asked for before the first piece alone.
+    /// Ignores `rest`, because hyper only calls this before the first chunk.
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
     }

@@ -1,4 +1,4 @@
-//! The transport over in-memory streams and a clock that moves only when told.
+//! Transport tests, using in-memory streams and a manually advanced clock.
 
 mod cut_messages;
 mod drains;
@@ -47,15 +47,15 @@ fn server() -> SocketAddr {
     SERVER.parse().unwrap()
 }
 
-/// A clock that stands still until it is moved.
-struct StillClock {
+/// A clock that only moves when the test advances it.
+struct ManualClock {
     state: Mutex<(Instant, Vec<Waker>)>,
 }
 
-impl StillClock {
-    #[expect(clippy::disallowed_methods, reason = "where a test's time begins does not matter")]
+impl ManualClock {
+    #[expect(clippy::disallowed_methods, reason = "the test clock's start time is arbitrary")]
     fn new() -> Arc<Self> {
-        Arc::new(StillClock { state: Mutex::new((Instant::now(), Vec::new())) })
+        Arc::new(ManualClock { state: Mutex::new((Instant::now(), Vec::new())) })
     }
 
     fn advance(&self, by: Duration) {
@@ -68,8 +68,8 @@ impl StillClock {
     }
 }
 
-/// `Clock` for a shared still clock, so that its timers can hold it.
-struct Handle(Arc<StillClock>);
+/// Implements `Clock` for a shared [`ManualClock`], so that timers can keep a reference to it.
+struct Handle(Arc<ManualClock>);
 
 impl Clock for Handle {
     fn now(&self) -> Instant {
@@ -86,7 +86,7 @@ impl Clock for Handle {
 }
 
 struct StillSleep {
-    clock: Arc<StillClock>,
+    clock: Arc<ManualClock>,
     deadline: Instant,
 }
 
@@ -109,13 +109,13 @@ impl Sleep for StillSleep {
     }
 }
 
-/// Listeners by address; connecting makes a pair of pipes.
+/// An in-memory network. Each connection is a duplex pipe.
 #[derive(Default)]
 struct Pipes {
     listeners: Mutex<BTreeMap<SocketAddr, mpsc::UnboundedSender<DuplexStream>>>,
     connects: AtomicU32,
     hang: Mutex<bool>,
-    /// The next dial goes on when this is told, even if later ones hang.
+    /// If set, the next connect completes when this channel fires, regardless of `hang`.
     slow: Mutex<Option<oneshot::Receiver<()>>>,
 }
 
@@ -169,11 +169,11 @@ impl Listener for PipeListener {
     }
 }
 
-/// Answers at once, except where the name asked for is `hang`.
-struct Answers;
+/// Test services that respond immediately, except that a request for the service name `hang` never completes.
+struct TestService;
 
 #[tonic::async_trait]
-impl Health for Answers {
+impl Health for TestService {
     type WatchStream = ReceiverStream<Result<HealthCheckResponse, Status>>;
 
     async fn check(
@@ -210,7 +210,7 @@ fn serving() -> HealthCheckResponse {
 }
 
 #[tonic::async_trait]
-impl Peer for Answers {
+impl Peer for TestService {
     async fn stream(
         &self,
         request: Request<Streaming<Frame>>,
@@ -265,7 +265,7 @@ impl Peer for Answers {
         &self,
         _: Request<MembersRequest>,
     ) -> Result<Response<MembersResponse>, Status> {
-        Err(Status::unimplemented("no test asks"))
+        Err(Status::unimplemented("members"))
     }
 
     async fn lease(&self, _: Request<LeaseRequest>) -> Result<Response<LeaseResponse>, Status> {
@@ -274,21 +274,22 @@ impl Peer for Answers {
 }
 
 struct World {
-    still: Arc<StillClock>,
+    still: Arc<ManualClock>,
     clock: Arc<dyn Clock>,
     pipes: Arc<Pipes>,
 }
 
 impl World {
     fn new() -> World {
-        let still = StillClock::new();
+        let still = ManualClock::new();
         let clock = Arc::new(Handle(still.clone()));
         World { still, clock, pipes: Arc::new(Pipes::default()) }
     }
 
     async fn serve(&self) -> JoinHandle<()> {
         let listener = self.pipes.listen(server()).await.unwrap();
-        let routes = Routes::new(HealthServer::new(Answers)).add_service(PeerServer::new(Answers));
+        let routes =
+            Routes::new(HealthServer::new(TestService)).add_service(PeerServer::new(TestService));
         let service = DeadlineLayer::new(self.clock.clone()).layer(routes.prepare());
         tokio::spawn(serve(listener, service, self.clock.clone(), Settings::client_api()))
     }
@@ -303,7 +304,7 @@ impl World {
     }
 }
 
-/// Lets every task run until none can go on.
+/// Yields often enough for all other tasks to become idle.
 async fn settle() {
     for _ in 0..200 {
         tokio::task::yield_now().await;
@@ -388,7 +389,7 @@ async fn a_response_stream_ends_at_its_deadline() {
 #[tokio::test]
 async fn the_server_alone_ends_a_call_at_its_deadline() {
     let world = World::new();
-    let routes = Routes::new(HealthServer::new(Answers)).prepare();
+    let routes = Routes::new(HealthServer::new(TestService)).prepare();
     let mut service = DeadlineLayer::new(world.clock.clone()).layer(routes);
     let request = http::Request::post("/grpc.health.v1.Health/Check")
         .header("content-type", "application/grpc")
@@ -412,7 +413,7 @@ async fn a_refused_connection_sends_nothing() {
     assert_eq!(error.code(), Code::Unavailable);
     assert_eq!(error.message(), "connect to 10.0.0.1:2379: connection refused");
     assert!(never_sent(&error));
-    // The next call dials again, and finds the server that has come up.
+    // The next call reconnects, and reaches the newly started server.
     let _server = world.serve().await;
     HealthClient::new(world.channel()).check(ask("")).await.unwrap();
 }
@@ -457,7 +458,7 @@ async fn a_broken_connection_fails_its_calls_and_the_next_call_connects_again() 
     let channel = world.channel();
     let lost = spawn_check(&channel, "");
     settle().await;
-    // The first connection takes the request and dies without an answer.
+    // The first connection receives the request and closes without a response.
     drop(dialled.recv().await.unwrap());
     let error = lost.await.unwrap().unwrap_err();
     assert_eq!(error.code(), Code::Unavailable);

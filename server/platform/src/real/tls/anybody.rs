@@ -1,4 +1,4 @@
-//! Peers with certificates that were made up.
+//! A verifier that accepts any server certificate, for auto TLS and insecure discovery.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
@@ -7,11 +7,11 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 
 use super::provider;
 
-/// Takes whoever answers for whom he says he is: certificates that are made up prove nothing.
+/// Skips chain and name validation, which self-signed certificates cannot pass. Handshake signatures are verified.
 #[derive(Debug)]
-pub(super) struct Anybody;
+pub(super) struct AcceptAnyCert;
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCert {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

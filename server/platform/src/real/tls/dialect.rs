@@ -1,4 +1,4 @@
-//! Which versions of TLS are spoken, and with which ciphers.
+//! Selection of TLS versions and cipher suites.
 
 use std::io;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use rustls::{ProtocolVersion, SupportedProtocolVersion};
 
 use super::provider;
 
-/// What is spoken on encrypted connections; everything that is safe when nothing is said.
+/// The allowed TLS versions and cipher suites. The default allows everything that rustls considers safe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dialect {
-    /// Ciphers of TLS 1.2 by their names in the registry of IANA, such as
-    /// `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`; all when there is none. Those of TLS 1.3 are not chosen.
+    /// The allowed TLS 1.2 cipher suites by IANA name, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. An empty list
+    /// allows all. TLS 1.3 cipher suites are not configurable.
     pub ciphers: Vec<String>,
-    /// Versions that are not spoken.
+    /// The disabled TLS versions.
     pub left_out: Vec<Version>,
 }
 
@@ -35,7 +35,7 @@ impl Dialect {
         spoken.map(|(_, version)| version).collect()
     }
 
-    /// The usual provider, with these ciphers alone.
+    /// Returns the default crypto provider, restricted to the allowed cipher suites.
     pub(super) fn provider(&self) -> io::Result<Arc<CryptoProvider>> {
         let usual = provider();
         if self.ciphers.is_empty() {
@@ -43,22 +43,22 @@ impl Dialect {
         }
         let name = |suite: &rustls::SupportedCipherSuite| format!("{:?}", suite.suite());
         let mut chosen = (*usual).clone();
-        // Go knows these two by their short names as well.
+        // Go also accepts the two ChaCha20 suites without the `_SHA256` suffix.
         let full = |name: &String| match name.strip_suffix("_CHACHA20_POLY1305") {
             Some(_) => format!("{name}_SHA256"),
             None => name.clone(),
         };
         let offered = usual.cipher_suites.iter().map(name);
-        // Those of TLS 1.3 have the registry's names in the flag.
+        // rustls prefixes TLS 1.3 suites with `TLS13_`, but the flag uses their IANA names.
         let offered: Vec<String> = offered.map(|name| name.replace("TLS13_", "TLS_")).collect();
         let (ciphers, left_out): (Vec<String>, Vec<String>) =
             self.ciphers.iter().map(full).partition(|wanted| offered.contains(wanted));
         if ciphers.is_empty() {
-            let why = format!("not offered, since unknown or not safe: {}", left_out.join(", "));
+            let why = format!("unknown or insecure cipher suites: {}", left_out.join(", "));
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
         }
         for cipher in left_out {
-            tracing::warn!(cipher, "the cipher is not offered: it is unknown, or not safe");
+            tracing::warn!(cipher, "ignoring an unknown or insecure cipher suite");
         }
         chosen.cipher_suites.retain(|suite| {
             suite.version().version == ProtocolVersion::TLSv1_3 || ciphers.contains(&name(suite))

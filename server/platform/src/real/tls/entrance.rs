@@ -1,4 +1,4 @@
-//! The entrance to an encrypted address: who comes in, and what is said of those who do not.
+//! The server side of the TLS handshake, including the logging of rejected connections.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,27 +10,30 @@ use super::guests::explain;
 use super::origin::{self, Resolver};
 use crate::Stream;
 
-/// The first byte of a handshake.
+/// The TLS record type of a handshake, which is the first byte that a TLS client sends.
 ///
 /// # Source
 /// RFC 8446, section 5.1.
 const HANDSHAKE: u8 = 22;
 
-/// See the head of the file.
+/// The TLS acceptor of one listener, with its admission options.
 #[derive(Clone)]
-pub(in crate::real) struct Entrance {
+pub(in crate::real) struct TlsEndpoint {
     pub(super) acceptor: TlsAcceptor,
-    /// Who connects there: `client` or `peer`.
+    /// The kind of endpoint, for log messages: `client` or `peer`.
     pub(super) whose: &'static str,
-    /// Whether connections in the clear are taken as well.
+    /// Whether the listener also accepts plaintext connections.
     pub(super) takes_plain: bool,
-    /// Whether a certificate has to be for the address from which it is shown.
+    /// Whether the client certificate's SANs must match the connection's source address.
     pub(super) checks_origin: bool,
 }
 
-impl Entrance {
-    /// Whether whoever came speaks in the clear, and may.
-    pub(in crate::real) async fn is_passed_by(&self, stream: &TcpStream) -> io::Result<bool> {
+impl TlsEndpoint {
+    /// Returns true if the listener accepts plaintext and the client does not start with a TLS handshake.
+    pub(in crate::real) async fn is_allowed_plaintext(
+        &self,
+        stream: &TcpStream,
+    ) -> io::Result<bool> {
         let mut first = [HANDSHAKE];
         if self.takes_plain {
             stream.peek(&mut first).await?;
@@ -38,16 +41,16 @@ impl Entrance {
         Ok(first != [HANDSHAKE])
     }
 
-    /// The same entrance for a socket file: nobody has an address there.
-    pub(in crate::real) fn without_addresses(self) -> Entrance {
-        Entrance { checks_origin: false, ..self }
+    /// Disables the source address check, for Unix sockets.
+    pub(in crate::real) fn without_addresses(self) -> TlsEndpoint {
+        TlsEndpoint { checks_origin: false, ..self }
     }
 
-    /// Makes the handshake, and looks where the certificate comes from.
+    /// Performs the handshake and, if enabled, checks the client certificate against the source address.
     ///
     /// # Source
-    /// etcd `embed/config_logging.go`: what is logged of a connection that is refused, for whoever watches the log.
-    pub(in crate::real) async fn greet(
+    /// The log line for a rejected connection matches etcd's (`embed/config_logging.go`), for log-based alerts.
+    pub(in crate::real) async fn handshake(
         self,
         stream: impl Stream + 'static,
         from: SocketAddr,

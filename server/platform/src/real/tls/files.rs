@@ -1,4 +1,4 @@
-//! Certificates, keys and authorities as PEM; a certificate is read again when its file has changed.
+//! Loads PEM certificates, keys and CAs, and reloads a certificate when its files change.
 
 use std::io;
 use std::path::Path;
@@ -18,22 +18,22 @@ fn of(path: &Path) -> impl FnOnce(rustls::pki_types::pem::Error) -> io::Error {
     move |error| io::Error::other(format!("{}: {error}", path.display()))
 }
 
-/// The certificates of a file, at least one.
+/// Loads the certificates in `path`. Fails if there are none.
 pub(super) fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
     let all = CertificateDer::pem_file_iter(path).map_err(of(path))?;
     let all: Vec<_> = all.collect::<Result<_, _>>().map_err(of(path))?;
     if all.is_empty() {
-        return Err(io::Error::other(format!("{}: holds no certificate", path.display())));
+        return Err(io::Error::other(format!("{}: no certificate found", path.display())));
     }
     Ok(all)
 }
 
-/// The key of a file.
+/// Loads the private key in `path`.
 pub(super) fn private_key(path: &Path) -> io::Result<PrivateKeyDer<'static>> {
     PrivateKeyDer::from_pem_file(path).map_err(of(path))
 }
 
-/// The authorities of a file.
+/// Loads the CA certificates in `path`.
 pub(super) fn roots(path: &Path) -> io::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for authority in certificates(path)? {
@@ -42,22 +42,22 @@ pub(super) fn roots(path: &Path) -> io::Result<RootCertStore> {
     Ok(roots)
 }
 
-/// The authorities that the system believes.
+/// Loads the system's trusted root CAs.
 pub(super) fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     let found = rustls_native_certs::load_native_certs();
     for error in found.errors {
-        tracing::warn!(%error, "an authority of the system is not used");
+        tracing::warn!(%error, "cannot load a system root certificate");
     }
     roots.add_parsable_certificates(found.certs);
     roots
 }
 
-/// Shows the certificate that lies in the files now.
+/// A certificate resolver that reloads the certificate and key when their files change.
 #[derive(Debug)]
 pub(super) struct Reloading {
     files: Files,
-    /// When the files were written last, and what they held.
+    /// The files' latest modification time, and the certificate and key loaded at that time.
     loaded: Mutex<(Option<SystemTime>, Arc<CertifiedKey>)>,
 }
 
@@ -67,22 +67,24 @@ impl Reloading {
         Ok(Reloading { files, loaded })
     }
 
-    /// What the files hold now; what they held before, if that cannot be read.
+    /// Returns the current certificate and key, or the previous ones if reloading fails.
     fn now(&self) -> Arc<CertifiedKey> {
         let changed = self.files.changed();
-        let mut loaded = self.loaded.lock().expect("no holder panics");
+        let mut loaded = self.loaded.lock().expect("lock poisoned");
         if changed != loaded.0 {
             match self.files.load() {
                 Ok(new) => *loaded = (changed, new),
-                // One of two files may have been replaced so far.
-                Err(error) => tracing::warn!(%error, "changed files of TLS are not used"),
+                // A rotation may have replaced only one of the two files so far.
+                Err(error) => {
+                    tracing::warn!(%error, "cannot reload the TLS certificate; keeping the old one");
+                }
             }
         }
         loaded.1.clone()
     }
 }
 
-/// When a file was written last.
+/// Returns the file's modification time.
 pub(super) fn changed(path: &Path) -> Option<SystemTime> {
     std::fs::metadata(path).and_then(|file| file.modified()).ok()
 }
@@ -98,7 +100,7 @@ impl Files {
         certified.map(Arc::new).map_err(|error| {
             let [certificate, key] = [&self.certificate, &self.key].map(|path| path.display());
             io::Error::other(format!(
-                "the key {key} does not fit the certificate {certificate}: {error}"
+                "the key {key} does not match the certificate {certificate}: {error}"
             ))
         })
     }

@@ -1,8 +1,8 @@
-//! Who may connect: certificates of an authority, that are not revoked, and have one of the names that are wanted.
+//! Client certificate verification: trusted CA, revocation list and allowed names.
 //!
 //! # Source
-//! etcd `client/pkg/transport/listener.go`: what `--client-cert-allowed-hostname`, `--peer-cert-allowed-cn` and the
-//! lists of revoked certificates mean.
+//! etcd `client/pkg/transport/listener.go`, for the semantics of `--client-cert-allowed-hostname`,
+//! `--peer-cert-allowed-cn` and certificate revocation lists.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -21,23 +21,23 @@ use super::origin::subjects;
 use super::provider;
 use super::revoked::Revoked;
 
-/// What is asked of those who connect.
+/// The requirements that a client certificate must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guests {
-    /// Their certificates are of this authority; without one nobody is asked for a certificate.
+    /// The CA that must have signed the certificate. If `None`, no client certificate is requested.
     pub trusted_ca: Option<PathBuf>,
-    /// A list of revoked certificates, as PEM or DER. It is read again when it has changed.
+    /// A certificate revocation list in PEM or DER format. Reloaded when the file changes.
     pub revoked: Option<PathBuf>,
-    /// Host names of which a certificate has one; all names do when the list is empty.
+    /// The allowed host names, of which the certificate must match one. An empty list allows any.
     pub hosts: Vec<String>,
-    /// Common names of which a certificate has one; all names do when the list is empty.
+    /// The allowed common names, of which the certificate must have one. An empty list allows any.
     pub common_names: Vec<String>,
-    /// Whether a certificate has to be for the address from which it is shown.
+    /// Whether the certificate's SANs must match the connection's source address.
     pub checks_origin: bool,
 }
 
 impl Guests {
-    /// Whether a certificate has one of the names that are wanted.
+    /// Checks the certificate against the allowed host names and common names.
     fn admits(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         if !self.hosts.is_empty() {
             let parsed = ParsedCertificate::try_from(certificate)?;
@@ -52,7 +52,7 @@ impl Guests {
         if !self.common_names.is_empty() {
             let (_, parsed) = X509Certificate::from_der(certificate)
                 .map_err(|_| Error::from(CertificateError::BadEncoding))?;
-            // Of several common names Go knows the last, and so does an authority that is written in Go.
+            // If there are several common names, Go uses the last, and so does a CA written in Go.
             let name = parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
             if !name.is_some_and(|name| self.common_names.iter().any(|wanted| wanted == name)) {
                 return Err(not_allowed(name.iter().map(|name| format!("CN={name}")).collect()));
@@ -62,17 +62,17 @@ impl Guests {
     }
 }
 
-/// The refusal of a certificate with these names. Its owner gets the alert `bad_certificate`, as from etcd.
+/// Builds the error for a certificate whose names are not allowed. As with etcd, the client gets `bad_certificate`.
 fn not_allowed(presented: Vec<String>) -> Error {
-    // rustls has room for one name that is wanted. Here it is a list, and `explain` names its flag.
+    // rustls can hold only one expected name, but we have a list. Pass a placeholder; `explain` names the flag.
     let expected = ServerName::from(Ipv4Addr::UNSPECIFIED);
     CertificateError::NotValidForNameContext { expected, presented }.into()
 }
 
-/// Why a handshake has failed, for the operator. `whose` is `client` or `peer`.
+/// Describes a handshake failure for the operator. `whose` is `client` or `peer`.
 ///
 /// # Source
-/// The first four words are etcd's, for whoever searches a log.
+/// The prefix "client certificate authentication failed" matches etcd's, so that log searches keep working.
 pub(super) fn explain(error: &io::Error, whose: &str) -> String {
     let Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
         presented, ..
@@ -86,23 +86,23 @@ pub(super) fn explain(error: &io::Error, whose: &str) -> String {
         _ => "--client-cert-allowed-hostname",
     };
     format!(
-        "client certificate authentication failed: the certificate is for {names}; only what {lists} lists is let in"
+        "client certificate authentication failed: the certificate is for {names}, which is not allowed by {lists}"
     )
 }
 
-/// Looks at the certificates of those who connect.
+/// Verifies the client certificates of incoming connections.
 #[derive(Debug)]
-pub(super) struct Door {
+pub(super) struct ClientVerifier {
     guests: Guests,
     revoked: Option<Revoked>,
     verifier: Arc<dyn ClientCertVerifier>,
 }
 
-impl Door {
-    pub(super) fn new(guests: &Guests, authority: &Path) -> io::Result<Door> {
+impl ClientVerifier {
+    pub(super) fn new(guests: &Guests, authority: &Path) -> io::Result<ClientVerifier> {
         let roots = Arc::new(roots(authority)?);
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
-        Ok(Door {
+        Ok(ClientVerifier {
             guests: guests.clone(),
             revoked: guests.revoked.as_deref().map(Revoked::new).transpose()?,
             verifier: verifier.map_err(io::Error::other)?,
@@ -110,7 +110,7 @@ impl Door {
     }
 }
 
-impl ClientCertVerifier for Door {
+impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.verifier.root_hint_subjects()
     }
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_the_names_and_the_flag() {
+    fn a_rejection_lists_the_names_and_the_flag() {
         let mut params =
             CertificateParams::new(["m1.test", "10.0.0.1"].map(str::to_owned)).unwrap();
         params.distinguished_name.push(DnType::CommonName, "member");
@@ -192,8 +192,14 @@ mod tests {
         };
         let other = vec!["m2.test".to_owned()];
         let of_hosts = said(Guests { hosts: other.clone(), ..Guests::default() }, "client");
-        assert!(of_hosts.contains("for m1.test, 10.0.0.1; only what --client-cert-"), "{of_hosts}");
+        assert!(
+            of_hosts.contains("for m1.test, 10.0.0.1, which is not allowed by --client-cert-"),
+            "{of_hosts}"
+        );
         let of_names = said(Guests { common_names: other, ..Guests::default() }, "peer");
-        assert!(of_names.contains("for CN=member; only what --peer-cert-allowed-cn"), "{of_names}");
+        assert!(
+            of_names.contains("for CN=member, which is not allowed by --peer-cert-allowed-cn"),
+            "{of_names}"
+        );
     }
 }

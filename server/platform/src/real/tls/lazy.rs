@@ -1,4 +1,4 @@
-//! A stream that is encrypted when it is first used.
+//! A stream that performs its TLS handshake on first use.
 
 use std::io;
 use std::pin::Pin;
@@ -6,13 +6,13 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream whose handshake is made by whoever reads or writes first: the accept loop waits for nobody.
+/// A stream whose handshake is driven by the first read or write, so that a slow client cannot block the accept loop.
 pub(in crate::real) enum Lazy<F, S> {
-    /// Not yet.
+    /// The handshake has not completed.
     Handshake(F),
-    /// Encrypted.
+    /// The handshake succeeded.
     Open(S),
-    /// The handshake has failed in this way, and must not be polled again.
+    /// The handshake failed with this error kind, and must not be polled again.
     Failed(io::ErrorKind),
 }
 
@@ -29,9 +29,9 @@ where
         match self {
             Lazy::Open(stream) => Poll::Ready(Ok(Pin::new(stream))),
             Lazy::Failed(kind) => {
-                Poll::Ready(Err(io::Error::new(*kind, "the handshake has failed")))
+                Poll::Ready(Err(io::Error::new(*kind, "the TLS handshake failed")))
             }
-            Lazy::Handshake(_) => unreachable!("the handshake is over"),
+            Lazy::Handshake(_) => unreachable!("the handshake was polled to completion above"),
         }
     }
 }

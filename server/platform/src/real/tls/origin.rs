@@ -1,10 +1,10 @@
-//! Holds the address from which a peer connects against the names in its certificate.
+//! Checks a peer's source IP address against the subject alternative names (SANs) in its certificate.
 //!
-//! A certificate without addresses and host names passes. Any other has the address, or a name that leads to the
-//! address, or a name that fits the name of the address.
+//! A certificate without IP or DNS SANs passes. Any other must list the address, a name that resolves to the address,
+//! or a name that matches the reverse lookup of the address.
 //!
 //! # Source
-//! etcd `client/pkg/transport/listener_tls.go`, `checkCertSAN`. etcd 3.4.23 and 3.5.1 were shown such certificates.
+//! etcd `client/pkg/transport/listener_tls.go`, `checkCertSAN`. Verified against etcd 3.4.23 and 3.5.1.
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs as _};
@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
-/// Asks for names and addresses. Both questions may block for seconds.
+/// Forward and reverse DNS lookups. Both may block for seconds.
 #[derive(Clone, Copy)]
 pub(super) struct Resolver {
     addresses_of: fn(&str) -> io::Result<Vec<IpAddr>>,
@@ -23,16 +23,16 @@ pub(super) struct Resolver {
 }
 
 impl Resolver {
-    /// The C library asks where the machine's settings say.
+    /// The system resolver of the C library.
     pub(super) const SYSTEM: Resolver = Resolver {
         addresses_of: |name| Ok((name, 0).to_socket_addrs()?.map(|addr| addr.ip()).collect()),
         name_of: |address| Ok(dns_lookup::lookup_addr(&address)?),
     };
 
-    /// Whether one of the names stands for the address; else the lookups that failed.
+    /// Succeeds if one of `names` matches `from` by forward or reverse lookup. Otherwise returns the lookup errors.
     ///
-    /// All lookups run at once, on threads of their own. A peer gives up after about an election timeout, so a name
-    /// without an answer must not hold up the right one.
+    /// All lookups run concurrently on blocking threads. The peer times out after about one election timeout, so a
+    /// lookup that hangs must not delay one that matches.
     async fn finds(self, from: IpAddr, names: &[String]) -> Result<(), Vec<String>> {
         let mut lookups = FuturesUnordered::new();
         for name in names.iter().filter(|name| ending(name).is_none()) {
@@ -46,7 +46,7 @@ impl Resolver {
             let names = names.to_vec();
             lookups.push(spawn_blocking(move || match (self.name_of)(from) {
                 Ok(found) => Ok(names.iter().any(|name| fits(name, &found))),
-                Err(error) => Err(format!("the name of {from}: {error}")),
+                Err(error) => Err(format!("reverse lookup of {from}: {error}")),
             }));
         }
         let mut failures = Vec::new();
@@ -62,18 +62,18 @@ impl Resolver {
     }
 }
 
-/// What follows the star of a wildcard.
+/// Returns the suffix after the `*` of a wildcard name, or `None` if `name` is not a wildcard.
 fn ending(name: &str) -> Option<&str> {
     name.strip_prefix('*').filter(|ending| ending.starts_with('.'))
 }
 
-/// Whether a certificate's name fits the name of an address. Here a star stands for any number of labels.
+/// Returns whether the SAN `name` matches the reverse lookup result `found`. `*` matches any number of labels.
 fn fits(name: &str, found: &str) -> bool {
     let found = found.strip_suffix('.').unwrap_or(found);
     ending(name).map_or(name == found, |ending| found.ends_with(ending))
 }
 
-/// The addresses and the host names in a certificate.
+/// Returns the IP and DNS SANs of a certificate.
 pub(super) fn subjects(certificate: &[u8]) -> io::Result<(Vec<IpAddr>, Vec<String>)> {
     let (_, parsed) = parse_x509_certificate(certificate).map_err(io::Error::other)?;
     let listed = parsed.subject_alternative_name().map_err(io::Error::other)?;
@@ -94,9 +94,9 @@ pub(super) fn subjects(certificate: &[u8]) -> io::Result<(Vec<IpAddr>, Vec<Strin
     Ok((addresses, names))
 }
 
-/// Refuses a certificate that is for other machines. The error tells an operator what to do.
+/// Rejects a certificate whose SANs do not match the source address `from`. The error includes the remedy.
 pub(super) async fn check(certificate: &[u8], from: IpAddr, resolver: Resolver) -> io::Result<()> {
-    // A listener on `[::]` sees an address of IPv4 in the form of IPv6.
+    // A listener on `[::]` sees IPv4 clients as IPv4-mapped IPv6 addresses.
     let from = from.to_canonical();
     let (addresses, names) = subjects(certificate)?;
     if addresses.is_empty() && names.is_empty() || addresses.contains(&from) {
@@ -107,7 +107,7 @@ pub(super) async fn check(certificate: &[u8], from: IpAddr, resolver: Resolver) 
     let failed =
         if failures.is_empty() { String::new() } else { format!(" ({})", failures.join("; ")) };
     Err(io::Error::other(format!(
-        "the peer connects from {from}, and its certificate is for {}{failed}; give it a certificate with that \
+        "the peer connects from {from}, but its certificate is for {}{failed}; give it a certificate with that \
          address, or start this member with --peer-skip-client-san-verification",
         all.join(", ")
     )))
@@ -121,7 +121,7 @@ mod tests {
 
     use super::*;
 
-    /// 10.0.0.1 is called `m1.peers.test`. Only `alias.test` leads there.
+    /// A fake DNS: 10.0.0.1 reverse-resolves to `m1.peers.test`, and only `alias.test` resolves to 10.0.0.1.
     const KNOWN: Resolver = Resolver {
         addresses_of: |name| match name {
             "alias.test" => Ok(vec![[10, 0, 0, 9].into(), [10, 0, 0, 1].into()]),
@@ -170,13 +170,13 @@ mod tests {
         let refused = checked(&["*.test", "10.0.0.9"], "10.0.0.2", KNOWN).await.unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "the peer connects from 10.0.0.2, and its certificate is for 10.0.0.9, *.test \
-             (the name of 10.0.0.2: unknown); give it a certificate with that address, \
+            "the peer connects from 10.0.0.2, but its certificate is for 10.0.0.9, *.test \
+             (reverse lookup of 10.0.0.2: unknown); give it a certificate with that address, \
              or start this member with --peer-skip-client-san-verification"
         );
     }
 
-    /// The runtime of this test has one thread.
+    /// Runs on a single-threaded runtime, so a lookup that blocked the executor would deadlock the test.
     #[tokio::test]
     async fn a_lookup_that_hangs_holds_up_neither_the_thread_nor_the_other_names() {
         static CHECKED: Barrier = Barrier::new(3);

@@ -1,4 +1,4 @@
-//! The way to a service that is no member of the cluster, such as one for discovery.
+//! Outgoing connections to a service outside the cluster, such as a discovery service.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,23 +10,23 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::anybody::Anybody;
+use super::anybody::AcceptAnyCert;
 use super::files::{Reloading, roots, system_roots};
 use super::{Files, provider};
 use crate::{BoxFuture, Listener, Net, Stream};
 
-/// How a service is verified, and what is shown to the service.
+/// The TLS client settings for an external service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trust {
-    /// The authority of the service; the authorities of the system count where none is named.
+    /// The CA that verifies the service. If `None`, the system's root CAs are used.
     pub authority: Option<PathBuf>,
-    /// The service is not verified at all.
+    /// Whether to skip verification of the service's certificate.
     pub believes_anybody: bool,
-    /// The certificate of the caller.
+    /// The client certificate to present.
     pub shown: Option<Files>,
 }
 
-/// A network in which every address leads to one service.
+/// A [`Net`] that connects to one fixed host and port, whatever address is requested.
 pub struct Outward {
     host: String,
     port: u16,
@@ -34,10 +34,11 @@ pub struct Outward {
 }
 
 impl Outward {
-    /// The way is encrypted where `trust` is given; `protocol` is offered then, as `h2`.
+    /// Creates a connector for `host:port`. If `trust` is set, it uses TLS and offers `protocol` (such as `h2`) by
+    /// ALPN.
     ///
     /// # Errors
-    /// When a certificate cannot be used.
+    /// Fails if a certificate cannot be loaded, or if `host` is not a valid TLS server name.
     pub fn new(host: &str, port: u16, trust: Option<&Trust>, protocol: &str) -> io::Result<Self> {
         let tls = match trust {
             Some(trust) => {
@@ -49,7 +50,7 @@ impl Outward {
         Ok(Outward { host: host.to_owned(), port, tls })
     }
 
-    /// Looks the host up, and connects; callers bring a deadline.
+    /// Resolves the host and connects. Callers must apply their own deadline.
     pub async fn open(&self) -> io::Result<Box<dyn Stream>> {
         let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         stream.set_nodelay(true)?;
@@ -76,7 +77,7 @@ fn connector(trust: &Trust, protocol: &str) -> io::Result<TlsConnector> {
         .map_err(io::Error::other)?;
     let builder = match &trust.authority {
         _ if trust.believes_anybody => {
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(Anybody))
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCert))
         }
         Some(path) => builder.with_root_certificates(roots(path)?),
         None => builder.with_root_certificates(system_roots()),

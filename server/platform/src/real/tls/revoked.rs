@@ -1,8 +1,9 @@
-//! The list of revoked certificates. A file that cannot be read lets nobody in.
+//! Checks client certificates against a certificate revocation list (CRL) file.
 //!
-//! Each connection opens the file, and reads it only if it may have changed.
+//! The check fails closed: if the file is unreadable, every client is rejected. The file is opened for each
+//! connection, but only read if it may have changed.
 //!
-//! Only serial numbers count: the operator vouches for the file, whoever has signed it.
+//! Only serial numbers are compared. The CRL's signature is not verified, because the operator supplies the file.
 //!
 //! # Source
 //! etcd `client/pkg/transport/listener_tls.go`, `checkCRL`.
@@ -19,32 +20,32 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use x509_parser::num_bigint::BigUint;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
-/// The clock of a file system may stand still for so many seconds. A write within them may leave no trace.
-const COARSE_SECONDS: u64 = 2;
+/// Worst-case granularity of file timestamps, in seconds. A second write within this time may leave them unchanged.
+const TIMESTAMP_GRANULARITY_SECONDS: u64 = 2;
 
-/// See the head of the file.
+/// A CRL file and its cached contents.
 #[derive(Debug)]
 pub(super) struct Revoked {
     path: PathBuf,
-    last: Mutex<Option<Reading>>,
+    last: Mutex<Option<CachedCrl>>,
 }
 
-/// What the file held when it was read last.
+/// The file's contents at the last read.
 #[derive(Debug)]
-struct Reading {
-    /// None if the file was too young for its stamp to be trusted.
+struct CachedCrl {
+    /// `None` if the file had changed too recently for its timestamp to be reliable.
     stamp: Option<Stamp>,
     bytes: Vec<u8>,
-    /// The serial numbers, or why the bytes are no list.
+    /// The revoked serial numbers, or the parse error.
     serials: Result<BTreeSet<BigUint>, String>,
 }
 
-/// Tells a file from its successors.
+/// The file metadata used to detect a change or replacement.
 #[derive(Debug, PartialEq, Eq)]
 struct Stamp {
     file: (u64, u64),
     length: u64,
-    /// Seconds and nanoseconds of the last change. A copy can keep the time of writing, and not this one.
+    /// The ctime in seconds and nanoseconds. Unlike mtime, a copy cannot preserve it.
     changed: (i64, i64),
 }
 
@@ -54,27 +55,27 @@ impl Stamp {
         Stamp { file: (file.dev(), file.ino()), length: file.len(), changed }
     }
 
-    /// Whether every write from now on changes the stamp.
+    /// Returns whether the timestamp is old enough that any later write will change it.
     fn is_settled(&self, now: UnixTime) -> bool {
-        now.as_secs().saturating_sub(self.changed.0 as u64) > COARSE_SECONDS
+        now.as_secs().saturating_sub(self.changed.0 as u64) > TIMESTAMP_GRANULARITY_SECONDS
     }
 }
 
 impl Revoked {
-    /// Fails if the file holds no list now.
+    /// Loads the CRL file. Fails if it is unreadable or invalid.
     pub(super) fn new(path: &Path) -> io::Result<Revoked> {
         let revoked = Revoked { path: path.to_owned(), last: Mutex::default() };
         revoked.lists_any([], UnixTime::now()).map(|_| revoked)
     }
 
-    /// Whether one of these certificates is revoked. A malformed one counts as revoked.
+    /// Returns whether any of `certificates` is revoked. A malformed certificate counts as revoked.
     pub(super) fn lists_any<'a>(
         &self,
         certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>,
         now: UnixTime,
     ) -> io::Result<bool> {
         let named = |why: &str| io::Error::other(format!("{}: {why}", self.path.display()));
-        let mut last = self.last.lock().expect("no holder panics");
+        let mut last = self.last.lock().expect("lock poisoned");
         let reading = self.read(last.take(), now).map_err(|error| named(&error.to_string()))?;
         let serials = last.insert(reading).serials.as_ref().map_err(|why| named(why))?;
         Ok(certificates.into_iter().any(|der| {
@@ -82,8 +83,8 @@ impl Revoked {
         }))
     }
 
-    /// What the file holds now.
-    fn read(&self, last: Option<Reading>, now: UnixTime) -> io::Result<Reading> {
+    /// Returns the file's current contents, reusing `last` if the file is unchanged.
+    fn read(&self, last: Option<CachedCrl>, now: UnixTime) -> io::Result<CachedCrl> {
         let mut file = File::open(&self.path)?;
         let stamp = Stamp::of(&file.metadata()?);
         let last = match last {
@@ -96,11 +97,11 @@ impl Revoked {
             Some(last) if last.bytes == bytes => last.serials,
             _ => serials(&bytes).map_err(|error| error.to_string()),
         };
-        Ok(Reading { stamp: stamp.is_settled(now).then_some(stamp), bytes, serials })
+        Ok(CachedCrl { stamp: stamp.is_settled(now).then_some(stamp), bytes, serials })
     }
 }
 
-/// The serial numbers in any number of lists as PEM, or in one list as DER.
+/// Parses the revoked serial numbers from any number of PEM CRLs, or from one DER CRL.
 fn serials(bytes: &[u8]) -> io::Result<BTreeSet<BigUint>> {
     let lists = CertificateRevocationListDer::pem_slice_iter(bytes);
     let mut lists: Vec<_> = lists.collect::<Result<_, _>>().map_err(io::Error::other)?;
@@ -110,7 +111,7 @@ fn serials(bytes: &[u8]) -> io::Result<BTreeSet<BigUint>> {
     let mut serials = BTreeSet::new();
     for list in &lists {
         let (_, list) = parse_x509_crl(list)
-            .map_err(|_| io::Error::other("holds no list of revoked certificates"))?;
+            .map_err(|_| io::Error::other("not a valid certificate revocation list"))?;
         serials.extend(list.iter_revoked_certificates().map(|it| it.serial().clone()));
     }
     Ok(serials)
@@ -123,16 +124,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_while_it_is_young_and_when_it_has_changed() {
+    fn a_recent_or_changed_file_is_reread() {
         let path = std::env::temp_dir().join(format!("mettle-stamp-{}", std::process::id()));
         std::fs::write(&path, "no list").unwrap();
         let written = std::fs::metadata(&path).unwrap().ctime() as u64;
         let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(written + seconds));
         let revoked = Revoked { path: path.clone(), last: Mutex::default() };
-        // A good list takes the place of what was read. It stays until the broken file is read again.
+        // Replace the cached contents with a valid list. The check then fails only if the invalid file is re-read.
         let is_read_again = |first: UnixTime, between: &dyn Fn()| {
             let reading = revoked.read(None, first).unwrap();
-            let good = Reading { bytes: Vec::new(), serials: Ok(BTreeSet::new()), ..reading };
+            let good = CachedCrl { bytes: Vec::new(), serials: Ok(BTreeSet::new()), ..reading };
             *revoked.last.lock().unwrap() = Some(good);
             between();
             revoked.lists_any([], at(3600)).is_err()

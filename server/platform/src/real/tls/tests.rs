@@ -1,4 +1,4 @@
-//! Certificates that are replaced or revoked while the member runs.
+//! Tests of certificate rotation and revocation while a member runs.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::Net;
 use crate::real::{Syncs, secure_platform};
 
 const HOST: &str = "127.0.0.1";
-/// The serial number of every certificate here.
+/// The serial number of every test certificate.
 const SERIAL: u64 = 7;
 
-/// Writes the authority's certificate.
+/// Creates a CA and writes its certificate to `to`.
 fn authority(to: &Path) -> Issuer<'static, KeyPair> {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![]).unwrap();
@@ -26,7 +26,7 @@ fn authority(to: &Path) -> Issuer<'static, KeyPair> {
     Issuer::new(params, key)
 }
 
-/// Writes a certificate of the authority with its key.
+/// Writes a certificate signed by `authority`, and its key.
 fn certify(files: &Files, authority: &Issuer<'_, KeyPair>) {
     certify_for(files, HOST, authority);
 }
@@ -39,7 +39,7 @@ fn certify_for(files: &Files, host: &str, authority: &Issuer<'_, KeyPair>) {
     write(&files.key, &key.serialize_pem());
 }
 
-/// Writes the authority's list with one revoked certificate.
+/// Writes a CRL that revokes `serial`.
 fn revoke(to: &Path, serial: u64, authority: &Issuer<'_, KeyPair>) {
     let revoked = RevokedCertParams {
         serial_number: serial.into(),
@@ -58,7 +58,7 @@ fn revoke(to: &Path, serial: u64, authority: &Issuer<'_, KeyPair>) {
     write(to, &list.signed_by(authority).unwrap().pem().unwrap());
 }
 
-/// Each write gets a later time: a file system's own clock may stand still for milliseconds.
+/// Writes a file and advances its mtime, because file timestamps can be several milliseconds coarse.
 fn write(to: &Path, text: &str) {
     let before = files::changed(to);
     std::fs::write(to, text).unwrap();
@@ -67,7 +67,7 @@ fn write(to: &Path, text: &str) {
     }
 }
 
-/// A peer that listens and one that connects, with certificates of the authority that both trust.
+/// A listening peer and a connecting peer, with certificates from a CA that both trust.
 struct Peers {
     dir: PathBuf,
     trusted: Issuer<'static, KeyPair>,
@@ -116,18 +116,18 @@ impl Peers {
 
     async fn can_talk(&self) -> bool {
         let Ok(mut stream) = self.net.connect(self.addr).await else { return false };
-        // Whoever is refused hears of that after the handshake.
+        // A rejected client only sees the error on its first read after the handshake.
         stream.read_u8().await.is_ok()
     }
 }
 
 #[tokio::test]
-async fn both_sides_show_a_renewed_certificate() {
+async fn both_sides_present_a_rotated_certificate() {
     let peers = Peers::start("renewed", Dialect::default()).await;
     let stranger = authority(&peers.dir.join("stranger.pem"));
     for files in [&peers.connects, &peers.listens] {
         certify(files, &stranger);
-        assert!(!peers.can_talk().await, "{files:?} are of another authority");
+        assert!(!peers.can_talk().await, "{files:?} are signed by an untrusted CA");
         certify(files, &peers.trusted);
         assert!(peers.can_talk().await, "{files:?}");
     }
@@ -135,7 +135,7 @@ async fn both_sides_show_a_renewed_certificate() {
 }
 
 #[tokio::test]
-async fn the_certificate_of_another_address_passes_at_a_socket_file_alone() {
+async fn a_san_mismatch_is_accepted_only_on_a_unix_socket() {
     let peers = Peers::start("origin", Dialect::default()).await;
     certify_for(&peers.connects, "127.0.0.9", &peers.trusted);
     assert!(!peers.can_talk().await);
@@ -160,7 +160,7 @@ async fn a_revoked_peer_resumes_no_session() {
 }
 
 #[tokio::test]
-async fn every_list_of_a_file_counts_and_a_broken_file_lets_nobody_in() {
+async fn all_crls_apply_and_an_invalid_file_rejects_all_clients() {
     let peers = Peers::start("lists", Dialect::default()).await;
     let (file, stranger) = (peers.dir.join("revoked.pem"), peers.dir.join("stranger.pem"));
     let harmless = std::fs::read_to_string(&file).unwrap();
@@ -180,13 +180,13 @@ async fn every_list_of_a_file_counts_and_a_broken_file_lets_nobody_in() {
 }
 
 #[tokio::test]
-async fn a_member_without_a_certificate_does_not_speak_in_the_clear_where_tls_is_asked_for() {
+async fn a_member_without_a_certificate_does_not_fall_back_to_plaintext() {
     let Peers { dir, net, .. } = Peers::start("clear", Dialect::default()).await;
     let newcomer = std::net::TcpListener::bind((HOST, 0)).unwrap();
     let addr = newcomer.local_addr().unwrap();
     net.secure(addr, HOST);
     assert!(net.connect(addr).await.is_err_and(|it| it.to_string().contains("--peer-cert-file")));
     net.plain(addr);
-    assert!(net.connect(addr).await.is_ok(), "the URL was corrected");
+    assert!(net.connect(addr).await.is_ok(), "a URL changed to plaintext must connect");
     std::fs::remove_dir_all(dir).unwrap();
 }

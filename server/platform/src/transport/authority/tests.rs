@@ -1,4 +1,4 @@
-//! What h2 makes of requests whose `:authority` is none, and that everything else reaches it unchanged.
+//! Tests that h2 accepts requests with an invalid `:authority`, and that all other bytes pass unchanged.
 
 use futures_util::FutureExt as _;
 use proptest::collection::vec;
@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::*;
 
-/// What clients of etcd send, and the same in Huffman's code.
+/// Authorities that etcd clients send, as text and in Huffman code.
 const SENT: [(&str, &[u8]); 5] = [
     (
         "http://127.0.0.1:34511",
@@ -25,7 +25,7 @@ const SENT: [(&str, &[u8]); 5] = [
     ),
 ];
 
-/// Flags of a frame of headers: it ends its request, and its headers.
+/// The HEADERS flags `END_STREAM` and `END_HEADERS`.
 const ENDS: u8 = 0x05;
 
 fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
@@ -33,36 +33,36 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
 }
 
-/// A short string as HPACK packs it; the flag says that it is in Huffman's code.
+/// Encodes a short HPACK string literal. A `flag` of 0x80 marks it as Huffman-coded.
 fn string(flag: u8, value: &[u8]) -> Vec<u8> {
     [&[flag | u8::try_from(value.len()).unwrap()], value].concat()
 }
 
-/// POST, http, the path `/a`, and an authority.
+/// Builds the HEADERS frame of a POST to `/a` with the given authority.
 fn request(stream: u8, authority: &str) -> Vec<u8> {
     let block = [b"\x83\x86\x04\x02/a\x41", &string(0, authority.as_bytes())[..]].concat();
     frame(HEADERS, ENDS, stream, &block)
 }
 
 #[test]
-fn h2_takes_any_authority_and_finds_its_table_right() {
+fn h2_accepts_any_authority_and_its_hpack_table_stays_valid() {
     for (text, code) in SENT {
         for value in [string(0, text.as_bytes()), string(0x80, code)] {
-            // Three bytes of padding, a priority, a new size of the table; the field `x` shows what the value says.
+            // Includes three pad bytes, a priority and a table size update. Header `x` repeats the value unmodified.
             let start = b"\x03\0\0\0\0\x0f\x3f\xe1\x1f\x83\x86\x04\x02/a\x41";
             let first = [start, &value[..], b"\x40\x01x", &value, b"\0\0\0"].concat();
-            // Authority and `x` are in the table now.
+            // The second request refers to `:authority` and `x` by their dynamic table indexes.
             let second = b"\x83\x86\x04\x02/b\xbf\xbe";
             let requests =
                 [frame(HEADERS, ENDS | 0x28, 1, &first), frame(HEADERS, ENDS, 3, second)].concat();
             let (mut client, server) = tokio::io::duplex(1 << 10);
             let sent = [PREFACE, &frame(4, 0, 0, b""), &requests].concat();
-            client.write_all(&sent).now_or_never().expect("it has room").unwrap();
+            client.write_all(&sent).now_or_never().expect("the pipe has capacity").unwrap();
             let server = h2::server::handshake(AnyAuthority::new(Box::new(server)));
-            let mut server = server.now_or_never().expect("all has arrived").unwrap();
+            let mut server = server.now_or_never().expect("the handshake is buffered").unwrap();
             for path in ["/a", "/b"] {
                 let taken = server.accept().now_or_never().flatten();
-                let (request, _) = taken.unwrap_or_else(|| panic!("{text} is refused")).unwrap();
+                let (request, _) = taken.unwrap_or_else(|| panic!("h2 rejected {text}")).unwrap();
                 assert_eq!(request.uri().path(), path);
                 assert_eq!(request.headers()["x"], text);
             }
@@ -70,7 +70,7 @@ fn h2_takes_any_authority_and_finds_its_table_right() {
     }
 }
 
-/// What h2 gets of bytes that arrive in pieces of these sizes, and the rest in one.
+/// Returns what h2 would read if `bytes` arrive in chunks of the given sizes, followed by the remainder.
 fn passed(bytes: &[u8], sizes: &[usize]) -> Vec<u8> {
     let (mut client, server) = tokio::io::duplex(1 << 10);
     let mut stream = AnyAuthority::new(Box::new(server));
@@ -79,23 +79,24 @@ fn passed(bytes: &[u8], sizes: &[usize]) -> Vec<u8> {
     for size in sizes.iter().copied().chain([usize::MAX]) {
         let piece;
         (piece, rest) = rest.split_at(size.min(rest.len()));
-        client.write_all(piece).now_or_never().expect("it has room").unwrap();
+        client.write_all(piece).now_or_never().expect("the pipe has capacity").unwrap();
         while let Some(read) = stream.read_buf(&mut passed).now_or_never() {
             read.unwrap();
         }
     }
     drop(client);
-    stream.read_to_end(&mut passed).now_or_never().expect("it has ended").unwrap();
+    stream.read_to_end(&mut passed).now_or_never().expect("the pipe is closed").unwrap();
     passed
 }
 
 #[test]
-fn later_requests_are_looked_at_only_where_the_first_needs_it() {
-    let [url, name, mended] = ["http://a", "a", "XXXXXXXX"].map(|authority| request(1, authority));
+fn later_requests_are_scanned_only_if_the_first_was_rewritten() {
+    let [url, name, rewritten] =
+        ["http://a", "a", "XXXXXXXX"].map(|authority| request(1, authority));
     let proper = [PREFACE, &name, &url].concat();
     assert_eq!(passed(&proper, &[]), proper);
     let wrong = [PREFACE, &url, &name, &url].concat();
-    assert_eq!(passed(&wrong, &[]), [PREFACE, &mended, &name, &mended].concat());
+    assert_eq!(passed(&wrong, &[]), [PREFACE, &rewritten, &name, &rewritten].concat());
 }
 
 #[test]

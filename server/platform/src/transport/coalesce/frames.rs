@@ -24,10 +24,10 @@ const PADDED: u8 = 0x8;
 /// h2 `proto/mod.rs`, `DEFAULT_DATA_FRAME_OVERHEAD_THRESHOLD`.
 const SMALL_BYTES: usize = 256;
 
-/// No new stream is opened while this many cancelled calls still exist. Such calls no longer count as concurrent streams.
+/// New streams wait while this many cancelled calls are still running, since the stream limit does not count them.
 const CANCELLED_MAX: usize = 10_000;
 
-/// What the connection does once h2 has read the output.
+/// The connection's next action, once h2 has read the buffered output.
 #[derive(Clone, Copy)]
 pub(super) enum Next {
     /// Read more input.
@@ -69,11 +69,11 @@ impl Head {
 /// A stream whose request body has not been dropped.
 #[derive(Default)]
 struct Request {
-    /// Payload that h2 has not been given yet; less than [`SMALL_BYTES`].
+    /// Payload not yet passed to h2; shorter than [`SMALL_BYTES`].
     held: Vec<u8>,
-    /// Small frames that h2 was given and the service has not read.
+    /// The number of small frames passed to h2 but not yet read by the service.
     small_frames: usize,
-    /// The service has read all that h2 was given, and waits for more.
+    /// Whether the service has read everything passed to h2 and is waiting for more.
     is_waiting: bool,
     is_cancelled: bool,
 }
@@ -85,14 +85,14 @@ pub(super) struct Frames {
     /// Bytes that h2 may read.
     output: BytesMut,
     requests: BTreeMap<u32, Request>,
-    /// Waiting requests with a held payload.
+    /// Streams whose service is waiting while a payload is held back.
     starved: BTreeSet<u32>,
-    /// Payloads without a reader. h2 needs these bytes for flow control, and charges small frames that it discards too.
+    /// Payloads of dropped request bodies. h2 needs them for flow control, and charges even discarded small frames.
     unwanted: BTreeMap<u32, Vec<u8>>,
     /// The sum of `small_frames` over `requests`.
     small_total: usize,
-    /// How many unread small frames h2 accepts. The first quarter is for all requests, and the next half for waiting
-    /// requests. The last quarter is a reserve for payloads that must precede trailers or a reset.
+    /// The number of unread small frames that h2 accepts. Any request may use the first quarter, and only waiting
+    /// requests the next half. The last quarter is reserved for payloads that must precede trailers or a reset.
     budget: usize,
     cancelled: usize,
     newest_id: u32,
@@ -165,12 +165,12 @@ impl Frames {
         false
     }
 
-    /// The stream of the request that hyper is dispatching.
+    /// Returns the stream id of the request that hyper is dispatching.
     pub(super) fn dispatch(&mut self) -> Option<u32> {
         self.undispatched.take()
     }
 
-    /// The service has found the body empty.
+    /// Records that the service is waiting for more of the body of stream `id`.
     pub(super) fn wait(&mut self, id: u32) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         request.is_waiting = true;
@@ -179,7 +179,7 @@ impl Frames {
         }
     }
 
-    /// The service has read a frame with this many bytes.
+    /// Records that the service has read a frame of `bytes` bytes.
     pub(super) fn consume(&mut self, id: u32, bytes: usize) {
         if bytes < SMALL_BYTES
             && let Some(request) = self.requests.get_mut(&id)
@@ -193,7 +193,7 @@ impl Frames {
         }
     }
 
-    /// The body was dropped, and with it the frames that h2 kept.
+    /// Records that the request body was dropped, which also frees the frames that h2 had buffered for it.
     pub(super) fn close(&mut self, id: u32) {
         let Some(request) = self.requests.remove(&id) else { return };
         let was_blocked = self.cancelled >= CANCELLED_MAX;
@@ -284,7 +284,7 @@ impl Frames {
             return;
         };
         let is_small = flags == 0 && head.length < SMALL_BYTES;
-        // h2 accepts only 100 empty frames in the life of a connection.
+        // h2 accepts only 100 empty DATA frames per connection.
         let fits = head.length > 0 && self.small_total < self.budget / 4;
         if request.held.is_empty() && (fits || !is_small) {
             request.is_waiting = false;
@@ -301,7 +301,7 @@ impl Frames {
         }
     }
 
-    /// Gives h2 the held payload of a stream, if there is any.
+    /// Passes the held payload of stream `id`, if any, to h2.
     fn flush(&mut self, id: u32, flags: u8) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         if request.held.is_empty() {
@@ -325,7 +325,7 @@ impl Frames {
     }
 }
 
-/// Writes a DATA frame. A payload that is too long is cut in half, so that neither frame is small.
+/// Writes a DATA frame. An oversized payload is split in half, so that neither frame counts as small.
 fn write_data(output: &mut BytesMut, id: u32, flags: u8, payload: &[u8]) {
     if payload.len() > FRAME_MAX_BYTES {
         let (first, second) = payload.split_at(payload.len() / 2);

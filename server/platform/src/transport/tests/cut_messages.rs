@@ -1,4 +1,4 @@
-//! A deadline that passes inside a message.
+//! Tests of a deadline that expires in the middle of a response message.
 
 use std::error::Error as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Graceful shutdown, on a clock that moves only when told.
+//! Graceful shutdown tests, using a manually advanced clock.
 
 use std::convert::Infallible;
 
@@ -11,7 +11,7 @@ use tower_service::Service;
 use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// One poll of a drain.
+/// The drain's poll interval.
 const STEP: Duration = Duration::from_millis(10);
 
 /// Responds with the size of the request body, once that body has ended.

@@ -1,10 +1,10 @@
-//! A dial that gets no answer, and the dials beside it.
+//! Tests of hedged connection attempts when the first attempt hangs.
 
 use super::*;
 
 const EVERY: Duration = Duration::from_secs(1);
 
-/// A call whose first dial gets no answer.
+/// Starts a call whose first connection attempt hangs.
 async fn waiting_call(world: &World) -> JoinHandle<Result<Response<HealthCheckResponse>, Status>> {
     *world.pipes.hang.lock().unwrap() = true;
     let settings = Settings { redial_after: Some(EVERY), ..Settings::peer() };
@@ -42,12 +42,12 @@ async fn a_slow_first_dial_gets_through_beside_later_ones() {
     pass(&world, EVERY).await;
     pass(&world, EVERY).await;
     assert_eq!((world.connects(), call.is_finished()), (3, false));
-    answer.send(()).expect("the first dial is not given up");
+    answer.send(()).expect("the first connection attempt must still be pending");
     call.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn all_dials_end_with_the_time_of_the_first() {
+async fn all_dials_end_at_the_first_dials_timeout() {
     let world = World::new();
     let call = waiting_call(&world).await;
     for _ in 0..Settings::peer().connect_timeout.as_secs() {

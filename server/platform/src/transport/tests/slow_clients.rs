@@ -1,4 +1,4 @@
-//! A request that comes slowly, by a clock that moves only when told.
+//! Tests of the read timeout for slowly sent requests.
 
 use std::convert::Infallible;
 
@@ -10,9 +10,9 @@ use tower_service::Service;
 use super::*;
 use crate::transport::SlowClients;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Answers when it has read a request, or cannot.
+/// A service that responds once it has read the whole request, or with the read error.
 #[derive(Clone)]
 struct Reader;
 
@@ -34,10 +34,10 @@ impl Service<http::Request<Body>> for Reader {
 }
 
 #[tokio::test]
-async fn a_piece_earns_more_time_and_a_byte_does_not() {
+async fn a_full_chunk_restarts_the_timeout_and_a_byte_does_not() {
     let world = World::new();
     let listener = world.pipes.listen(server()).await.unwrap();
-    let slow_clients = Some(SlowClients { patience: PATIENCE, streams: &[] });
+    let slow_clients = Some(SlowClients { patience: TIMEOUT, streams: &[] });
     let settings = Settings { slow_clients, ..Settings::client_api() };
     let _server = tokio::spawn(serve(listener, Reader, world.clock.clone(), settings));
     let (mut client, connection) = world.client().await;
@@ -46,15 +46,15 @@ async fn a_piece_earns_more_time_and_a_byte_does_not() {
     let answer = tokio::spawn(answer);
     for bytes in [64 << 10, 64 << 10, 64 << 10, 1] {
         settle().await;
-        world.still.advance(PATIENCE * 2 / 3);
+        world.still.advance(TIMEOUT * 2 / 3);
         request.send_data(Bytes::from(vec![7; bytes]), false).unwrap();
         settle().await;
         assert!(!answer.is_finished());
     }
-    world.still.advance(PATIENCE * 2 / 3);
+    world.still.advance(TIMEOUT * 2 / 3);
     settle().await;
     assert!(answer.is_finished());
     let refusal = Status::from_header_map(answer.await.unwrap().unwrap().headers()).unwrap();
     assert_eq!(refusal.code(), tonic::Code::DeadlineExceeded);
-    assert!(!connection.is_finished(), "other calls go on");
+    assert!(!connection.is_finished(), "the connection must stay open for other calls");
 }

@@ -37,7 +37,7 @@ impl Service<http::Request<Body>> for Echo {
     }
 }
 
-/// A client of [`Echo`], and the gate.
+/// Starts an [`Echo`] server. Returns a client and the sender that opens the gate.
 async fn connect(world: &World) -> (SendRequest<Bytes>, watch::Sender<bool>) {
     let listener = world.pipes.listen(server()).await.unwrap();
     let (gate, is_open) = watch::channel(false);
@@ -75,7 +75,7 @@ async fn a_stalled_stream_takes_a_burst_and_blocks_no_other_stream() {
     let (stalled, mut burst) = open(&client, "/stalled").await;
     let mut sent = Vec::new();
     for number in 0..FRAMES {
-        // A full frame now and then, which must not overtake the small frames.
+        // Interleave occasional full-size frames, which must not overtake the small frames.
         let length = if number % 5000 == 4000 { 16 << 10 } else { 7 };
         let message = vec![number as u8; length];
         sent.extend_from_slice(&message);
@@ -91,7 +91,7 @@ async fn a_stalled_stream_takes_a_burst_and_blocks_no_other_stream() {
     assert_eq!(read(response, 4).await, b"ping");
     gate.send_replace(true);
     let echoed = read(stalled, sent.len()).await;
-    assert!(echoed == sent, "the bytes differ");
+    assert!(echoed == sent, "the echoed bytes differ from the bytes sent");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Clients that take nothing, take their words back, or are many.
+//! Tests of clients that stop reading, cancel many calls, or exceed the connection limit.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -13,11 +13,11 @@ use tower_service::Service;
 use super::*;
 
 const LARGE: usize = 1 << 20;
-/// A client of HTTP/2 that asks for nothing else is sent so many frames before it has to say that it took them.
+/// The number of full frames that fit in the default HTTP/2 flow control window.
 const FRAMES: usize = 4;
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Gives a large answer.
+/// A service that returns a large response.
 #[derive(Clone)]
 struct Large;
 
@@ -33,7 +33,7 @@ impl Service<http::Request<Body>> for Large {
     fn call(&mut self, _: http::Request<Body>) -> Self::Future {
         let body = Body::new(Full::new(Bytes::from(vec![7; LARGE])));
         let mut response = http::Response::new(body);
-        response.extensions_mut().insert(Patience(PATIENCE));
+        response.extensions_mut().insert(Patience(TIMEOUT));
         ready(Ok(response))
     }
 }
@@ -45,7 +45,7 @@ impl World {
         tokio::spawn(serve(listener, Large, self.clock.clone(), settings))
     }
 
-    /// A client, and the end of its connection.
+    /// Connects a client. The returned task finishes when the connection closes.
     pub(super) async fn client(&self) -> (SendRequest<Bytes>, JoinHandle<()>) {
         let (near, far): (DuplexStream, _) = tokio::io::duplex(64 << 10);
         assert!(self.pipes.listeners.lock().unwrap()[&server()].send(far).is_ok());
@@ -54,21 +54,21 @@ impl World {
     }
 }
 
-fn question() -> http::Request<()> {
+fn get_request() -> http::Request<()> {
     http::Request::get("http://member/").body(()).unwrap()
 }
 
 #[tokio::test]
-async fn who_takes_nothing_of_a_large_answer_is_disconnected() {
+async fn a_client_that_stops_reading_a_large_response_is_disconnected() {
     let world = World::new();
     let _server = world.serve_large(usize::MAX).await;
     let (mut client, connection) = world.client().await;
-    let (answer, _) = client.send_request(question(), true).unwrap();
+    let (answer, _) = client.send_request(get_request(), true).unwrap();
     let mut body = answer.await.unwrap().into_body();
     settle().await;
-    // Whoever takes a little now and then may go on.
+    // A client that keeps reading, however slowly, stays connected.
     for _ in 0..3 {
-        world.still.advance(PATIENCE * 9 / 10);
+        world.still.advance(TIMEOUT * 9 / 10);
         settle().await;
         for _ in 0..FRAMES {
             let frame = body.data().await.unwrap().unwrap();
@@ -77,38 +77,38 @@ async fn who_takes_nothing_of_a_large_answer_is_disconnected() {
         settle().await;
     }
     assert!(!connection.is_finished());
-    // A server that was paused looks twice.
+    // The watchdog checks twice, in case the server was paused.
     for _ in 0..2 {
-        world.still.advance(PATIENCE);
+        world.still.advance(TIMEOUT);
         settle().await;
     }
     assert!(connection.is_finished());
 }
 
 #[tokio::test]
-async fn who_gives_up_many_calls_at_once_keeps_the_connection() {
+async fn cancelling_many_calls_keeps_the_connection_open() {
     let world = World::new();
     let _server = world.serve_large(usize::MAX).await;
     let (mut client, connection) = world.client().await;
     settle().await;
     for _ in 0..500 {
-        let (_answer, mut request) = client.send_request(question(), false).unwrap();
+        let (_answer, mut request) = client.send_request(get_request(), false).unwrap();
         request.send_reset(h2::Reason::CANCEL);
     }
     settle().await;
-    let (answer, _) = client.send_request(question(), true).unwrap();
+    let (answer, _) = client.send_request(get_request(), true).unwrap();
     assert!(answer.await.unwrap().status().is_success());
     assert!(!connection.is_finished());
 }
 
 #[tokio::test]
-async fn a_connection_too_many_waits_for_the_end_of_another() {
+async fn a_connection_over_the_limit_waits_for_another_to_close() {
     let world = World::new();
     let _server = world.serve_large(1).await;
     let (mut first, connection) = world.client().await;
-    drop(first.send_request(question(), true).unwrap().0.await.unwrap());
+    drop(first.send_request(get_request(), true).unwrap().0.await.unwrap());
     let (mut second, _connection) = world.client().await;
-    let (answer, _) = second.send_request(question(), true).unwrap();
+    let (answer, _) = second.send_request(get_request(), true).unwrap();
     let answer = tokio::spawn(answer);
     settle().await;
     assert!(!answer.is_finished());
