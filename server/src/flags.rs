@@ -1,4 +1,4 @@
-//! Declares etcd's flags, their environment names, and the values that a flag may have.
+//! The command-line flags of `mettled`, with their environment variables and accepted values.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,142 +26,142 @@ pub(crate) use command_line::takes_value;
 pub use command_line::{StartError, Started, read};
 use go_time::time;
 
-/// Entries applied before the log is cut, unless a flag says otherwise; etcd 3.6 has the same.
+/// The default of `--snapshot-count`, as in etcd 3.6.
 const SNAPSHOT_COUNT: u64 = 10_000;
 
-/// What `--version` says; scripts look for the second line.
+/// The output of `--version`. Scripts written for etcd parse the second line.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\netcd Version: ", etcd_version!());
 
-/// The end of `--help`. `main` takes these words before the flags are read, so clap does not know them.
+/// The footer of `--help`. Written out because `main` dispatches these subcommands before clap parses the flags.
 const COMMANDS: &str = "\
-Commands (`mettled snapshot` says more):
-  mettled snapshot save FILE --data-dir DIR          Save the state of a member that does not run
-  mettled snapshot save FILE … --salvage             Save what is intact of a damaged member
-  mettled snapshot restore FILE [OPTIONS]            Make a data directory of a snapshot
-  mettled snapshot status FILE                       Say what a snapshot holds
-  mettled export FILE --format etcd --data-dir DIR   The same as `snapshot save`";
+Commands (run `mettled snapshot` for details):
+  mettled snapshot save FILE --data-dir DIR          Save a snapshot of a stopped member
+  mettled snapshot save FILE … --salvage             Save the intact data of a corrupt member
+  mettled snapshot restore FILE [OPTIONS]            Create a data directory from a snapshot
+  mettled snapshot status FILE                       Print a summary of a snapshot
+  mettled export FILE --format etcd --data-dir DIR   Alias of `snapshot save`";
 
 /// An etcd-compatible key-value server.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "mettled", version = VERSION, max_term_width = 100, after_help = COMMANDS)]
 pub struct Flags {
-    /// File with the flags in YAML; nothing else counts then
+    /// Path to a YAML configuration file; if set, other flags and environment variables are ignored
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]
     config_file: Option<PathBuf>,
-    /// Name of this member; must be in --initial-cluster
+    /// Name of this member; must appear in --initial-cluster
     #[arg(long, env = "ETCD_NAME", default_value = "default")]
     name: String,
-    /// Folder of this member's log and state [default: NAME.etcd]
+    /// Path to the data directory [default: NAME.etcd]
     #[arg(long, env = "ETCD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Folder of the log, on a disk of its own [default: wal/ in the data directory]
+    /// Path to a dedicated WAL directory [default: wal/ in the data directory]
     #[arg(long, env = "ETCD_WAL_DIR", value_name = "DIR")]
     pub wal_dir: Option<PathBuf>,
-    /// Where clients connect to
+    /// URLs to listen on for client traffic
     #[arg(long, env = "ETCD_LISTEN_CLIENT_URLS", value_delimiter = ',', value_name = "URL,…")]
     #[arg(default_value = "http://localhost:2379")]
     listen_client_urls: Vec<String>,
-    /// Where JSON, health and metrics are served; --listen-client-urls then serve gRPC alone
+    /// URLs to listen on for JSON, health and metrics requests; if set, --listen-client-urls serve only gRPC
     #[arg(long, env = "ETCD_LISTEN_CLIENT_HTTP_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_client_http_urls: Vec<String>,
-    /// Streams that a client has at once on one connection, and requests of JSON at once on one address; 0 for any
+    /// Maximum concurrent streams per client connection, and concurrent JSON requests per address; 0 means unlimited
     #[arg(long, env = "ETCD_MAX_CONCURRENT_STREAMS", default_value_t = u32::MAX, value_name = "COUNT")]
     #[arg(hide_default_value = true)]
     max_concurrent_streams: u32,
-    /// What clients are told to connect to [default: the listen URLs]
+    /// Client URLs to advertise to clients and the cluster [default: --listen-client-urls]
     #[arg(long, env = "ETCD_ADVERTISE_CLIENT_URLS", value_delimiter = ',', value_name = "URL,…")]
     advertise_client_urls: Vec<String>,
-    /// Where peers connect to
+    /// URLs to listen on for peer traffic
     #[arg(long, env = "ETCD_LISTEN_PEER_URLS", value_delimiter = ',', value_name = "URL,…")]
     #[arg(default_value = "http://localhost:2380")]
     listen_peer_urls: Vec<String>,
-    /// What peers are told to connect to
+    /// Peer URLs to advertise to the rest of the cluster
     #[arg(long, env = "ETCD_INITIAL_ADVERTISE_PEER_URLS", value_delimiter = ',')]
     #[arg(value_name = "URL,…", default_value = crate::config::UNSAID)]
     initial_advertise_peer_urls: Vec<String>,
-    /// All members at the start [default: NAME=its peer URLs]
+    /// Initial members of the cluster, for bootstrapping [default: this member alone]
     #[arg(long, env = "ETCD_INITIAL_CLUSTER", value_name = "NAME=URL,…")]
     initial_cluster: Option<String>,
-    /// Whether the cluster is started for the first time
+    /// Whether to bootstrap a new cluster or join an existing one
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_STATE", value_enum, default_value = "new")]
     initial_cluster_state: ClusterState,
-    /// Keeps clusters with the same URLs apart
+    /// Token that distinguishes this cluster from others bootstrapped with the same URLs
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_TOKEN", default_value = "etcd-cluster")]
     initial_cluster_token: String,
     #[cfg(not(madsim))]
     #[command(flatten)]
     discovery: discovery::DiscoveryFlags,
-    /// Go on alone with what this member has, when the others are lost for good; for one start
+    /// Form a one-member cluster from this member's data after permanent loss of quorum; use for one start only
     #[arg(long, env = "ETCD_FORCE_NEW_CLUSTER", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     force_new_cluster: bool,
-    /// Refuse a change of members that a quorum might not survive
+    /// Reject membership changes that could cause loss of quorum
     #[arg(long, env = "ETCD_STRICT_RECONFIG_CHECK", action = ArgAction::Set, default_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     strict_reconfig_check: bool,
-    /// Most members that receive without voting
+    /// Maximum number of learners (non-voting members) in the cluster
     #[arg(long, env = "ETCD_MAX_LEARNERS", default_value_t = 1, value_name = "COUNT")]
     max_learners: u32,
-    /// Have a learner vote once it has caught up (not in etcd)
+    /// Promote a learner automatically once it has caught up (not in etcd)
     #[arg(long, env = "ETCD_PROMOTE_LEARNERS", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     promote_learners: bool,
-    /// Keep a new state in redb, a B-tree, instead of in segments (not in etcd)
+    /// Use the redb B-tree backend instead of the segment backend when creating the state file (not in etcd)
     #[arg(long, env = "ETCD_STATE_REDB", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     state_redb: bool,
-    /// Milliseconds between a leader's heartbeats
+    /// Interval between the leader's heartbeats, in milliseconds
     #[arg(long, env = "ETCD_HEARTBEAT_INTERVAL", default_value_t = 100, value_name = "MS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=60_000))]
     heartbeat_interval: u64,
-    /// Milliseconds without a leader before an election
+    /// Time without contact from a leader before an election starts, in milliseconds
     #[arg(long, env = "ETCD_ELECTION_TIMEOUT", default_value_t = 1000, value_name = "MS")]
     #[arg(value_parser = clap::value_parser!(u64).range(5..=50_000))]
     election_timeout: u64,
-    /// Entries applied before the log is cut; 0 for 10000
+    /// Number of applied entries between Raft log compactions; 0 means 10000
     #[arg(long, env = "ETCD_SNAPSHOT_COUNT", default_value_t = SNAPSHOT_COUNT, value_name = "ENTRIES")]
     snapshot_count: u64,
-    /// Size of the state above which writes are refused; 0 for 2 GiB, -1 for none
+    /// Store size above which writes are rejected; 0 means 2 GiB, -1 disables the quota
     #[arg(long, env = "ETCD_QUOTA_BACKEND_BYTES", default_value_t = 0, value_name = "BYTES")]
     quota_backend_bytes: i64,
-    /// Largest request taken from a client
+    /// Maximum size of a client request
     #[arg(long, env = "ETCD_MAX_REQUEST_BYTES", default_value_t = 1_572_864, value_name = "BYTES")]
     max_request_bytes: usize,
-    /// Most operations in one transaction
+    /// Maximum number of operations in a transaction
     #[arg(long, env = "ETCD_MAX_TXN_OPS", default_value_t = 128, value_name = "COUNT")]
     max_txn_ops: usize,
-    /// Time without events after which a watcher that wants it is told how far it is; 0 for 10m
+    /// Interval between progress notifications to idle watchers that request them; 0 means 10m
     #[arg(long, env = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", default_value = "10m")]
     #[arg(value_parser = time, value_name = "TIME")]
     watch_progress_notify_interval: Duration,
-    /// What --auto-compaction-retention counts
+    /// How to interpret --auto-compaction-retention
     #[arg(long, env = "ETCD_AUTO_COMPACTION_MODE", value_enum, default_value = "periodic")]
     auto_compaction_mode: CompactionMode,
-    /// History that is kept: hours or a time such as 30m, or so many revisions; 0 for all
+    /// History to retain: hours or a duration such as 30m (periodic), or a revision count; 0 disables auto compaction
     #[arg(long, env = "ETCD_AUTO_COMPACTION_RETENTION", default_value = "0", value_name = "TIME")]
     auto_compaction_retention: String,
-    /// Read every write of the log back from the disk before it counts, for disks that lose writes (not in etcd)
+    /// Verify each WAL write by reading it back before acknowledging it, for disks that lose writes (not in etcd)
     #[arg(long, env = "ETCD_WAL_READ_BACK", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     wal_read_back: bool,
-    /// Do not make anything durable: a power cut damages log and state; for tests
+    /// Disable fsync, for tests only; a power failure can corrupt the WAL and the state
     #[arg(long, env = "ETCD_UNSAFE_NO_FSYNC", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     pub unsafe_no_fsync: bool,
-    /// Systemd is told that the member has started after this time, also when no quorum answers yet
+    /// Maximum time to wait for a quorum before notifying systemd that the member is ready
     #[arg(long, env = "ETCD_WAIT_CLUSTER_READY_TIMEOUT", default_value = "5s")]
     #[arg(value_parser = time, value_name = "TIME")]
     pub wait_cluster_ready_timeout: Duration,
-    /// Calls that take longer are logged, but for those that are streams; 0 for 300ms
+    /// Log a warning for unary requests that take longer than this; 0 means 300ms
     #[arg(long, env = "ETCD_WARNING_UNARY_REQUEST_DURATION", default_value = "300ms")]
     #[arg(value_parser = time, value_name = "TIME")]
     warning_unary_request_duration: Duration,
-    /// More addresses for /health and /metrics, which every client URL serves too
+    /// Additional URLs to listen on for /health and /metrics, which the client URLs also serve
     #[arg(long, env = "ETCD_LISTEN_METRICS_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_metrics_urls: Vec<String>,
     #[command(flatten)]
@@ -169,62 +169,62 @@ pub struct Flags {
     #[cfg(not(madsim))]
     #[command(flatten)]
     security: security::SecurityFlags,
-    /// How much to log
+    /// Minimum severity of log messages
     #[arg(long, env = "ETCD_LOG_LEVEL", value_enum, ignore_case = true, default_value = "info")]
     pub log_level: LogLevel,
-    /// How to log: json for machines, console for people
+    /// Format of log messages
     #[arg(long, env = "ETCD_LOG_FORMAT", value_enum, default_value = "json")]
     pub log_format: LogFormat,
     #[command(flatten)]
     bounds: bounds::Bounds,
 }
 
-/// `--initial-cluster-state`
+/// The values of `--initial-cluster-state`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ClusterState {
-    /// Started for the first time, or again from its own data.
+    /// Bootstrap a new cluster, or restart from the data directory.
     New,
-    /// Joins a running cluster.
+    /// Join a running cluster.
     Existing,
 }
 
-/// `--auto-compaction-mode`
+/// The values of `--auto-compaction-mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum CompactionMode {
-    /// Time.
+    /// Retain history for a period of time.
     #[value(alias = "")]
     Periodic,
-    /// Revisions.
+    /// Retain a number of revisions.
     Revision,
 }
 
-/// `--log-level`, in etcd's words.
+/// The values of `--log-level`, with etcd's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Everything.
+    /// All messages.
     Debug,
-    /// What an operator wants to know.
+    /// Operational messages, warnings and errors.
     Info,
-    /// What may be wrong.
+    /// Warnings and errors.
     Warn,
-    /// What is wrong.
+    /// Errors only.
     Error,
-    /// Taken for etcd's sake; the same as error.
+    /// Same as error; accepted for compatibility with etcd.
     Panic,
-    /// Taken for etcd's sake; the same as error.
+    /// Same as error; accepted for compatibility with etcd.
     Fatal,
 }
 
-/// `--log-format`
+/// The values of `--log-format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Console,
 }
 
-/// A flag whose value cannot be used: which, the value, and what to do.
+/// An invalid flag value. The message gives the flag, the value and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("--{flag} {value:?}: {why}")]
 pub struct FlagError {
@@ -241,7 +241,7 @@ mod tests {
         Flags::try_parse_from(std::iter::once(&"mettled").chain(args)).expect("valid flags")
     }
 
-    /// etcd 3.4.23 logs these ids when it starts without flags.
+    /// The expected ids are those that etcd 3.4.23 logs when started without flags.
     #[test]
     fn ids_are_derived_as_in_etcd() {
         let identity = flags(&[]).config().unwrap().identity().unwrap();
@@ -258,11 +258,11 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_may_have_a_name_that_nobody_knows_yet() {
+    fn a_peer_name_need_not_resolve_yet() {
         let cluster = "default=http://a.invalid:2380,b=http://b.invalid:2380,c=http://10.0.0.3:1";
         let config = flags(&["--initial-cluster", cluster]).config().unwrap();
         config.validate().unwrap();
-        let [a, b, c] = &config.initial_cluster[..] else { panic!("three members") };
+        let [a, b, c] = &config.initial_cluster[..] else { panic!("expected three members") };
         assert_eq!((a.peer_addr.port(), c.peer_addr.to_string().as_str()), (2380, "10.0.0.3:1"));
         assert_ne!(a.peer_addr, b.peer_addr);
         for wrong in ["default=http://a", "default=http://:1", "default=a:1"] {

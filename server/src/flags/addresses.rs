@@ -1,11 +1,11 @@
-//! Finds the addresses that the URLs in flags lead to. An error names the flag and the URL.
+//! Resolves the URLs in flags to socket addresses. Errors name the flag and the URL.
 
 use std::net::SocketAddr;
 
 use super::FlagError;
 use crate::config::resolve;
 
-/// Each address once: one may be served with encryption and without.
+/// Resolves `urls` and removes duplicates, since one address may be listed with both `http` and `https`.
 pub(super) fn addresses<'u>(
     flag: &'static str,
     urls: impl IntoIterator<Item = &'u String>,
@@ -20,12 +20,12 @@ pub(super) fn addresses<'u>(
     Ok(found)
 }
 
-/// The address behind `http://HOST:PORT`.
+/// Resolves one URL, such as `http://HOST:PORT`.
 pub(super) fn address(flag: &'static str, url: &str) -> Result<SocketAddr, FlagError> {
     in_url(flag, url, resolve)
 }
 
-/// What `read` finds in the URL of a flag.
+/// Applies the parser `read` to `url`, and attributes any error to `flag`.
 pub(super) fn in_url<'u, T>(
     flag: &'static str,
     url: &'u str,

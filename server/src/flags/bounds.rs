@@ -1,4 +1,4 @@
-//! The flags `--bound-…`, which set how much a member takes at a time. etcd has none of them.
+//! The `--bound-*` flags, which set a member's resource limits. etcd does not have them.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
@@ -14,27 +14,27 @@ mod tests;
 
 use table::{BOUNDS, Bound};
 
-/// Every flag of a bound begins with this. An unknown name with it is a slip, and is refused wherever it stands.
+/// The prefix of all limit flags. An unknown name with this prefix is an error, even in the environment or a file.
 pub(super) const PREFIX: &str = "bound-";
 
-/// The units of bytes with their powers of two, the largest first.
+/// Byte size suffixes and their powers of two, largest first.
 const UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
 
-/// The bounds that need room for the largest request, each with the reason.
-const HOLD_A_REQUEST: [(&str, &str); 2] = [
-    ("bound-inbox-bytes", "one large request would have all others refused"),
-    ("bound-ballast-bytes", "a large write that meets a full disk could not come to its end"),
+/// The limits that must be at least `--max-request-bytes`, each with the reason.
+const MUST_FIT_A_REQUEST: [(&str, &str); 2] = [
+    ("bound-inbox-bytes", "one large request would cause all others to be rejected"),
+    ("bound-ballast-bytes", "a large write could not complete on a full disk"),
 ];
 
-/// The ballast has room for so many segments of the state.
+/// The minimum ballast size, in state segments.
 const BALLAST_SEGMENTS: usize = 2;
 
-/// The bounds that were given, with their values.
+/// The limit flags that were set, with their values.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bounds(Vec<(&'static Bound, usize)>);
 
 impl Bounds {
-    /// Puts the values into a configuration, unless they contradict the rest of it.
+    /// Applies the limits to `config`. Fails if one conflicts with another setting.
     pub(super) fn set(&self, config: &mut Config) -> Result<(), FlagError> {
         for &(bound, value) in &self.0 {
             if let Some(why) = contradiction(bound.flag, value, config) {
@@ -46,31 +46,31 @@ impl Bounds {
     }
 }
 
-/// The state writes whole segments, also when it meets a full disk.
+/// Checks the minimum ballast size. The store writes whole segments, even when the disk is full.
 fn check_ballast(limits: &Limits) -> Result<(), FlagError> {
     let least = BALLAST_SEGMENTS * limits.store.segment_bytes;
     if limits.ballast_bytes >= least {
         return Ok(());
     }
     let why = format!(
-        "a segment that meets a full disk could not be written; give at least {}, or lower --bound-segment-bytes",
+        "the ballast is too small to write a segment on a full disk; use at least {}, or lower --bound-segment-bytes",
         size(least)
     );
     Err(FlagError { flag: "bound-ballast-bytes", value: size(limits.ballast_bytes), why })
 }
 
-/// Why a value does not go with the other flags, and what to do.
+/// Returns the reason and the remedy if `value` conflicts with other flags.
 fn contradiction(flag: &str, value: usize, config: &Config) -> Option<String> {
     let addresses = config.addresses_for_clients();
     if flag == "bound-client-connections" && value < addresses {
         return Some(format!(
-            "an address for clients or metrics would take no connection; give at least {addresses}"
+            "each client or metrics address needs at least one connection; use at least {addresses}"
         ));
     }
-    let (_, why) = HOLD_A_REQUEST.iter().find(|(name, _)| *name == flag)?;
+    let (_, why) = MUST_FIT_A_REQUEST.iter().find(|(name, _)| *name == flag)?;
     (value < config.max_request_bytes).then(|| {
         let least = size(config.max_request_bytes);
-        format!("{why}; give at least {least}, or lower --max-request-bytes")
+        format!("{why}; use at least {least}, or lower --max-request-bytes")
     })
 }
 
@@ -100,65 +100,68 @@ impl FromArgMatches for Bounds {
 }
 
 impl Bound {
-    /// The flag. Its variable is read with all others, in `command_line`.
+    /// Builds the clap argument. Its environment variable is handled in `command_line`, with all the others.
     fn arg(&'static self) -> Arg {
         let Bound { flag, what, beyond, .. } = self;
         let variable = flag.to_uppercase().replace('-', "_");
-        let help = format!("Most {what} [default: {}]", self.usual());
-        let more = format!("Takes {}. Beyond: {beyond}", self.range());
+        let help = format!("Maximum {what} [default: {}]", self.default_text());
+        let more = format!("Range: {}. At the limit: {beyond}", self.range());
         Arg::new(self.flag)
             .long(self.flag)
             .value_name(if self.is_bytes() { "BYTES" } else { "COUNT" })
             .value_parser(move |text: &str| self.parse(text))
             .long_help(format!("{help}\n\n{more}\n\n[env: ETCD_{variable}]"))
             .help(help)
-            .help_heading("Bounds (not in etcd)")
+            .help_heading("Limits (not in etcd)")
     }
 
     fn is_bytes(&self) -> bool {
         self.flag.ends_with("-bytes")
     }
 
-    /// Reads a value; an error says what the bound takes.
+    /// Parses a value and checks its range. The error describes the accepted values.
     fn parse(&self, text: &str) -> Result<usize, String> {
         let with_unit =
             UNITS.iter().find_map(|(unit, shift)| Some((text.strip_suffix(*unit)?, *shift)));
         let (digits, shift) = with_unit.filter(|_| self.is_bytes()).unwrap_or((text, 0));
         let Ok(number) = digits.trim().parse::<usize>() else {
-            let unit =
-                if self.is_bytes() { " of bytes, alone or with KiB, MiB or GiB" } else { "" };
+            let unit = if self.is_bytes() {
+                " of bytes, optionally followed by KiB, MiB or GiB"
+            } else {
+                ""
+            };
             return Err(format!("expected a whole number{unit}"));
         };
         let value = number.saturating_mul(1 << shift);
         if self.takes.contains(&value) {
             return Ok(value);
         }
-        let side = if value < *self.takes.start() { "few" } else { "many" };
-        Err(format!("too {side} for a member to work with; give {}", self.range()))
+        let side = if value < *self.takes.start() { "small" } else { "large" };
+        Err(format!("too {side}; the range is {}", self.range()))
     }
 
-    /// A value as [`Bound::parse`] reads it.
+    /// Formats a value in the syntax that [`Bound::parse`] accepts.
     fn show(&self, value: usize) -> String {
         if self.is_bytes() { size(value) } else { value.to_string() }
     }
 
-    /// The least and the most, in words.
+    /// Formats the accepted range.
     fn range(&self) -> String {
         format!("{} to {}", self.show(*self.takes.start()), self.show(*self.takes.end()))
     }
 
-    /// The default of a real member, in words.
-    fn usual(&self) -> String {
+    /// Formats the production default.
+    fn default_text(&self) -> String {
         let mut limits = Limits { store: StoreLimits::USUAL, ..Limits::default() };
         match *(self.field)(&mut limits) {
-            // Only connections have no figure.
-            usize::MAX => format!("descriptors of the process, less {RESERVED_DESCRIPTORS}"),
+            // Only the connection limit has no fixed default.
+            usize::MAX => format!("the file descriptor limit minus {RESERVED_DESCRIPTORS}"),
             value => self.show(value),
         }
     }
 }
 
-/// Bytes in the largest unit that leaves a whole number.
+/// Formats a byte count in the largest unit that divides it exactly.
 fn size(bytes: usize) -> String {
     UNITS
         .into_iter()

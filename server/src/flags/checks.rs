@@ -1,7 +1,7 @@
-//! The flags of the checks for corruption, in the spellings of etcd 3.4 to 3.7.
+//! The corruption check flags, in all the forms that etcd 3.4 to 3.7 accept.
 //!
 //! # Source
-//! `etcd --help` of 3.4; `features/etcd_gate.go` of 3.6, where two of the flags have become feature gates.
+//! `etcd --help` of 3.4, and `features/etcd_gate.go` of 3.6, in which two of the flags are feature gates.
 
 use std::time::Duration;
 
@@ -14,26 +14,26 @@ use crate::limits::CorruptionChecks;
 const AT_START: &str = "InitialCorruptCheck";
 const AFTER_COMPACTION: &str = "CompactHashCheck";
 
-/// When members compare their states, though no entries come.
+/// Schedules state digest comparisons in addition to those that writes trigger.
 #[derive(Clone, Debug, Args)]
 pub(super) struct CheckFlags {
-    /// Compare this member's state with the others' once it has caught up after the start
+    /// Compare this member's state with its peers' after startup, once it has caught up
     #[arg(long, env = "ETCD_INITIAL_CORRUPT_CHECK", action = ArgAction::Set, default_value = "false")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     initial_corrupt_check: bool,
-    /// Time between two comparisons of the members' states; 0 for none but those that writes bring about
+    /// Interval between periodic corruption checks; 0 disables them (writes still trigger checks)
     #[arg(long, env = "ETCD_CORRUPT_CHECK_TIME", default_value = "0s")]
     #[arg(value_parser = time, value_name = "TIME")]
     corrupt_check_time: Duration,
-    /// Compare the members' states after each compaction
+    /// Run a corruption check after each compaction
     #[arg(long, env = "ETCD_COMPACT_HASH_CHECK_ENABLED", action = ArgAction::Set)]
     #[arg(value_parser = BoolishValueParser::new(), default_value = "false", value_name = "BOOL")]
     compact_hash_check_enabled: bool,
-    /// Time between two looks for such a compaction
+    /// Interval at which the leader looks for a new compaction to check
     #[arg(long, env = "ETCD_COMPACT_HASH_CHECK_TIME", default_value = "1m0s")]
     #[arg(value_parser = time, value_name = "TIME")]
     compact_hash_check_time: Duration,
-    /// InitialCorruptCheck and CompactHashCheck stand for the flags above; other gates are warned of
+    /// Feature gates; only InitialCorruptCheck and CompactHashCheck are supported, and others log a warning
     #[arg(long, env = "ETCD_FEATURE_GATES", value_delimiter = ',', value_name = "NAME=BOOL,…")]
     feature_gates: Vec<String>,
 }
@@ -52,16 +52,16 @@ impl CheckFlags {
         }
     }
 
-    /// One for each gate that is not acted on.
+    /// Returns a warning for each unsupported or malformed feature gate.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let others = self.feature_gates.iter().filter(|text| gate(text).is_none());
         others.map(|text| {
-            format!("--feature-gates {text}: only {AT_START} and {AFTER_COMPACTION} can be true or false")
+            format!("--feature-gates {text}: ignored; expected {AT_START}=BOOL or {AFTER_COMPACTION}=BOOL")
         })
     }
 }
 
-/// The name of a gate that is acted on, and whether it is on.
+/// Parses `NAME=BOOL`. Returns `None` unless the gate is supported and the value is valid.
 fn gate(text: &str) -> Option<(&str, bool)> {
     let (name, value) = text.split_once('=')?;
     let is_on = value.to_lowercase().parse().ok()?;

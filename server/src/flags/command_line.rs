@@ -1,8 +1,8 @@
-//! The command line and the environment as etcd takes them.
+//! Parses the command line and the environment by etcd's rules.
 //!
-//! Go's flag package knows one dash and two, and lets the last of equal flags win. A boolean flag takes its value
-//! with `=` or not at all. A variable `ETCD_NAME` stands for `--name`, counts as unset when it is empty, and
-//! gives way to the command line. Where a file is named, neither of them counts.
+//! As in Go's `flag` package, a flag has one or two dashes, the last occurrence wins, and a boolean flag takes a value
+//! only after `=`. The variable `ETCD_NAME` sets `--name`; it is ignored if empty, and the command line overrides it.
+//! With `--config-file`, both the command line and the environment are ignored.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -12,45 +12,45 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-use super::left_out::{DEPRECATED, LEFT_OUT, LeftOut};
+use super::left_out::{DEPRECATED, IGNORED_FLAGS, IgnoredFlag};
 use super::{FlagError, Flags, bounds, config_file, secrets};
 
-/// Names had this prefix before etcd 3.6.
+/// The prefix that many flags had before etcd 3.6.
 const EXPERIMENTAL: &str = "experimental-";
 
-/// Variables of etcd that are no flags, and ask for nothing here.
+/// etcd environment variables that do not correspond to flags. They are ignored without a warning.
 const NO_FLAGS: [&str; 2] = ["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
 
-/// What the member was started with.
+/// The result of parsing a member's flags.
 #[derive(Debug)]
 pub struct Started {
-    /// The flags that are acted on.
+    /// The supported flags.
     pub flags: Flags,
-    /// What was asked for and has no meaning here, one sentence each.
+    /// One warning for each setting that was accepted but has no effect.
     pub warnings: Vec<String>,
 }
 
-/// Why the member does not start.
+/// An error from parsing the flags.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The command line cannot be read, or only help was wanted.
+    /// The command line is invalid, or it requests `--help` or `--version`.
     #[error(transparent)]
     Usage(#[from] clap::Error),
-    /// The file with the flags cannot be used.
+    /// The configuration file is unreadable or invalid.
     #[error(transparent)]
     Flag(#[from] FlagError),
 }
 
-/// Reads a command line, without the program's name, and the environment; or the file that either names.
+/// Parses the arguments (without the binary name) and the environment, or the configuration file if one is set.
 pub fn read(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Started, StartError> {
     let args: Vec<String> = args.into_iter().collect();
     let is_alone = args.iter().filter(|arg| arg.starts_with('-')).count() <= 1;
-    let started = of_words(Flags::command(), args, environment)?;
+    let started = parse_args(Flags::command(), args, environment)?;
     match &started.flags.config_file {
-        Some(path) => of_file(path, is_alone),
+        Some(path) => parse_config_file(path, is_alone),
         None => Ok(started),
     }
 }
@@ -58,8 +58,8 @@ pub fn read(
 /// Size limit of `--config-file`.
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// What a file says, and nothing beside it; told if other flags were given.
-fn of_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
+/// Parses the configuration file. Unless `is_alone`, adds a warning that the other flags are ignored.
+fn parse_config_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
     let path = path.display().to_string();
     let refused = |why| FlagError { flag: "config-file", value: path.clone(), why };
     let mut text = String::new();
@@ -80,17 +80,18 @@ fn of_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
     let (known, unknown): (Vec<_>, Vec<_>) =
         flags.into_iter().partition(|(name, _)| is_known(name));
     let args = known.into_iter().map(|(name, value)| format!("--{name}={value}"));
-    let mut started = of_words(command, args, [])?;
-    let ignored =
-        unknown.iter().map(|(name, _)| format!("{path}: {name} is no flag of etcd: it is ignored"));
+    let mut started = parse_args(command, args, [])?;
+    let ignored = unknown.iter().map(|(name, _)| format!("{path}: ignoring unknown flag {name}"));
     started.warnings.extend(ignored);
     if !is_alone {
-        started.warnings.push(format!("what {path} says counts: other flags are ignored"));
+        started
+            .warnings
+            .push(format!("using the configuration file {path}; other flags are ignored"));
     }
     Ok(started)
 }
 
-fn of_words(
+fn parse_args(
     command: Command,
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -100,7 +101,7 @@ fn of_words(
     let (mut on_command_line, mut empty) = (Vec::new(), Vec::new());
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
-        let Some((name, value)) = taken_apart(&arg) else {
+        let Some((name, value)) = split_flag(&arg) else {
             given.push(arg);
             continue;
         };
@@ -108,11 +109,11 @@ fn of_words(
         if let Some(flag) = left_out(&name) {
             warnings.extend(deprecated(&name));
             let value = value.or_else(|| if flag.is_switch { None } else { args.next() });
-            warnings.extend(look_at(flag, &value.unwrap_or_else(|| "true".to_owned())));
+            warnings.extend(ignored_warning(flag, &value.unwrap_or_else(|| "true".to_owned())));
             continue;
         }
         if !is_own(&command, &name) {
-            // Behind a single dash clap sees letters.
+            // After a single dash, clap would parse the name as a group of short flags.
             let is_long = arg.starts_with("--") || name.len() == 1;
             given.push(if is_long { arg } else { format!("-{arg}") });
         } else if let Some(value) = value.or_else(|| {
@@ -131,14 +132,14 @@ fn of_words(
         } else if on_command_line.contains(&name) {
             // The command line wins.
         } else if let Some(flag) = left_out(&name) {
-            warnings.extend(look_at(flag, &value));
+            warnings.extend(ignored_warning(flag, &value));
         } else if is_own(&command, &name) || name.starts_with(bounds::PREFIX) {
             own.insert(name, value);
         } else if !NO_FLAGS.contains(&variable.as_str()) {
-            warnings.push(format!("{variable} is no flag of etcd: it is ignored"));
+            warnings.push(format!("ignoring unknown environment variable {variable}"));
         }
     }
-    // An empty text asks for nothing.
+    // An empty string or path means that the flag is unset.
     own.retain(|name, value| {
         let is_said = !value.is_empty() || !is_text(&command, name);
         if !is_said {
@@ -146,10 +147,11 @@ fn of_words(
         }
         is_said
     });
-    // Lists may have blanks after their commas.
+    // Lists may have a space after each comma.
     let own = own.into_iter().map(|(name, value)| format!("--{name}={}", value.replace(", ", ",")));
     given.extend(own);
-    // Clap would take an empty variable for a value. The help names all others.
+    // clap would treat an empty variable as a value, so unbind those. The others stay bound so that `--help` lists
+    // them.
     let is_empty =
         |arg: &Arg| arg.get_env().is_some_and(|env| empty.iter().any(|name| env == name.as_str()));
     let command =
@@ -159,15 +161,15 @@ fn of_words(
     Ok(Started { flags, warnings })
 }
 
-/// Whether an argument is a flag whose value is the next argument.
+/// Returns whether `arg` is a flag that takes the next argument as its value.
 #[cfg(not(madsim))]
 pub(crate) fn takes_value(arg: &str) -> bool {
-    let Some((name, None)) = taken_apart(arg) else { return false };
+    let Some((name, None)) = split_flag(arg) else { return false };
     !left_out(&name).map_or_else(|| is_switch(&Flags::command(), &name), |flag| flag.is_switch)
 }
 
-/// The flag's name, without dashes, and what follows `=`. `None` for what is no long flag.
-fn taken_apart(arg: &str) -> Option<(String, Option<String>)> {
+/// Splits `arg` into the flag name and the value after `=`, if any. Returns `None` if it is not a long flag.
+fn split_flag(arg: &str) -> Option<(String, Option<String>)> {
     let long = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-'))?;
     let (name, value) = match long.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
@@ -182,15 +184,15 @@ fn without_prefix(name: &str) -> &str {
     name.strip_prefix(EXPERIMENTAL).unwrap_or(name)
 }
 
-fn left_out(name: &str) -> Option<&'static LeftOut> {
-    LEFT_OUT.iter().find(|flag| flag.name == name)
+fn left_out(name: &str) -> Option<&'static IgnoredFlag> {
+    IGNORED_FLAGS.iter().find(|flag| flag.name == name)
 }
 
 fn is_own(command: &Command, name: &str) -> bool {
     command.get_arguments().any(|arg| arg.get_long() == Some(name))
 }
 
-/// Whether a flag without a value is true.
+/// Returns whether the flag is boolean, and so takes no separate value.
 fn is_switch(command: &Command, name: &str) -> bool {
     is_of_type(command, name, TypeId::of::<bool>())
 }
@@ -207,15 +209,17 @@ fn is_of_type(command: &Command, name: &str, wanted: TypeId) -> bool {
     arg.is_some_and(|arg| arg.get_value_parser().type_id() == wanted)
 }
 
+/// Returns the deprecation warning for `name`, if any.
+///
 /// # Source
-/// etcd 3.5 `etcdmain/config.go`, in its words, for whoever looks for them in the log.
+/// The text matches etcd 3.5 (`etcdmain/config.go`), so that log searches keep working.
 fn deprecated(name: &str) -> Option<String> {
     let full = DEPRECATED.iter().find(|flag| without_prefix(flag) == name)?;
     Some(format!("--{full} is deprecated in 3.5 and will be decommissioned in 3.6."))
 }
 
-/// What there is to say of a flag that is not acted on.
-fn look_at(flag: &LeftOut, value: &str) -> Option<String> {
+/// Returns the warning for an ignored flag, unless `value` is empty or the flag's harmless value.
+fn ignored_warning(flag: &IgnoredFlag, value: &str) -> Option<String> {
     let asks = value != flag.harmless && !value.is_empty();
     asks.then(|| format!("--{} {}: {}", flag.name, secrets::shown(value), flag.why))
 }
@@ -243,13 +247,13 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_meaning_here_is_taken_and_said_once() {
+    fn ignored_flags_are_accepted_with_one_warning() {
         let args =
             ["--strict-reconfig-check", "--pre-vote=false", "--max-wals", "3", "--logger=zap"];
         let Started { warnings, .. } = started(&args, &[]).unwrap();
         let said = [
-            "--pre-vote false: members always ask before they campaign",
-            "--max-wals 3: the log is cut by what followers still need",
+            "--pre-vote false: pre-vote is always enabled",
+            "--max-wals 3: WAL segments are kept as long as followers need them",
         ];
         assert_eq!(warnings, said);
         let args = ["--experimental-initial-corrupt-check=true", "--name", "a"];
@@ -257,12 +261,12 @@ mod tests {
     }
 
     #[test]
-    fn a_restriction_that_is_not_built_is_warned_of() {
+    fn an_unenforced_restriction_logs_a_warning() {
         assert!(started(&["--cors=*", "--host-whitelist=*"], &[]).unwrap().warnings.is_empty());
         let args = ["--cors=http://good", "--host-whitelist=good"];
         let said = [
-            "--cors http://good: pages of every site may read answers",
-            "--host-whitelist good: requests for every host are answered",
+            "--cors http://good: not enforced; all origins are allowed",
+            "--host-whitelist good: not enforced; all host names are accepted",
         ];
         assert_eq!(started(&args, &[]).unwrap().warnings, said);
     }
@@ -275,8 +279,8 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_that_is_left_out_is_answered() {
-        for LeftOut { name, is_switch, harmless, why } in LEFT_OUT {
+    fn every_ignored_flag_logs_a_warning() {
+        for IgnoredFlag { name, is_switch, harmless, why } in IGNORED_FLAGS {
             let value = if *is_switch { (*harmless != "true").to_string() } else { "7".to_owned() };
             let warnings = started(&[&format!("-{name}={value}")], &[]).unwrap().warnings;
             assert_eq!(warnings.iter().filter(|it| it.ends_with(why)).count(), 1, "{name}");
@@ -284,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_and_nothing_stand_for_the_default() {
+    fn zero_and_empty_values_select_the_default() {
         let args = [
             "--experimental-watch-progress-notify-interval=0",
             "--warning-unary-request-duration=0s",
@@ -301,10 +305,7 @@ mod tests {
         let jwt = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1s";
         let Started { flags, warnings } = started(&["--auth-token", jwt, "--name=a"], &[]).unwrap();
         assert_eq!(flags.name, "a");
-        assert_eq!(
-            warnings,
-            [format!("--auth-token {jwt}: users and passwords are not built yet")]
-        );
+        assert_eq!(warnings, [format!("--auth-token {jwt}: authentication is not implemented")]);
     }
 
     #[test]
@@ -336,13 +337,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_flag_is_refused() {
+    fn an_unknown_flag_is_rejected() {
         let text = started(&["--no-such-flag"], &[]).unwrap_err().to_string();
         assert!(text.contains("unexpected argument '--no-such-flag'"), "{text}");
     }
 
     #[test]
-    fn a_file_counts_alone() {
+    fn a_config_file_overrides_flags_and_environment() {
         let path = std::env::temp_dir().join(format!("mettled-{}.yml", std::process::id()));
         let text = "name: f\ninitial-cluster-token: t\nport: 1\nexperimental-max-learners: 3\n";
         std::fs::write(&path, text).unwrap();
@@ -355,7 +356,7 @@ mod tests {
             ("f", 3, 10_000)
         );
         assert_eq!(flags.data_dir().to_str(), Some("f.etcd"));
-        assert!(warnings[0].ends_with("port is no flag of etcd: it is ignored"), "{warnings:?}");
+        assert!(warnings[0].ends_with("ignoring unknown flag port"), "{warnings:?}");
         assert_eq!(warnings.len(), 2);
     }
 
@@ -366,13 +367,13 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_gives_way_and_may_be_empty() {
+    fn flags_override_the_environment_and_empty_variables_are_ignored() {
         let environment =
             [("ETCD_NAME", "e"), ("ETCD_DATA_DIR", ""), ("ETCD_PORT", "1"), ("PATH", "/bin")];
         let Started { flags, warnings } = started(&[], &environment).unwrap();
         assert_eq!(flags.name, "e");
         assert_eq!(flags.data_dir().to_str(), Some("e.etcd"));
-        assert_eq!(warnings, ["ETCD_PORT is no flag of etcd: it is ignored"]);
+        assert_eq!(warnings, ["ignoring unknown environment variable ETCD_PORT"]);
         assert_eq!(started(&["--name", "a"], &environment).unwrap().flags.name, "a");
     }
 }

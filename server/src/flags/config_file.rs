@@ -1,22 +1,20 @@
-//! `--config-file`: the flags in YAML, with the names that they have on the command line.
+//! Parses the YAML file of `--config-file` into command-line flag names and values.
 //!
 //! # Source
-//! etcd `embed/config.go`, `configYAML`: what the command line and the environment say beside the file does not
-//! count, unknown keys are passed over, and the flags of TLS stand in two tables with names of their own.
-//! So do the flags of v3 discovery, in `discovery-config`.
+//! etcd `embed/config.go`, `configYAML`: the file replaces the command line and the environment, and unknown keys are
+//! ignored. TLS settings are nested in two sections under different names, and v3 discovery in `discovery-config`.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-/// The tables of TLS, and what the names in them begin with on the command line: most of them, and those of names
-/// that are allowed.
+/// The TLS sections: the section name, the flag prefix for most of its keys, and the prefix for `allowed-*` keys.
 const TABLES: [(&str, &str, &str); 2] = [
     ("client-transport-security", "", "client-cert-"),
     ("peer-transport-security", "peer-", "peer-cert-"),
 ];
 
-/// The times among the flags that are acted on. In YAML a time may be a number, which counts nanoseconds.
+/// The supported flags that take a duration. In YAML, a plain number means nanoseconds.
 const TIMES: [&str; 7] = [
     "compact-hash-check-time",
     "corrupt-check-time",
@@ -27,7 +25,7 @@ const TIMES: [&str; 7] = [
     "watch-progress-notify-interval",
 ];
 
-/// A value in YAML.
+/// A YAML value.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Value {
@@ -41,7 +39,7 @@ enum Value {
 }
 
 impl Value {
-    /// As the command line has it; nothing where a flag was left open.
+    /// Formats the value as on the command line. Returns `None` for an empty value or a mapping.
     fn text(&self) -> Option<String> {
         match self {
             Value::Switch(value) => Some(value.to_string()),
@@ -57,10 +55,10 @@ impl Value {
     }
 }
 
-/// The names and values of the flags in a file.
+/// Parses the file's text into flag names and values.
 ///
 /// # Errors
-/// Where the text is no YAML, or no table: the place and what is wrong there.
+/// Fails if the text is not a YAML mapping. The message gives the position and the cause.
 pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
     let file: BTreeMap<String, Value> = if text.trim().is_empty() {
         BTreeMap::new()
@@ -77,7 +75,7 @@ pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
                 (format!("{prefix}{name}"), value)
             }));
         } else if name == "discovery-config" {
-            of_discovery(&name, &value, &mut flags);
+            flatten_discovery(&name, &value, &mut flags);
         } else {
             flags.extend(flag(name, &value));
         }
@@ -85,21 +83,21 @@ pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
     Ok(flags)
 }
 
-/// A flag with its value, unless the flag was left open.
+/// Converts one key to a flag and its value. Returns `None` if the value is empty.
 fn flag(name: String, value: &Value) -> Option<(String, String)> {
     let value = value.text()?;
     let counts = TIMES.iter().any(|time| name.ends_with(time)) && value.parse::<u64>().is_ok();
     Some((name, if counts { value + "ns" } else { value }))
 }
 
-/// The innermost key names the flag, however deep its table stands.
+/// Flattens the `discovery-config` section. Each leaf key becomes `--discovery-KEY`, at any depth.
 ///
 /// # Source
 /// etcd `v3discovery.DiscoveryConfig`, and `ConfigSpec` in `client/v3/config.go`.
-fn of_discovery(name: &str, value: &Value, flags: &mut Vec<(String, String)>) {
+fn flatten_discovery(name: &str, value: &Value, flags: &mut Vec<(String, String)>) {
     if let Value::Table(inner) = value {
         for (name, value) in inner {
-            of_discovery(name, value, flags);
+            flatten_discovery(name, value, flags);
         }
     } else {
         let name = if name == "username" { "user" } else { name };
@@ -149,7 +147,7 @@ client-transport-security:
     }
 
     #[test]
-    fn what_is_no_table_is_refused_with_its_place() {
+    fn invalid_yaml_is_rejected_with_its_position() {
         assert!(flags("").unwrap().is_empty());
         for text in ["name: [", "just words"] {
             let error = flags(text).unwrap_err();

@@ -1,4 +1,4 @@
-//! Turns the flags into a [`Config`]: puts etcd's defaults in, and looks up names and addresses.
+//! Converts the flags to a [`Config`], applying etcd's defaults and resolving addresses.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,23 +10,23 @@ use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
 use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
 use crate::limits::{Limits, StoreLimits};
 
-/// What `--watch-progress-notify-interval 0` stands for.
+/// The value used for `--watch-progress-notify-interval 0`.
 const PROGRESS_AFTER: Duration = Duration::from_mins(10);
-/// What `--warning-unary-request-duration 0` stands for.
+/// The value used for `--warning-unary-request-duration 0`.
 const SLOW_CALL: Duration = Duration::from_millis(300);
 
-/// As in etcd, 0 stands for the default.
-fn or_usual<T: Default + PartialEq>(given: T, usual: T) -> T {
+/// Replaces a value of 0 with the default, as etcd does.
+fn or_default<T: Default + PartialEq>(given: T, usual: T) -> T {
     if given == T::default() { usual } else { given }
 }
 
 impl Flags {
-    /// Where this member keeps its log and state.
+    /// Returns the data directory: `--data-dir`, or else `NAME.etcd`.
     pub fn data_dir(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.etcd", self.name)))
     }
 
-    /// Resolves names and addresses.
+    /// Validates the flags and builds the member's configuration.
     pub fn config(&self) -> Result<Config, FlagError> {
         let initial_cluster = members(&self.cluster())?;
         self.check_own_urls(&initial_cluster)?;
@@ -47,8 +47,8 @@ impl Flags {
             initial_cluster_token: self.initial_cluster_token.clone(),
             heartbeat_interval: Duration::from_millis(self.heartbeat_interval),
             election_timeout: Duration::from_millis(self.election_timeout),
-            snapshot_count: or_usual(self.snapshot_count, SNAPSHOT_COUNT),
-            // As many as there is room for.
+            snapshot_count: or_default(self.snapshot_count, SNAPSHOT_COUNT),
+            // No limit on the count; the retained log is limited in bytes.
             snapshot_catchup_entries: u64::MAX,
             // etcd: 0 means the default of 2 GiB.
             quota_backend_bytes: match self.quota_backend_bytes {
@@ -57,12 +57,15 @@ impl Flags {
             },
             max_request_bytes: self.max_request_bytes,
             max_txn_ops: self.max_txn_ops,
-            watch_progress_interval: or_usual(self.watch_progress_notify_interval, PROGRESS_AFTER),
-            slow_call: or_usual(self.warning_unary_request_duration, SLOW_CALL),
+            watch_progress_interval: or_default(
+                self.watch_progress_notify_interval,
+                PROGRESS_AFTER,
+            ),
+            slow_call: or_default(self.warning_unary_request_duration, SLOW_CALL),
             retention: self.retention()?,
             wal_segment_bytes: 16 << 20,
             limits: Limits {
-                client_streams: or_usual(self.max_concurrent_streams, u32::MAX),
+                client_streams: or_default(self.max_concurrent_streams, u32::MAX),
                 wal_reads_back: self.wal_read_back,
                 checks: self.checks.asked(),
                 store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
@@ -73,21 +76,23 @@ impl Flags {
         Ok(config)
     }
 
+    /// Resolves `--listen-client-http-urls`, which must not share an address with `--listen-client-urls`.
+    ///
     /// # Source
-    /// etcd `embed/etcd.go`, `configureClientListeners`: no address stands in both flags.
+    /// etcd `embed/etcd.go`, `configureClientListeners`.
     fn http_addresses(&self, for_grpc: &[SocketAddr]) -> Result<Vec<SocketAddr>, FlagError> {
         let flag = "listen-client-http-urls";
         for url in &self.listen_client_http_urls {
             if for_grpc.contains(&address(flag, url)?) {
-                let why = "--listen-client-urls has this address too; give HTTP another one, or leave this \
-                           flag out to serve both there";
+                let why = "this address is also in --listen-client-urls; use a different address, or omit this \
+                           flag to serve both gRPC and HTTP there";
                 return Err(FlagError { flag, value: url.clone(), why: why.to_owned() });
             }
         }
         addresses(flag, &self.listen_client_http_urls)
     }
 
-    /// The addresses that stand for socket files to listen on, each with its URL.
+    /// Returns the Unix sockets to listen on, each as its placeholder address and its URL.
     pub fn sockets(&self) -> Vec<(SocketAddr, &str)> {
         let lists = [
             &self.listen_client_urls,
@@ -99,7 +104,7 @@ impl Flags {
         files.filter_map(|url| Some((resolve(url).ok()?, place(url).ok()?))).collect()
     }
 
-    /// All members, as `NAME=URL,…`.
+    /// Returns the initial members as `NAME=URL,…`. Defaults to this member alone.
     pub(super) fn cluster(&self) -> String {
         self.initial_cluster.clone().unwrap_or_else(|| {
             let own = self.initial_advertise_peer_urls.iter();
@@ -107,8 +112,10 @@ impl Flags {
         })
     }
 
+    /// Parses `--auto-compaction-retention`. A plain number means hours or revisions, depending on the mode.
+    ///
     /// # Source
-    /// etcd `embed/etcd.go`, `parseCompactionRetention`: a number counts hours or revisions.
+    /// etcd `embed/etcd.go`, `parseCompactionRetention`.
     fn retention(&self) -> Result<Option<Retention>, FlagError> {
         let text = &self.auto_compaction_retention;
         let wrong =
@@ -143,7 +150,7 @@ fn members(list: &str) -> Result<Vec<InitialMember>, FlagError> {
         };
         let peer_addr = in_url(flag, url, peer_addr)?;
         match members.iter_mut().find(|member| member.name == name) {
-            // etcd: a name may stand several times, once for each of its URLs.
+            // As in etcd, a name is repeated for each of the member's URLs.
             Some(member) => member.peer_urls.push(url.to_string()),
             None => members.push(InitialMember {
                 name: name.to_string(),

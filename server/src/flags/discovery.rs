@@ -1,7 +1,7 @@
-//! The flags with which founders find each other, in the place of `--initial-cluster`.
+//! The discovery flags, which let the initial members find each other without `--initial-cluster`.
 //!
 //! # Source
-//! etcd 3.6 `embed/config.go`: `Validate` for the flags that exclude each other, `PeerURLsMapAndToken` for the token.
+//! etcd 3.6 `embed/config.go`: `Validate` for mutually exclusive flags, and `PeerURLsMapAndToken` for the token.
 
 mod endpoint;
 #[cfg(test)]
@@ -20,76 +20,76 @@ use super::{ClusterState, FlagError, Flags, secrets};
 use crate::platform::real::Trust;
 pub(crate) use endpoint::Endpoint;
 
-/// What a timeout of 0 stands for.
-const USUAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The value used when a discovery timeout is set to 0.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// These flags count at a member's first start only.
+/// These flags only apply to a member's first start.
 #[derive(Clone, Debug, Args)]
-#[allow(clippy::struct_field_names, reason = "the fields name the flags")]
+#[allow(clippy::struct_field_names, reason = "clap derives the flag names from the field names")]
 pub(super) struct DiscoveryFlags {
-    /// Client URLs of a cluster at which the founders register, in the place of --initial-cluster
+    /// Client URLs of the v3 discovery service used to bootstrap the cluster, instead of --initial-cluster
     #[arg(long, env = "ETCD_DISCOVERY_ENDPOINTS", value_delimiter = ',', value_name = "URL,…")]
     discovery_endpoints: Vec<String>,
-    /// Name under which the founders register there
+    /// Token that identifies this cluster at the v3 discovery service
     #[arg(long, env = "ETCD_DISCOVERY_TOKEN", value_name = "TOKEN")]
     discovery_token: Option<String>,
-    /// Time for a connection to the discovery service
+    /// Timeout for connecting to the v3 discovery service
     #[arg(long, env = "ETCD_DISCOVERY_DIAL_TIMEOUT", default_value = "2s")]
     #[arg(value_parser = time, value_name = "TIME")]
     discovery_dial_timeout: Duration,
-    /// Time for an answer of the discovery service
+    /// Timeout for each request to the v3 discovery service
     #[arg(long, env = "ETCD_DISCOVERY_REQUEST_TIMEOUT", default_value = "5s")]
     #[arg(value_parser = time, value_name = "TIME")]
     discovery_request_timeout: Duration,
-    /// Speak in the clear to a discovery endpoint without a scheme, unless a certificate is named
+    /// Use plaintext for discovery endpoints without a scheme, unless another discovery TLS flag is set
     #[arg(long, env = "ETCD_DISCOVERY_INSECURE_TRANSPORT", action = ArgAction::Set)]
     #[arg(default_value = "true", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     discovery_insecure_transport: bool,
-    /// Believe any certificate of the discovery service
+    /// Skip verification of the discovery service's certificate
     #[arg(long, env = "ETCD_DISCOVERY_INSECURE_SKIP_TLS_VERIFY", action = ArgAction::Set)]
     #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     discovery_insecure_skip_tls_verify: bool,
-    /// Certificate shown to the discovery service
+    /// Client certificate for the discovery service
     #[arg(long, env = "ETCD_DISCOVERY_CERT", value_name = "FILE")]
     discovery_cert: Option<PathBuf>,
-    /// Its key
+    /// Private key for --discovery-cert
     #[arg(long, env = "ETCD_DISCOVERY_KEY", value_name = "FILE")]
     discovery_key: Option<PathBuf>,
-    /// Authority of the discovery service [default: those of the system]
+    /// CA certificate that verifies the discovery service [default: the system's root CAs]
     #[arg(long, env = "ETCD_DISCOVERY_CACERT", value_name = "FILE")]
     discovery_cacert: Option<PathBuf>,
-    /// User at the discovery service, or USER:PASSWORD
+    /// User name for the discovery service, or USER:PASSWORD
     #[arg(long, env = "ETCD_DISCOVERY_USER", hide_env_values = true, value_name = "USER")]
     discovery_user: Option<String>,
-    /// That user's password
+    /// Password for --discovery-user
     #[arg(long, env = "ETCD_DISCOVERY_PASSWORD", hide_env_values = true, value_name = "PASSWORD")]
     discovery_password: Option<String>,
-    /// URL of a cluster at a v2 discovery service, in the place of --initial-cluster
+    /// v2 discovery URL used to bootstrap the cluster, instead of --initial-cluster
     #[arg(long = "discovery", env = "ETCD_DISCOVERY", hide_env_values = true, value_name = "URL")]
     discovery_url: Option<String>,
-    /// Domain whose SRV records name the members, in the place of --initial-cluster
+    /// Domain whose DNS SRV records list the initial members, instead of --initial-cluster
     #[arg(long, env = "ETCD_DISCOVERY_SRV", value_name = "DOMAIN")]
     discovery_srv: Option<String>,
-    /// Keeps the clusters of one domain apart: the records are those of _etcd-server-NAME._tcp
+    /// Suffix that distinguishes clusters in one domain; the records queried are _etcd-server-NAME._tcp
     #[arg(long, env = "ETCD_DISCOVERY_SRV_NAME", value_name = "NAME")]
     discovery_srv_name: Option<String>,
-    /// Name server for the SRV records (not in etcd) [default: those of /etc/resolv.conf]
+    /// DNS server for SRV queries (not in etcd) [default: the servers in /etc/resolv.conf]
     #[arg(long, env = "ETCD_DISCOVERY_SRV_NAME_SERVER", value_name = "IP:PORT")]
     discovery_srv_name_server: Option<SocketAddr>,
 }
 
-/// How the founders find each other.
+/// The mechanism by which the initial members find each other.
 #[derive(Debug)]
 pub(crate) enum Discovery {
-    /// At a cluster that speaks etcd's v3 API.
+    /// Registration at a cluster that serves etcd's v3 API.
     V3(V3Settings),
-    /// In a folder of a service that speaks etcd's v2 API.
+    /// Registration in a directory of a service that serves etcd's v2 API.
     V2 { endpoint: Endpoint, path: String },
-    /// In the SRV records of a domain.
+    /// Lookup of a domain's DNS SRV records.
     Srv(SrvSettings),
 }
 
-/// What the flags say of SRV records.
+/// The settings for DNS SRV discovery.
 #[derive(Debug)]
 pub(crate) struct SrvSettings {
     pub(crate) domain: String,
@@ -97,14 +97,14 @@ pub(crate) struct SrvSettings {
     pub(crate) name_server: Option<SocketAddr>,
 }
 
-/// What the flags say of a v3 discovery service.
+/// The settings for v3 discovery.
 #[derive(Debug)]
 pub(crate) struct V3Settings {
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) token: String,
     pub(crate) dial_timeout: Duration,
     pub(crate) request_timeout: Duration,
-    /// A user and a password.
+    /// The user name and password.
     pub(crate) login: Option<(String, String)>,
 }
 
@@ -113,7 +113,7 @@ fn wrong(flag: &'static str, value: &str, why: &str) -> FlagError {
 }
 
 impl Flags {
-    /// The discovery that is asked for, if any.
+    /// Returns the configured discovery mechanism, if any.
     pub(crate) fn discovery(&self) -> Result<Option<Discovery>, FlagError> {
         let flags = &self.discovery;
         let endpoints = Some(flags.discovery_endpoints.join(",")).filter(|list| !list.is_empty());
@@ -125,7 +125,9 @@ impl Flags {
         ];
         let mut given = ways.iter().filter_map(|(flag, value)| Some((*flag, value.as_ref()?)));
         if let (Some((flag, value)), Some((other, _))) = (given.next(), given.next()) {
-            let why = format!("--{other} says who the founders are, too; give only one of them");
+            let why = format!(
+                "conflicts with --{other}, which also defines the initial members; set only one of them"
+            );
             return Err(wrong(flag, value, &why));
         }
         match (&endpoints, &flags.discovery_token) {
@@ -150,20 +152,20 @@ impl Flags {
         }))
     }
 
-    /// Refuses discovery for a member that begins with data from outside: each founder would go on alone.
+    /// Rejects discovery flags when restoring a snapshot, because each member would start as a cluster of one.
     pub(crate) fn refuse_discovery(&self) -> Result<(), String> {
-        let why = "discovery does not find the members for data that come from a snapshot: name them \
-                   in --initial-cluster";
+        let why = "discovery cannot be used when restoring a snapshot: list the members in \
+                   --initial-cluster";
         let discovery = self.discovery().map_err(|error| error.to_string())?;
         discovery.map_or(Ok(()), |_| Err(why.to_owned()))
     }
 
-    /// Whether the member comes to a cluster that runs already.
+    /// Returns whether the member joins an existing cluster.
     pub(crate) fn joins(&self) -> bool {
         self.initial_cluster_state == ClusterState::Existing
     }
 
-    /// The same flags with the token of a discovery service, from which the ids derive. In v2 the URL is the token.
+    /// Returns a copy that uses the discovery token (in v2, the URL) as the cluster token, from which ids are derived.
     pub(crate) fn with_discovery_token(&self) -> Flags {
         let token =
             self.discovery.discovery_token.as_ref().or(self.discovery.discovery_url.as_ref());
@@ -171,16 +173,17 @@ impl Flags {
         Flags { initial_cluster_token, ..self.clone() }
     }
 
-    /// The same flags with these founders, given as `NAME=URL,…`.
+    /// Returns the flags with `--initial-cluster` set to `founders` (`NAME=URL,…`).
     pub(crate) fn with_founders(self, founders: String) -> Flags {
         Flags { initial_cluster: Some(founders), ..self }
     }
 }
 
 impl DiscoveryFlags {
+    /// Builds the v3 settings. An endpoint's scheme decides whether it uses TLS; without one, any TLS flag enables it.
+    ///
     /// # Source
-    /// etcd `client/v3/config.go`, `newTLSConfig`, and `internal/endpoint`: a scheme decides on encryption. Without a
-    /// scheme, any flag of TLS asks for encryption.
+    /// etcd `client/v3/config.go`, `newTLSConfig`, and `internal/endpoint`.
     fn v3(&self, token: &str) -> Result<V3Settings, FlagError> {
         let files = [&self.discovery_cert, &self.discovery_key];
         let shown = both_or_none(files, ["discovery-cert", "discovery-key"])?;
@@ -197,12 +200,12 @@ impl DiscoveryFlags {
             let read = Endpoint::read(&whole, &trust).map(|(endpoint, _)| endpoint);
             read.ok_or_else(|| wrong("discovery-endpoints", url, why))
         };
-        let or_usual = |time: Duration| if time.is_zero() { USUAL_TIMEOUT } else { time };
+        let or_default = |time: Duration| if time.is_zero() { DEFAULT_TIMEOUT } else { time };
         Ok(V3Settings {
             endpoints: self.discovery_endpoints.iter().map(endpoint).collect::<Result<_, _>>()?,
             token: token.to_owned(),
-            dial_timeout: or_usual(self.discovery_dial_timeout),
-            request_timeout: or_usual(self.discovery_request_timeout),
+            dial_timeout: or_default(self.discovery_dial_timeout),
+            request_timeout: or_default(self.discovery_request_timeout),
             login: self.login(),
         })
     }

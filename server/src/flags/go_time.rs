@@ -1,10 +1,10 @@
-//! Reads times in the notation of Go, such as `1m30s`.
+//! Parses durations in Go's syntax, such as `1m30s`.
 
 use std::time::Duration;
 
-const NO_TIME: &str = "expected a time such as 10m, 5s or 500ms";
+const NO_TIME: &str = "expected a duration such as 10m, 5s or 500ms";
 
-/// A time as Go writes it: `1m30s`, `1.5h`, `0s`, `0`.
+/// Parses a Go duration, such as `1m30s`, `1.5h`, `0s` or `0`.
 pub(super) fn time(text: &str) -> Result<Duration, String> {
     let wanted = NO_TIME;
     let mut rest = if text == "0" { "" } else { text };

@@ -1,44 +1,44 @@
-//! The flags of etcd that this server takes and does not act on, each with the reason.
+//! The etcd flags that this server accepts but ignores, each with the reason.
 //!
 //! # Source
-//! `etcd --help` of 3.4; `embed/config.go`, `AddFlags`, of 3.6 and 3.7 for what came later. In 3.6 many names lost the prefix
-//! `experimental-`; both spellings are known.
+//! `etcd --help` of 3.4, and `AddFlags` in `embed/config.go` of 3.6 and 3.7 for newer flags. etcd 3.6 dropped the
+//! `experimental-` prefix from many names; both forms are accepted.
 
 #[cfg(test)]
 mod section;
 
-/// A flag that is not acted on.
-pub(super) struct LeftOut {
+/// An etcd flag that is accepted but has no effect.
+pub(super) struct IgnoredFlag {
     pub(super) name: &'static str,
-    /// Whether the flag stands alone, as Go's boolean flags do.
+    /// Whether the flag is boolean, and so takes no separate value.
     pub(super) is_switch: bool,
-    /// With this value nothing is asked that the server does not do anyway.
+    /// The value that is accepted without a warning, normally etcd's default.
     pub(super) harmless: &'static str,
-    /// Why another value has no meaning here. The member warns, and starts.
+    /// The warning logged for any other value. The member starts regardless.
     pub(super) why: &'static str,
 }
 
 const NO_OWN_CLIENT: &str = "a member does not connect to its own client URLs";
-const NEVER_SILENT: &str =
-    "the service is asked every 2 s, and has --discovery-request-timeout to answer";
-const NO_PROXY: &str = "there is no v2 proxy";
-const NO_V2: &str = "the v2 API is not served";
-const NO_TRACING: &str = "traces are not exported";
-const NO_BOLT: &str = "the state is not stored in bbolt";
-const NO_AUTH: &str = "users and passwords are not built yet";
-const SILENT_PEERS: &str = "a peer that is silent for --election-timeout is connected to anew";
-const LEASES_NOTED: &str = "what leases have left is always noted";
+const DISCOVERY_POLLS: &str =
+    "the service is polled at least every 2 s, with a timeout of --discovery-request-timeout";
+const NO_PROXY: &str = "the v2 proxy is not supported";
+const NO_V2: &str = "the v2 API is not supported";
+const NO_TRACING: &str = "distributed tracing is not supported";
+const NO_BOLT: &str = "the storage backend is not bbolt";
+const NO_AUTH: &str = "authentication is not implemented";
+const SILENT_PEERS: &str = "a peer connection is reopened after --election-timeout without traffic";
+const LEASES_CHECKPOINTED: &str = "remaining lease TTLs are always checkpointed";
 const IGNORED: &str = "etcd ignores this flag too";
 
-const fn value(name: &'static str, harmless: &'static str, why: &'static str) -> LeftOut {
-    LeftOut { name, is_switch: false, harmless, why }
+const fn value(name: &'static str, harmless: &'static str, why: &'static str) -> IgnoredFlag {
+    IgnoredFlag { name, is_switch: false, harmless, why }
 }
 
-const fn switch(name: &'static str, harmless: &'static str, why: &'static str) -> LeftOut {
-    LeftOut { name, is_switch: true, harmless, why }
+const fn switch(name: &'static str, harmless: &'static str, why: &'static str) -> IgnoredFlag {
+    IgnoredFlag { name, is_switch: true, harmless, why }
 }
 
-/// Flags that etcd 3.5 still takes, with a warning, and 3.6 does not.
+/// Flags that etcd 3.5 accepts with a deprecation warning, and 3.6 rejects.
 pub(super) const DEPRECATED: [&str; 8] = [
     "enable-v2",
     "experimental-enable-v2v3",
@@ -50,84 +50,88 @@ pub(super) const DEPRECATED: [&str; 8] = [
     "proxy-read-timeout",
 ];
 
-/// All of them, by what they are about. Names stand without `experimental-`.
-pub(super) const LEFT_OUT: &[LeftOut] = &[
-    // The member.
-    switch("initial-election-tick-advance", "true", "the first election is as any other"),
-    value("max-snapshots", "5", "there are no snapshot files to keep"),
-    value("max-wals", "5", "the log is cut by what followers still need"),
-    value("cors", "*", "pages of every site may read answers"),
-    value("host-whitelist", "*", "requests for every host are answered"),
+/// All ignored flags, grouped by topic. Names omit the `experimental-` prefix.
+pub(super) const IGNORED_FLAGS: &[IgnoredFlag] = &[
+    // Member.
+    switch("initial-election-tick-advance", "true", "the first election uses the normal timeout"),
+    value("max-snapshots", "5", "the server keeps no snapshot files"),
+    value("max-wals", "5", "WAL segments are kept as long as followers need them"),
+    value("cors", "*", "not enforced; all origins are allowed"),
+    value("host-whitelist", "*", "not enforced; all host names are accepted"),
     value("backend-bbolt-freelist-type", "map", NO_BOLT),
-    value("backend-batch-interval", "", "commits are batched by what waits"),
-    value("backend-batch-limit", "0", "commits are batched by what waits"),
-    value("grpc-keepalive-min-time", "5s", "clients may ask as often as they like"),
+    value("backend-batch-interval", "", "commits are batched automatically, by load"),
+    value("backend-batch-limit", "0", "commits are batched automatically, by load"),
+    value("grpc-keepalive-min-time", "5s", "client pings are not rate-limited"),
+    value("grpc-keepalive-interval", "2h0m0s", "the server's keepalive settings are fixed"),
+    value("grpc-keepalive-timeout", "20s", "the server's keepalive settings are fixed"),
+    switch("socket-reuse-port", "false", "port sharing is not supported"),
+    switch("socket-reuse-address", "false", "address reuse is not configurable"),
+    switch("memory-mlock", "false", "memory locking is not supported"),
     value(
-        "grpc-keepalive-interval",
-        "2h0m0s",
-        "connections are kept alive by the server's own rule",
+        "snapshot-catchup-entries",
+        "5000",
+        "log entries are kept as long as followers need them",
     ),
-    value("grpc-keepalive-timeout", "20s", "connections are kept alive by the server's own rule"),
-    switch("socket-reuse-port", "false", "ports are not shared"),
-    switch("socket-reuse-address", "false", "addresses are reused as the system does"),
-    switch("memory-mlock", "false", "memory is not locked"),
-    value("snapshot-catchup-entries", "5000", "the log keeps what followers still need"),
     value("raft-read-timeout", "5s", SILENT_PEERS),
     value("raft-write-timeout", "5s", SILENT_PEERS),
-    // The cluster.
-    value("discovery-fallback", "exit", "there is no v2 proxy: a full cluster ends the start"),
-    value("discovery-proxy", "", "the discovery service is asked directly"),
-    value("discovery-keepalive-time", "2s", NEVER_SILENT),
-    value("discovery-keepalive-timeout", "6s", NEVER_SILENT),
+    // Clustering.
+    value(
+        "discovery-fallback",
+        "exit",
+        "the v2 proxy is not supported; startup fails if the cluster is full",
+    ),
+    value("discovery-proxy", "", "the discovery service is always contacted directly"),
+    value("discovery-keepalive-time", "2s", DISCOVERY_POLLS),
+    value("discovery-keepalive-timeout", "6s", DISCOVERY_POLLS),
     switch(
         "set-member-localaddr",
         "false",
-        "the system chooses the address from which peers are called",
+        "the operating system chooses the source address of peer connections",
     ),
-    switch("enable-grpc-gateway", "true", "JSON is always answered"),
-    switch("pre-vote", "true", "members always ask before they campaign"),
+    switch("enable-grpc-gateway", "true", "the JSON gateway is always enabled"),
+    switch("pre-vote", "true", "pre-vote is always enabled"),
     value("compaction-batch-limit", "1000", "set --bound-compaction-records instead"),
-    value("compaction-sleep-interval", "10ms", "compaction goes on between writes"),
+    value(
+        "compaction-sleep-interval",
+        "10ms",
+        "compaction steps are interleaved with writes automatically",
+    ),
     switch("enable-v2", "false", NO_V2),
     value("enable-v2v3", "", NO_V2),
     value("v2-deprecation", "not-yet", NO_V2),
     // Security.
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
-    value("self-signed-cert-validity", "1", "certificates that are made up do not run out"),
+    value("self-signed-cert-validity", "1", "self-signed certificates do not expire"),
     value("auth-token", "simple", NO_AUTH),
     value("auth-token-ttl", "300", NO_AUTH),
     value("bcrypt-cost", "10", NO_AUTH),
-    // What can be seen of the member.
-    switch("enable-pprof", "false", "profiles are taken with perf"),
-    value("metrics", "basic", "there is one set of metrics"),
-    value("logger", "zap", "there is one logger"),
-    value("log-outputs", "default", "the log goes to stderr"),
-    value("log-package-levels", "", "one level is for all"),
-    switch("disable-log-sampling", "true", "every line is logged"),
+    // Logging, metrics and tracing.
+    switch("enable-pprof", "false", "pprof is not supported; profile with perf"),
+    value("metrics", "basic", "the set of metrics is not configurable"),
+    value("logger", "zap", "the logger is not configurable"),
+    value("log-outputs", "default", "logs always go to stderr"),
+    value("log-package-levels", "", "--log-level applies to all modules"),
+    switch("disable-log-sampling", "true", "logs are never sampled"),
     switch("debug", "false", "use --log-level debug"),
-    switch("enable-log-rotation", "false", "the log goes to stderr"),
-    value("log-rotation-config-json", "", "the log goes to stderr"),
+    switch("enable-log-rotation", "false", "logs always go to stderr"),
+    value("log-rotation-config-json", "", "logs always go to stderr"),
     switch("enable-distributed-tracing", "false", NO_TRACING),
     value("distributed-tracing-address", "localhost:4317", NO_TRACING),
     value("distributed-tracing-service-name", "etcd", NO_TRACING),
     value("distributed-tracing-instance-id", "", NO_TRACING),
     value("distributed-tracing-sampling-rate", "0", NO_TRACING),
-    value("warning-apply-duration", "100ms", "what is slow to apply is counted in /metrics"),
-    // Leases, and the rest.
-    switch("enable-lease-checkpoint", "true", LEASES_NOTED),
-    switch("enable-lease-checkpoint-persist", "true", LEASES_NOTED),
-    switch("txn-mode-write-with-shared-buffer", "true", "readers share what is written anyway"),
+    value("warning-apply-duration", "100ms", "slow applies are reported in /metrics"),
+    // Leases, maintenance and the v2 proxy.
+    switch("enable-lease-checkpoint", "true", LEASES_CHECKPOINTED),
+    switch("enable-lease-checkpoint-persist", "true", LEASES_CHECKPOINTED),
+    switch("txn-mode-write-with-shared-buffer", "true", "readers always share the written data"),
     value(
         "bootstrap-defrag-threshold-megabytes",
         "0",
-        "Skipping defragmentation: the state gives space back by itself",
+        "Skipping defragmentation: the store reclaims free space automatically",
     ),
-    switch(
-        "stop-grpc-service-on-defrag",
-        "false",
-        "reads are answered while the state is defragmented",
-    ),
+    switch("stop-grpc-service-on-defrag", "false", "reads are served during defragmentation"),
     value("downgrade-check-time", "5s", "a downgrade ends only when it is cancelled"),
     value("proxy", "off", NO_PROXY),
     value("proxy-failure-wait", "5000", NO_PROXY),
@@ -135,7 +139,7 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
     value("proxy-dial-timeout", "1000", NO_PROXY),
     value("proxy-write-timeout", "5000", NO_PROXY),
     value("proxy-read-timeout", "0", NO_PROXY),
-    // Of etcd 0.4 and of Go's tests. The help of etcd does not name them.
+    // Hidden flags from etcd 0.4 and Go's test runner, which `etcd --help` does not list.
     switch("cluster-active-size", "", IGNORED),
     switch("cluster-remove-delay", "", IGNORED),
     switch("cluster-sync-interval", "", IGNORED),
@@ -157,7 +161,7 @@ pub(super) const LEFT_OUT: &[LeftOut] = &[
 mod tests {
     use super::*;
 
-    /// Write the section anew with `UPDATE_EXPECT=1`.
+    /// Run with `UPDATE_EXPECT=1` to regenerate the section.
     #[test]
     fn the_page_lists_every_flag_that_is_not_acted_on() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/COMPATIBILITY.md");
@@ -169,8 +173,8 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_stands_once() {
-        let mut names: Vec<_> = LEFT_OUT.iter().map(|flag| flag.name).collect();
+    fn ignored_flags_are_unique() {
+        let mut names: Vec<_> = IGNORED_FLAGS.iter().map(|flag| flag.name).collect();
         names.sort_unstable();
         assert!(names.windows(2).all(|pair| pair[0] != pair[1]), "{names:?}");
     }

@@ -1,9 +1,8 @@
-//! What a member says of its own URLs: of those for clients, and of those for peers, which a new member names once by
-//! itself and once among all members.
+//! Validates the client and peer URLs that a member advertises.
 //!
 //! # Source
-//! etcd `server/config/config.go`, `advertiseMatchesCluster`: asked when a data directory is begun. What cannot be
-//! looked up there is refused; here it is left to the members, who look names up at each connection.
+//! etcd `server/config/config.go`, `advertiseMatchesCluster`, which runs when a data directory is created. etcd rejects
+//! names that do not resolve. This server accepts them, because members resolve names on every connect.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -13,11 +12,11 @@ use super::{FlagError, Flags};
 use crate::config::{InitialMember, UNSAID, host, place};
 
 impl Flags {
-    /// The URLs that clients are told to connect to: the listen URLs, unless others are named.
+    /// Returns the client URLs to advertise: `--advertise-client-urls`, or else the listen URLs.
     ///
     /// # Source
-    /// etcd `embed/config.go`, `ErrUnsetAdvertiseClientURLsFlag`: there `--listen-client-urls` always asks for the other
-    /// flag. Here only an address does that which stands for all addresses of a machine: nobody can connect to it.
+    /// etcd `embed/config.go`, `ErrUnsetAdvertiseClientURLsFlag`. etcd always requires `--advertise-client-urls` with
+    /// `--listen-client-urls`. This server requires it only for a wildcard address, which clients cannot connect to.
     pub(super) fn advertised(&self) -> Result<&[String], FlagError> {
         for url in &self.advertise_client_urls {
             in_url("advertise-client-urls", url, place)?;
@@ -30,17 +29,17 @@ impl Flags {
         let Some(url) = self.listen_client_urls.iter().find(stands_for_all) else {
             return Ok(&self.listen_client_urls);
         };
-        let why = "clients would be told to connect to it, and cannot; name an address that they reach in \
+        let why = "a wildcard address cannot be advertised to clients; set a reachable address in \
                    --advertise-client-urls";
         Err(FlagError { flag: "listen-client-urls", value: url.clone(), why: why.to_owned() })
     }
 
-    /// Refuses `--initial-advertise-peer-urls` that are others than those of this member in `--initial-cluster`.
+    /// Checks that `--initial-advertise-peer-urls` matches this member's URLs in `--initial-cluster`.
     pub(super) fn check_own_urls(&self, cluster: &[InitialMember]) -> Result<(), FlagError> {
         let said = &self.initial_advertise_peer_urls;
         let own = cluster.iter().find(|member| member.name == self.name);
         let Some(own) = own else { return Ok(()) };
-        // Most members need no look at names, which can take long.
+        // Avoid DNS lookups, which can be slow, in the common cases.
         let is_settled = *said == [UNSAID] || *said == own.peer_urls;
         if is_settled || self.data_dir().join("wal").is_dir() {
             return Ok(());
@@ -52,12 +51,16 @@ impl Flags {
         if found.len() == expected.len() && found.iter().all(is_expected) {
             return Ok(());
         }
-        let why = format!("--initial-cluster has {}={}", self.name, own.peer_urls.join(","));
+        let why = format!(
+            "does not match --initial-cluster, which has {}={}",
+            self.name,
+            own.peer_urls.join(",")
+        );
         Err(FlagError { flag: "initial-advertise-peer-urls", value: said.join(","), why })
     }
 }
 
-/// The addresses to which each URL leads; nothing when a name in one is not known.
+/// Resolves each URL to its set of addresses. Returns `None` if any URL does not resolve.
 fn addresses(urls: &[String]) -> Option<Vec<BTreeSet<SocketAddr>>> {
     let addresses = |url: &String| Some(place(url).ok()?.to_socket_addrs().ok()?.collect());
     urls.iter().map(addresses).collect()
@@ -70,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_not_sent_to_the_address_that_stands_for_all() {
+    fn a_wildcard_address_is_not_advertised() {
         let config = |urls: &[&str]| {
             let args = std::iter::once(&"mettled").chain(urls);
             Flags::try_parse_from(args).unwrap().config().map_err(|error| error.to_string())
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_says_the_same_twice() {
+    fn advertised_peer_urls_must_match_the_initial_cluster() {
         let refused = |said: &str, cluster: &str| {
             let args = ["mettled", "--name=m1", "--data-dir=/nowhere"];
             let urls = ["--initial-advertise-peer-urls", said, "--initial-cluster", cluster];
@@ -98,7 +101,7 @@ mod tests {
         assert_eq!(refused("http://localhost:1", "m1=http://127.0.0.1:1"), None);
         assert_eq!(refused("http://a.invalid:1", "m1=http://127.0.0.1:1"), None);
         let why = "--initial-advertise-peer-urls \"http://10.0.0.1:1\": \
-                   --initial-cluster has m1=http://10.0.0.1:2";
+                              does not match --initial-cluster, which has m1=http://10.0.0.1:2";
         assert_eq!(refused("http://10.0.0.1:1", "m1=http://10.0.0.1:2").as_deref(), Some(why));
     }
 }

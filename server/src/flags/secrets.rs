@@ -1,8 +1,8 @@
-//! Keeps passwords out of warnings and errors that repeat the value of a flag.
+//! Redacts passwords in warnings and errors that quote a flag's value.
 
-/// The value of a flag as a log may show it.
+/// Returns `value` with the password in any `user:password@host` replaced by `(hidden)`.
 pub(super) fn shown(value: &str) -> String {
-    // A proxy may be named without a scheme, and a password may hold any sign.
+    // A proxy address may lack a scheme, and a password may contain any character.
     let Some((user, place)) = value.rsplit_once('@') else { return value.to_owned() };
     let begin = user.find("://").map_or(0, |scheme| scheme + "://".len());
     match user[begin..].find(':') {

@@ -1,4 +1,4 @@
-//! The flags about certificates, and which addresses are encrypted.
+//! The TLS flags, and their conversion to a per-address TLS configuration.
 
 use std::path::PathBuf;
 
@@ -10,96 +10,98 @@ use super::{FlagError, Flags};
 use crate::config::{host, is_secure, peer_addr};
 use crate::platform::real::{Credentials, Dialect, Files, Guests, Security, Version};
 
+/// The error for an `https` metrics URL without a certificate.
+///
 /// # Source
 /// etcd `embed/etcd.go`, `ErrMissingClientTLSInfoForMetricsURL`.
 const NO_CERTIFICATE: &str =
     "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url";
 
-/// Certificates are shown and asked for where a URL begins with `https://`.
+/// The TLS flags, which apply to URLs that begin with `https://`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SecurityFlags {
-    /// Certificate for https client URLs
+    /// Server certificate for https client URLs
     #[arg(long, env = "ETCD_CERT_FILE", value_name = "FILE")]
     cert_file: Option<PathBuf>,
-    /// Its key
+    /// Private key for --cert-file
     #[arg(long, env = "ETCD_KEY_FILE", value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Clients must have a certificate of --trusted-ca-file
+    /// Require clients to present a certificate signed by --trusted-ca-file
     #[arg(long, env = "ETCD_CLIENT_CERT_AUTH", action = ArgAction::Set, default_value = "false")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     client_cert_auth: bool,
-    /// Authority of the clients' certificates
+    /// CA certificate that verifies client certificates
     #[arg(long, env = "ETCD_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,
-    /// Make up a certificate for https client URLs
+    /// Generate a self-signed certificate for https client URLs
     #[arg(long, env = "ETCD_AUTO_TLS", action = ArgAction::Set, default_value = "false")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     auto_tls: bool,
-    /// Certificate for https peer URLs, shown to peers in both directions
+    /// Certificate for https peer URLs, used for both incoming and outgoing connections
     #[arg(long, env = "ETCD_PEER_CERT_FILE", value_name = "FILE")]
     peer_cert_file: Option<PathBuf>,
-    /// Its key
+    /// Private key for --peer-cert-file
     #[arg(long, env = "ETCD_PEER_KEY_FILE", value_name = "FILE")]
     peer_key_file: Option<PathBuf>,
-    /// Peers must have a certificate of --peer-trusted-ca-file
+    /// Require peers to present a certificate signed by --peer-trusted-ca-file
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", action = ArgAction::Set)]
     #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     peer_client_cert_auth: bool,
-    /// Authority of the peers' certificates
+    /// CA certificate that verifies peer certificates
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
-    /// Make up a certificate for https peer URLs, and believe every peer
+    /// Generate a self-signed certificate for https peer URLs, and skip verification of peers
     #[arg(long, env = "ETCD_PEER_AUTO_TLS", action = ArgAction::Set, default_value = "false")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     peer_auto_tls: bool,
-    /// Certificate shown to peers that this member connects to, if it is another than --peer-cert-file
+    /// Client certificate for outgoing peer connections [default: --peer-cert-file]
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_FILE", value_name = "FILE")]
     peer_client_cert_file: Option<PathBuf>,
-    /// Its key
+    /// Private key for --peer-client-cert-file
     #[arg(long, env = "ETCD_PEER_CLIENT_KEY_FILE", value_name = "FILE")]
     peer_client_key_file: Option<PathBuf>,
-    /// Certificates of clients that are revoked
+    /// Certificate revocation list for clients
     #[arg(long, env = "ETCD_CLIENT_CRL_FILE", value_name = "FILE")]
     client_crl_file: Option<PathBuf>,
-    /// Certificates of peers that are revoked
+    /// Certificate revocation list for peers
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
-    /// Host names of which clients' certificates must have one
+    /// Allowed host names; a client certificate must match one of them
     #[arg(long, env = "ETCD_CLIENT_CERT_ALLOWED_HOSTNAME", value_delimiter = ',')]
     #[arg(value_name = "NAMES")]
     client_cert_allowed_hostname: Vec<String>,
-    /// The same of common names, for which etcd has a word in its configuration file alone
+    /// Allowed common names of client certificates; hidden because etcd only offers it in the configuration file
     #[arg(long, env = "ETCD_CLIENT_CERT_ALLOWED_CN", value_delimiter = ',', hide = true)]
     client_cert_allowed_cn: Vec<String>,
-    /// Common names of which peers' certificates must have one
+    /// Allowed common names; a peer certificate must have one of them
     #[arg(long, env = "ETCD_PEER_CERT_ALLOWED_CN", value_delimiter = ',', value_name = "NAMES")]
     peer_cert_allowed_cn: Vec<String>,
-    /// Host names of which peers' certificates must have one
+    /// Allowed host names; a peer certificate must match one of them
     #[arg(long, env = "ETCD_PEER_CERT_ALLOWED_HOSTNAME", value_delimiter = ',')]
     #[arg(value_name = "NAMES")]
     peer_cert_allowed_hostname: Vec<String>,
-    /// Take a peer's certificate from any address, also from one that the certificate does not name
+    /// Accept a peer certificate even if its SANs do not match the peer's IP address
     #[arg(long, env = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", action = ArgAction::Set)]
     #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     peer_skip_client_san_verification: bool,
-    /// Ciphers of TLS 1.2, as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 [default: all that are safe]
+    /// Allowed TLS 1.2 cipher suites, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 [default: all secure suites]
     #[arg(long, env = "ETCD_CIPHER_SUITES", value_delimiter = ',', value_name = "NAMES")]
     cipher_suites: Vec<String>,
-    /// Oldest version of TLS: TLS1.2 or TLS1.3
+    /// Minimum TLS version: TLS1.2 or TLS1.3
     #[arg(long, env = "ETCD_TLS_MIN_VERSION", default_value = "TLS1.2", value_name = "VERSION")]
     tls_min_version: String,
-    /// Newest version of TLS [default: TLS1.3]
+    /// Maximum TLS version [default: TLS1.3]
     #[arg(long, env = "ETCD_TLS_MAX_VERSION", default_value = "", value_name = "VERSION")]
     #[arg(hide_default_value = true)]
     tls_max_version: String,
 }
 
-/// The refusal of a flag that is `given` without the other one.
+/// Builds the error for a missing `flag` that the flag `given` requires.
 pub(super) fn needed(flag: &'static str, given: &str) -> FlagError {
-    FlagError { flag, value: String::new(), why: format!("--{given} is given, and needs it") }
+    FlagError { flag, value: String::new(), why: format!("required when --{given} is set") }
 }
 
-/// A certificate and its key, from the two flags with these `names`.
+/// Pairs a certificate flag with its key flag, named in `names`. Fails if only one is set.
 pub(super) fn both_or_none(
     files: [&Option<PathBuf>; 2],
     names: [&'static str; 2],
@@ -113,14 +115,16 @@ pub(super) fn both_or_none(
 }
 
 impl SecurityFlags {
-    /// What is shown to peers that this member connects to, if that is said.
+    /// Returns the separate client certificate for outgoing peer connections, if configured.
     fn abroad(&self) -> Result<Option<Files>, FlagError> {
         let files = [&self.peer_client_cert_file, &self.peer_client_key_file];
         both_or_none(files, ["peer-client-cert-file", "peer-client-key-file"])
     }
 
+    /// Validates the TLS version and cipher suite flags.
+    ///
     /// # Source
-    /// etcd `embed/config.go`: ciphers cannot be chosen where nothing but TLS 1.3 is spoken.
+    /// etcd `embed/config.go`: cipher suites cannot be set if only TLS 1.3 is enabled.
     fn dialect(&self) -> Result<Dialect, FlagError> {
         let oldest = version("tls-min-version", &self.tls_min_version, Version::Tls12)?;
         let newest = version("tls-max-version", &self.tls_max_version, Version::Tls13)?;
@@ -128,11 +132,19 @@ impl SecurityFlags {
             Err(FlagError { flag, value: value.to_owned(), why: why.to_owned() })
         };
         if oldest > newest {
-            return wrong("tls-min-version", &self.tls_min_version, "above --tls-max-version");
+            return wrong(
+                "tls-min-version",
+                &self.tls_min_version,
+                "higher than --tls-max-version",
+            );
         }
         let ciphers: Vec<String> = given(&self.cipher_suites);
         if oldest == Version::Tls13 && !ciphers.is_empty() {
-            return wrong("cipher-suites", &ciphers.join(","), "TLS 1.3 chooses its own");
+            return wrong(
+                "cipher-suites",
+                &ciphers.join(","),
+                "cipher suites are not configurable in TLS 1.3",
+            );
         }
         let all = [Version::Tls12, Version::Tls13].into_iter();
         let left_out = all.filter(|version| !(oldest..=newest).contains(version)).collect();
@@ -145,16 +157,20 @@ fn version(flag: &'static str, text: &str, usual: Version) -> Result<Version, Fl
         "" => Ok(usual),
         "TLS1.2" => Ok(Version::Tls12),
         "TLS1.3" => Ok(Version::Tls13),
-        _ => Err(FlagError { flag, value: text.to_owned(), why: "TLS1.2 or TLS1.3".to_owned() }),
+        _ => Err(FlagError {
+            flag,
+            value: text.to_owned(),
+            why: "expected TLS1.2 or TLS1.3".to_owned(),
+        }),
     }
 }
 
-/// The words of a list that was perhaps set to nothing.
+/// Returns the non-empty items of a list flag.
 fn given(list: &[String]) -> Vec<String> {
     list.iter().filter(|word| !word.is_empty()).cloned().collect()
 }
 
-/// One kind of addresses, and what was said of it.
+/// The TLS flags for one kind of endpoint: client or peer.
 struct Side<'a> {
     whose: &'static str,
     files: [&'a Option<PathBuf>; 2],
@@ -164,29 +180,29 @@ struct Side<'a> {
     trusted_ca: &'static str,
     dialect: Dialect,
     must_verify: bool,
-    is_made_up: bool,
+    is_auto_tls: bool,
 }
 
 impl Side<'_> {
-    /// Whether there is a certificate to show, or one is to be made up.
+    /// Returns whether a certificate is configured, either from files or by auto TLS.
     fn is_given(&self) -> bool {
-        self.is_made_up || self.files.iter().all(|file| file.is_some())
+        self.is_auto_tls || self.files.iter().all(|file| file.is_some())
     }
 
-    /// What this member shows and asks for at an https URL.
+    /// Builds the TLS configuration for an https URL. Fails if a required file flag is missing.
     ///
     /// # Source
-    /// etcd `client/pkg/transport/listener.go`: an authority alone is enough to ask for certificates.
+    /// etcd `client/pkg/transport/listener.go`: setting a CA is enough to require client certificates.
     fn credentials(&self, url: &str) -> Result<Credentials, FlagError> {
         let [certificate, key] = self.files;
         let missing = |flag, why: &str| {
-            Err(FlagError { flag, value: String::new(), why: format!("{url} needs it{why}") })
+            Err(FlagError { flag, value: String::new(), why: format!("required for {url}{why}") })
         };
         let certificate = match (certificate, key) {
             (Some(certificate), Some(key)) => {
                 Some(Files { certificate: certificate.clone(), key: key.clone() })
             }
-            (None, None) if self.is_made_up => None,
+            (None, None) if self.is_auto_tls => None,
             (None, _) => return missing(self.names[0], ""),
             (_, None) => return missing(self.names[1], ""),
         };
@@ -201,10 +217,10 @@ impl Side<'_> {
 }
 
 impl Flags {
-    /// Which addresses are encrypted, and how.
+    /// Builds the TLS configuration for all listen and peer addresses.
     ///
     /// # Errors
-    /// When an https URL lacks a certificate.
+    /// Fails if an https URL has no certificate, or if the TLS flags are inconsistent.
     pub fn security(&self) -> Result<Security, FlagError> {
         let flags = &self.security;
         let dialect = flags.dialect()?;
@@ -223,7 +239,7 @@ impl Flags {
             trusted_ca: "trusted-ca-file",
             dialect: dialect.clone(),
             must_verify: flags.client_cert_auth,
-            is_made_up: flags.auto_tls,
+            is_auto_tls: flags.auto_tls,
         };
         let peer = Side {
             whose: "peer",
@@ -240,7 +256,7 @@ impl Flags {
             trusted_ca: "peer-trusted-ca-file",
             dialect,
             must_verify: flags.peer_client_cert_auth,
-            is_made_up: flags.peer_auto_tls,
+            is_auto_tls: flags.peer_auto_tls,
         };
         let mut security = Security::default();
         let served = [
@@ -260,7 +276,7 @@ impl Flags {
             if side.is_given() && flag != "listen-metrics-urls" {
                 for url in &plain {
                     tracing::warn!(
-                        "--{flag} {url} stays in the clear, though there is a certificate"
+                        "--{flag} {url} is served without TLS, although a certificate is configured"
                     );
                 }
             }
@@ -294,7 +310,7 @@ mod tests {
     fn https_urls_need_certificates_and_http_urls_none() {
         assert_eq!(security(&[]), Ok(Security::default()));
         let client = ["--listen-client-urls", "https://127.0.0.1:1"];
-        let text = "--cert-file \"\": https://127.0.0.1:1 needs it";
+        let text = "--cert-file \"\": required for https://127.0.0.1:1";
         assert_eq!(security(&client).unwrap_err(), text);
         let made_up = [&client[..], &["--auto-tls=true"]].concat();
         assert_eq!(security(&made_up).unwrap().listens.len(), 1);
@@ -304,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_prove_the_names_of_their_urls() {
+    fn peers_are_verified_against_their_url_hosts() {
         let peer = ["--initial-cluster", "a=https://localhost:2380,b=http://127.0.0.1:2"];
         let found = security(&[&peer[..], &["--peer-auto-tls", "true"]].concat()).unwrap();
         let names: Vec<&str> = found.connects.values().map(|(name, _)| name.as_str()).collect();
@@ -313,7 +329,7 @@ mod tests {
         let half = security(&["--peer-client-cert-file", "c"]).unwrap_err();
         assert_eq!(
             half,
-            "--peer-client-key-file \"\": --peer-client-cert-file is given, and needs it"
+            "--peer-client-key-file \"\": required when --peer-client-cert-file is set"
         );
     }
 }

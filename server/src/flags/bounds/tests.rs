@@ -1,11 +1,11 @@
-//! Bounds on the command line, in the environment and in a file.
+//! Tests of limit flags set on the command line, in the environment and in a configuration file.
 
 use super::PREFIX;
 use super::table::BOUNDS;
 use crate::flags::read;
 use crate::limits::{Limits, StoreLimits};
 
-/// The limits of a member that is started so, or why it does not start.
+/// Returns the limits that result from these arguments and variables, or the startup error.
 fn limits(args: &[&str], environment: &[(&str, &str)]) -> Result<Limits, String> {
     let owned = |text: &&str| (*text).to_owned();
     let environment = environment.iter().map(|(name, value)| (owned(name), owned(value)));
@@ -13,7 +13,7 @@ fn limits(args: &[&str], environment: &[(&str, &str)]) -> Result<Limits, String>
     started.flags.config().map(|config| config.limits).map_err(|error| error.to_string())
 }
 
-/// Whoever adds a field to the limits is told here that it has no row.
+/// Fails when a field is added to `Limits` without a row in the flag table.
 #[test]
 fn every_bound_has_one_row() {
     let mut limits = Limits::default();
@@ -44,9 +44,9 @@ fn every_flag_takes_its_range_and_no_more() {
         };
         let (least, most) = (*bound.takes.start(), *bound.takes.end());
         assert_eq!((given(least), given(most)), (Ok(least), Ok(most)), "{flag}");
-        assert!(given(most + 1).unwrap_err().contains("too many"), "{flag}");
+        assert!(given(most + 1).unwrap_err().contains("too large"), "{flag}");
         if least > 0 {
-            assert!(given(least - 1).unwrap_err().contains("too few"), "{flag}");
+            assert!(given(least - 1).unwrap_err().contains("too small"), "{flag}");
         }
         let usual = *(bound.field)(&mut Limits { store: StoreLimits::USUAL, ..Limits::default() });
         assert!(usual == usize::MAX || bound.takes.contains(&usual), "{flag}");
@@ -85,12 +85,12 @@ fn a_misspelt_variable_is_refused_with_the_nearest_name() {
 fn errors_name_cause_and_remedy() {
     let metrics = "--listen-metrics-urls=http://127.0.0.1:1";
     for (arg, expected) in [
-        ("--bound-segment-bytes=5", "too few for a member to work with; give 1 KiB to 256 MiB"),
-        ("--bound-inbox-bytes=32MB", "a whole number of bytes, alone or with KiB, MiB or GiB"),
+        ("--bound-segment-bytes=5", "too small; the range is 1 KiB to 256 MiB"),
+        ("--bound-inbox-bytes=32MB", "of bytes, optionally followed by KiB, MiB or GiB"),
         ("--bound-inbox-events=1KiB", "expected a whole number\n"),
-        ("--bound-inbox-bytes=1MiB", "give at least 1536 KiB, or lower --max-request-bytes"),
-        ("--bound-ballast-bytes=1MiB", "give at least 1536 KiB, or lower --max-request-bytes"),
-        ("--bound-client-connections=1", "would take no connection; give at least 2"),
+        ("--bound-inbox-bytes=1MiB", "use at least 1536 KiB, or lower --max-request-bytes"),
+        ("--bound-ballast-bytes=1MiB", "use at least 1536 KiB, or lower --max-request-bytes"),
+        ("--bound-client-connections=1", "needs at least one connection; use at least 2"),
     ] {
         let error = limits(&[arg, metrics], &[]).unwrap_err();
         assert!(error.contains(expected), "{error}");
@@ -103,7 +103,7 @@ fn the_ballast_holds_two_segments() {
     limits(&[&usual], &[]).unwrap();
     limits(&["--bound-segment-bytes=256MiB", "--bound-ballast-bytes=512MiB"], &[]).unwrap();
     let small = limits(&[&usual, "--bound-ballast-bytes=2MiB"], &[]).unwrap_err();
-    assert!(small.contains("give at least 8 MiB, or lower --bound-segment-bytes"), "{small}");
+    assert!(small.contains("use at least 8 MiB, or lower --bound-segment-bytes"), "{small}");
     let large = limits(&["--bound-segment-bytes=256MiB"], &[]).unwrap_err();
-    assert!(large.contains("give at least 512 MiB"), "{large}");
+    assert!(large.contains("use at least 512 MiB"), "{large}");
 }

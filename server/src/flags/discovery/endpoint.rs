@@ -1,23 +1,23 @@
-//! Where a discovery service is, as a flag names it.
+//! Parses the URL of a discovery service.
 
 use http::Uri;
 
 use crate::platform::real::Trust;
 
-/// One address of a discovery service.
+/// One endpoint of a discovery service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Endpoint {
-    /// A name or an address, without brackets.
+    /// The host name or IP address, without IPv6 brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// Scheme, host and port as requests and logs name them: without a user or a password.
+    /// The scheme, host and port, for requests and logs. Never includes a user name or password.
     pub(crate) origin: Uri,
-    /// Given where the way is encrypted.
+    /// The TLS settings; `None` for plaintext.
     pub(crate) trust: Option<Trust>,
 }
 
 impl Endpoint {
-    /// Reads `http://HOST:PORT` or `https://HOST:PORT`; answers the path behind the port too.
+    /// Parses an `http` or `https` URL. Returns the endpoint and the URL's path.
     pub(super) fn read(url: &str, trust: &Trust) -> Option<(Endpoint, String)> {
         let url: Uri = url.trim().parse().ok()?;
         let (scheme, usual_port, trust) = match url.scheme_str()? {

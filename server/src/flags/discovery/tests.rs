@@ -1,4 +1,4 @@
-//! What the flags of discovery ask for, and which of them exclude each other.
+//! Tests of parsing and validating the discovery flags.
 
 use super::*;
 
@@ -11,12 +11,14 @@ fn asked(args: &[&str]) -> Result<Option<Discovery>, String> {
 }
 
 fn v3(args: &[&str]) -> V3Settings {
-    let Ok(Some(Discovery::V3(settings))) = asked(args) else { panic!("no v3 in {args:?}") };
+    let Ok(Some(Discovery::V3(settings))) = asked(args) else {
+        panic!("{args:?} do not select v3 discovery")
+    };
     settings
 }
 
 #[test]
-fn one_flag_says_who_the_founders_are() {
+fn bootstrap_flags_are_mutually_exclusive() {
     let ways: &[&[&str]] = &[
         &V3,
         &["--discovery=https://d/t"],
@@ -27,7 +29,7 @@ fn one_flag_says_who_the_founders_are() {
         assert!(asked(one).is_ok(), "{one:?}");
         for other in &ways[..n] {
             let refused = asked(&[*one, *other].concat()).unwrap_err();
-            assert!(refused.ends_with("give only one of them"), "{refused}");
+            assert!(refused.ends_with("set only one of them"), "{refused}");
         }
     }
 }
@@ -82,7 +84,7 @@ discovery-config:
     let settings = v3(&[&format!("--config-file={}", path.display())]);
     std::fs::remove_file(&path).unwrap();
     assert_eq!((settings.token.as_str(), settings.dial_timeout.as_secs()), ("t", 3));
-    assert_eq!(settings.request_timeout, USUAL_TIMEOUT);
+    assert_eq!(settings.request_timeout, DEFAULT_TIMEOUT);
     assert_eq!(settings.endpoints[1].origin, "https://b:1/");
     assert_eq!(settings.login, Some(("me".to_owned(), "pw".to_owned())));
 }

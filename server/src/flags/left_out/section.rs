@@ -1,13 +1,13 @@
-//! Writes the section of `server/COMPATIBILITY.md` about flags.
+//! Generates the "Flags" section of `docs/compatibility.md`.
 
 use std::fmt::Write as _;
 
-use super::{LEFT_OUT, LeftOut};
+use super::{IGNORED_FLAGS, IgnoredFlag};
 
-/// The flags that no etcd at hand takes.
+/// The flags known only from etcd's documentation, because neither tested etcd version accepts them.
 ///
 /// # Source
-/// etcd 3.4.23 and 3.5.1 were given each flag that this server knows, with and without `experimental-`.
+/// Each known flag was passed to etcd 3.4.23 and 3.5.1, with and without `experimental-`.
 const FROM_DOCUMENTATION: [&str; 29] = [
     "compact-hash-check-enabled",
     "compact-hash-check-time",
@@ -42,41 +42,43 @@ const FROM_DOCUMENTATION: [&str; 29] = [
 
 const HEAD: &str = "## Flags
 
-These flags are taken, with and without `experimental-`, and not acted on. With the value in the second column nothing is \
-said. Any other value is answered by a warning.
+The following etcd flags are accepted, with or without the `experimental-` prefix, but have no effect. The value \
+in the second column is accepted silently. Any other value logs the warning in the third column.
 
-A flag that is marked \"from documentation\" belongs to etcd 3.6 or 3.7. Some came to later releases of 3.5 too. Neither \
-3.4.23 nor 3.5.1 has it, so it was not tried on a real etcd.
+Flags marked \"from documentation\" belong to etcd 3.6 or 3.7, and some were backported to later 3.5 releases. Neither \
+3.4.23 nor 3.5.1 has them, so they were not tested against a real etcd.
 
-| flag | says nothing with | else |
+| Flag | Silent value | Warning |
 |---|---|---|
 ";
 
-/// Those of them that are acted on.
+/// Returns the flags in `FROM_DOCUMENTATION` that this server implements.
 fn built() -> impl Iterator<Item = &'static str> {
-    FROM_DOCUMENTATION.into_iter().filter(|name| LEFT_OUT.iter().all(|flag| flag.name != *name))
+    FROM_DOCUMENTATION
+        .into_iter()
+        .filter(|name| IGNORED_FLAGS.iter().all(|flag| flag.name != *name))
 }
 
 pub(super) fn flags() -> String {
     let mut page = HEAD.to_owned();
-    for flag in LEFT_OUT {
-        let LeftOut { name, harmless, why, .. } = flag;
+    for flag in IGNORED_FLAGS {
+        let IgnoredFlag { name, harmless, why, .. } = flag;
         let mark = if FROM_DOCUMENTATION.contains(name) { " (from documentation)" } else { "" };
         let quiet = match *harmless {
-            "" => "nothing".to_owned(),
+            "" => "none".to_owned(),
             value => format!("`{value}`"),
         };
-        writeln!(page, "| `--{name}`{mark} | {quiet} | warning: {why} |")
-            .expect("a text takes all");
+        writeln!(page, "| `--{name}`{mark} | {quiet} | {why} |")
+            .expect("writing to a String cannot fail");
     }
-    page += "\nThese flags are acted on, and are from documentation too:\n\n";
+    page += "\nThe following flags are implemented, but also known only from documentation:\n\n";
     for name in built() {
-        writeln!(page, "- `--{name}`").expect("a text takes all");
+        writeln!(page, "- `--{name}`").expect("writing to a String cannot fail");
     }
     page
 }
 
-/// A simulated member has no flags of TLS.
+/// Excluded from simulator builds, which have no TLS flags.
 #[cfg(not(madsim))]
 #[test]
 fn a_flag_from_documentation_is_left_out_or_built() {
