@@ -1,8 +1,8 @@
-//! Takes over the data directory of an etcd: the member starts with etcd's keys, ids, members and term.
+//! Takes over an etcd data directory, so that the member starts with etcd's keys, ids, members and term.
 //!
-//! Two kinds of directories are accepted: the output of `etcdutl snapshot restore`, and that of a stopped etcd that is
-//! the only member of its cluster. Members of a larger cluster may have stopped at different states, so they need a
-//! snapshot. etcd's files are kept under another name.
+//! Two kinds of directory are accepted: the output of `etcdutl snapshot restore`, and that of a stopped single-member
+//! etcd. Members of a larger cluster may have stopped at different indexes, so they must be restored from a snapshot.
+//! etcd's files are kept in a renamed directory.
 
 mod directory;
 mod origin;
@@ -20,20 +20,20 @@ use crate::{server, wal};
 use directory::TAKEN;
 pub use directory::prepare;
 
-/// Converts the data of the etcd in the data directory, and describes the result. The caller has called [`prepare`].
+/// Converts etcd's data in the data directory, and returns a summary for the log. Call [`prepare`] first.
 ///
 /// # Errors
-/// A message for the operator, with what to do instead.
+/// Returns a message for the operator that includes the remedy.
 pub fn adopt(flags: &Flags) -> Result<String, String> {
     let data_dir = flags.data_dir();
     let refused = |why: String| {
         format!(
-            "--data-dir {} holds the data of an etcd (member/), which {why}; start that etcd again, save a \
+            "cannot take over --data-dir {}: the etcd that owns member/ {why}; start that etcd again, save a \
              snapshot with etcdctl, and restore it into a new directory with `mettled snapshot restore`",
             data_dir.display()
         )
     };
-    let failed = |error: io::Error| format!("take over {}: {error}", data_dir.display());
+    let failed = |error: io::Error| format!("cannot take over {}: {error}", data_dir.display());
     let unreadable = |error: io::Error| refused(format!("cannot be read: {error}"));
     let config = flags.config().map_err(|error| error.to_string())?;
     // The lock keeps etcd from starting until its directory is renamed.
@@ -66,14 +66,14 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
         return Err(refused(match imported {
             Err(why) => format!("cannot be imported: {why}"),
             Ok(_) => format!(
-                "did not end in peace: its log goes to entry {last_index}, its state to entry {applied} (start it \
-                 again, put any key, and stop it with SIGTERM)"
+                "did not end in peace: its WAL ends at entry {last_index}, but its database is at entry {applied} \
+                 (start it again, put any key, and stop it with SIGTERM)"
             ),
         }));
     }
     directory::commit(&data_dir).map_err(failed)?;
     Ok(format!(
-        "took over the data of etcd {identity} at revision {revision}; etcd's files are in {TAKEN}/"
+        "took over etcd's data for {identity} at revision {revision}; etcd's files are in {TAKEN}/"
     ))
 }
 
@@ -81,15 +81,15 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
 fn remove_own_files(target: &Target, data_dir: &Path) -> Result<(), String> {
     let disk = &target.platform.disk;
     let removed: Result<(), Fatal> = target.runtime.block_on(async {
-        let segments = wal::own_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
+        let segments = wal::own_paths(&**disk).await.map_err(Fatal::io("list the WAL"))?;
         let others = [STATE_FILE, STATE_FILE_NEW, members_file::FILE];
         for path in segments.iter().map(String::as_str).chain(others) {
             remove_if_there(disk, path).await?;
         }
         if !segments.is_empty() {
-            disk.sync_dir(wal::DIR).await.map_err(Fatal::io("sync the log's directory"))?;
+            disk.sync_dir(wal::DIR).await.map_err(Fatal::io("sync the WAL directory"))?;
         }
         disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))
     });
-    removed.map_err(|error| format!("take over {}: {error}", data_dir.display()))
+    removed.map_err(|error| format!("cannot take over {}: {error}", data_dir.display()))
 }

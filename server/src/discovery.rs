@@ -1,7 +1,7 @@
-//! Finds the founders of a cluster where the flags do not name them. The member then starts as if
-//! `--initial-cluster` had named them, and knows nothing of discovery.
+//! Cluster discovery: finds the initial members when `--initial-cluster` is not set.
 //!
-//! A member that keeps its list of members asks nobody: a restart does not need the service.
+//! The member then starts as if `--initial-cluster` had listed them; the rest of the server is unaware of discovery.
+//! A member that already has a stored member list skips discovery, so a restart does not depend on the service.
 //!
 //! # Source
 //! etcd `server/etcdserver/bootstrap.go`, `bootstrapNewClusterNoWAL`.
@@ -21,28 +21,28 @@ use crate::process::stop::Stop;
 use crate::server::Listening;
 use registry::Entry;
 
-/// The flags with the founders in them; nothing when the process is asked to stop before the founders are known.
+/// Runs discovery, if configured, and returns the flags with the initial members set. Returns `None` on shutdown.
 ///
 /// # Errors
-/// A sentence for a person, with what to do.
+/// Returns a message for the operator that includes the remedy.
 pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Option<Flags>, String> {
     let Some(discovery) = flags.discovery().map_err(|error| error.to_string())? else {
         return Ok(Some(flags.clone()));
     };
     let flags = flags.with_discovery_token();
-    // A member with unusable certificates must not take a place among the founders.
+    // Load the certificates first, so that a member that cannot start does not register as an initial member.
     let security = flags.security().map_err(|error| error.to_string())?;
     let platform = real::secure_platform(&flags.data_dir(), security, real::Syncs::Real);
     let platform = platform.map_err(|error| error.to_string())?;
-    let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
+    let runtime = runtime::start().map_err(|error| format!("cannot start the runtime: {error}"))?;
     let settled = async {
-        // A log alone says too little: a founder begins its log while it still waits for its peers.
+        // Test for the member list, not the WAL: an initial member creates its WAL while still waiting for its peers.
         if Kept::read(&*platform.disk).await.is_some() {
-            tracing::info!("this member knows its cluster: the flags of discovery are passed over");
+            tracing::info!("this member is already bootstrapped; ignoring the discovery flags");
             return Ok(flags);
         }
         let founders = find(discovery, &flags, &platform).await?;
-        tracing::info!(founders, "discovery has found the cluster");
+        tracing::info!(founders, "discovered the initial members");
         Ok(flags.with_founders(founders))
     };
     let told_late = async {
@@ -58,12 +58,12 @@ pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Optio
             never = told_late => never,
         }
     });
-    // The system may still look a name up.
+    // Do not wait for a DNS lookup that may still be blocking a thread.
     runtime.shutdown_background();
     settled.map_err(|why| format!("discovery: {why}"))
 }
 
-/// The founders, as `NAME=URL,…`.
+/// Discovers the initial members, and returns them as `NAME=URL,…`.
 async fn find(discovery: Discovery, flags: &Flags, platform: &Platform) -> Result<String, String> {
     let config = flags.config().map_err(|error| error.to_string())?;
     let id = config.identity().map_err(|error| error.to_string())?.member_id;
@@ -72,14 +72,14 @@ async fn find(discovery: Discovery, flags: &Flags, platform: &Platform) -> Resul
     let clock = &platform.clock;
     match discovery {
         Discovery::Srv(settings) => srv::members(&settings, &config.name, &urls, platform).await,
-        _ if flags.joins() => Err("a service knows the founders only: with --initial-cluster-state \
-                                   existing, give the --initial-cluster that `etcdctl member add` prints"
+        _ if flags.joins() => Err("a discovery service only lists the initial members: with \
+            --initial-cluster-state existing, pass the --initial-cluster that `etcdctl member add` prints"
             .to_owned()),
         Discovery::V2 { endpoint, path } => {
-            registry::meet(v2::Service::new(endpoint, path, &**clock)?, &own, &**clock).await
+            registry::register_and_wait(v2::Service::new(endpoint, path, &**clock)?, &own, &**clock).await
         }
         Discovery::V3(settings) => {
-            registry::meet(v3::Service::new(settings, clock)?, &own, &**clock).await
+            registry::register_and_wait(v3::Service::new(settings, clock)?, &own, &**clock).await
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Converts a data directory of format 1 (commit 057aa02) to the current format, before the member starts.
 //!
-//! The old files are only read until the new state and the new log are durable beside them. Then `swap` replaces them.
-//! A start after a crash redoes the first phase, or resumes the second.
+//! The old files stay unchanged until the new state and WAL are durable next to them. Then `swap` replaces them.
+//! After a crash, the next start redoes the first phase or resumes the second.
 //!
-//! Members convert independently, and their states may be at different entries. So a converted entry depends only on
-//! the old entry, and a converted state equals the result of applying the converted entries up to its index.
+//! Members convert independently, possibly at different applied indexes. So a converted entry depends only on the old
+//! entry, and a converted state equals the result of applying the converted entries up to its index.
 
 mod entry;
 mod log;
@@ -42,7 +42,7 @@ const LOCK: &str = "LOCK";
 /// The caller must not hold the directory lock, and must not be inside a runtime.
 ///
 /// # Errors
-/// A message for the operator, if the directory is in use, its files are damaged, or the disk fails.
+/// Returns a message for the operator if the directory is in use, its files are corrupt, or an I/O error occurs.
 pub fn convert(flags: &Flags) -> Result<Option<String>, String> {
     let dir = flags.data_dir();
     if !swap::is_committed(&dir) && !is_format_1(&dir) {
@@ -57,7 +57,7 @@ pub fn convert(flags: &Flags) -> Result<Option<String>, String> {
     converted.map_err(|why| format!("{}: {why}", dir.display()))
 }
 
-/// The state decides if no segment header verifies. Otherwise the member would repair the log, and so remove it.
+/// Falls back to the state file if no WAL header is valid, so that WAL repair does not delete a corrupt format 1 WAL.
 fn is_format_1(dir: &Path) -> bool {
     match log::version(&dir.join(wal::DIR)) {
         Some(version) => version == log::VERSION,
@@ -78,13 +78,13 @@ fn lock(dir: &Path) -> Result<File, String> {
 
 fn convert_locked(dir: &Path, flags: &Flags) -> Result<Option<String>, String> {
     let interrupted = |error: std::io::Error| {
-        format!("the conversion from format 1 is interrupted: {error}; the next start resumes it")
+        format!("the conversion from format 1 was interrupted: {error}; the next start resumes it")
     };
     let summary = if swap::is_committed(dir) {
         "finished an interrupted conversion of the data directory from format 1".to_owned()
     } else if is_format_1(dir) {
         let summary = stage(dir, flags).map_err(|why| {
-            // Frees the space. The next attempt removes what is left.
+            // Best effort, to free the space. The next attempt removes any leftovers.
             let _ = swap::discard(dir);
             format!("cannot convert from format 1, the old files are unchanged: {why}")
         })?;
@@ -98,7 +98,7 @@ fn convert_locked(dir: &Path, flags: &Flags) -> Result<Option<String>, String> {
     Ok(Some(summary))
 }
 
-/// Writes the new files beside the old files, and returns a line for the log.
+/// Writes the converted files next to the old ones, and returns a summary for the log.
 fn stage(dir: &Path, flags: &Flags) -> Result<String, String> {
     let config = flags.config().map_err(|error| error.to_string())?;
     let OldLog { identity, stored } = log::read(&dir.join(wal::DIR))?;
@@ -112,15 +112,16 @@ fn stage(dir: &Path, flags: &Flags) -> Result<String, String> {
         last_index(&stored)
     );
 
-    swap::discard(dir).map_err(|error| format!("remove an unfinished conversion: {error}"))?;
+    swap::discard(dir)
+        .map_err(|error| format!("cannot remove an unfinished conversion: {error}"))?;
     let disk = real::platform(dir).map_err(|error| error.to_string())?.disk;
     write_state(&*disk, &state, identity, config.limits.store)?;
     let runtime = tokio::runtime::Builder::new_current_thread().build();
-    let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
+    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
     runtime.block_on(write_log(&disk, identity, stored)).map_err(|error| error.to_string())?;
     if let Some(members) = members(&config, identity) {
         let written = runtime.block_on(members.write(&*disk));
-        written.map_err(|error| format!("write the list of members: {error}"))?;
+        written.map_err(|error| format!("cannot write the member list: {error}"))?;
     }
     Ok(summary)
 }
@@ -133,7 +134,7 @@ fn last_index(stored: &Stored) -> u64 {
     stored.entries.last().map_or(stored.snapshot.index, |entry| entry.index)
 }
 
-/// Checks that log and state belong together, by the rules of commit 057aa02.
+/// Checks that the WAL and the state are consistent, by the recovery rules of format 1.
 fn reconcile(stored: Stored, state: &OldState, identity: Identity) -> Result<Stored, String> {
     let AppliedMark { index, term } = state.standing.applied;
     let (start, last) = (stored.snapshot.index, last_index(&stored));
@@ -147,11 +148,11 @@ fn reconcile(stored: Stored, state: &OldState, identity: Identity) -> Result<Sto
         return Err(mismatch());
     }
     let mut stored = stored.settle(index, term).map_err(|broken| broken.to_string())?;
-    // Only a snapshot from the leader may be ahead of the log.
+    // The state may only be ahead of the log if it came from a leader's snapshot.
     if stored.snapshot.index != start && state.installed != index {
         return Err(mismatch());
     }
-    // A single voter has committed its whole log. `snapshot save` may have no member list to tell that from.
+    // A single voter's whole log is committed. Record that, since `snapshot save` may have no member list to infer it.
     if cluster_id(vec![identity.member_id]) == identity.cluster_id {
         stored.hard_state.commit = last_index(&stored);
     }
@@ -165,8 +166,8 @@ fn write_state(
     limits: StoreLimits,
 ) -> Result<(), String> {
     let name = swap::STAGED_STATE;
-    let failed = |error: StoreError| format!("write {name}: {error}");
-    let file = disk.state_file(name).map_err(|error| format!("create {name}: {error}"))?;
+    let failed = |error: StoreError| format!("cannot write {name}: {error}");
+    let file = disk.state_file(name).map_err(|error| format!("cannot create {name}: {error}"))?;
     let mut import = Import::begin(file, identity, limits).map_err(failed)?;
     let last_proposal = entry::proposal_id(old.standing.applied.index);
     let mut build = Build::resume(identity.cluster_id, old.standing, &old.cluster, last_proposal);
@@ -204,13 +205,13 @@ async fn write_log(
     for entry in entries {
         wal.append(&AppendBatch { entries: vec![entry], ..empty() }).await?;
     }
-    // Last, because the commit index may not exceed the log.
+    // The hard state goes last, because its commit index must not exceed the last entry.
     wal.append(&AppendBatch { hard_state: Some(hard_state), ..empty() }).await?;
     wal.seal().await
 }
 
-/// Format 1 stores no peer URLs, so the member list comes from the flags. The flags count only if their member ids
-/// hash to the stored cluster id. Otherwise the first start with the right flags writes the list.
+/// Builds the member list from the flags, because format 1 stores no peer URLs. Returns `None` unless the flags'
+/// member ids hash to the stored cluster id; the first start with the right flags then writes the list.
 fn members(config: &Config, identity: Identity) -> Option<Kept> {
     let founders = founders(config);
     let ids = founders.iter().map(|member| member.id).collect();

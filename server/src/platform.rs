@@ -1,4 +1,4 @@
-//! The one seam to the world, a crate of its own: other servers stand on it too.
+//! Re-exports `mettle_platform`, the server's interface to disk, network, clock and entropy.
 
 mod unreadable;
 

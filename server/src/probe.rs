@@ -1,8 +1,8 @@
-//! The names of Mettle's probes and planted bugs, for the [hook](mettle_platform::hook).
+//! The `probe!` and `planted!` macros and the list of probe names, built on the [hook](mettle_platform::hook).
 
 pub use mettle_platform::hook::*;
 
-/// Every name that a probe can have; `probe!` refuses another when it is compiled.
+/// All probe names, sorted. `probe!` rejects any other name at compile time.
 pub const NAMES: &[&str] = &[
     "append left out, storage is behind",
     "batch leaves too much unstored",
@@ -186,12 +186,12 @@ pub const NAMES: &[&str] = &[
 
 pub use mettle_platform::hook::is_one_of;
 
-/// Whether a probe of this name exists.
+/// Returns whether `name` is in [`NAMES`].
 pub const fn is_known(name: &str) -> bool {
     is_one_of(NAMES, name)
 }
 
-/// Whether a text has a part, for constants.
+/// Returns whether `text` contains `part`. Usable in constant expressions.
 pub const fn contains(text: &str, part: &str) -> bool {
     let (text, part) = (text.as_bytes(), part.as_bytes());
     let mut start = 0;
@@ -208,7 +208,7 @@ pub const fn contains(text: &str, part: &str) -> bool {
     false
 }
 
-/// Stands in the bytes of every build with planted bugs; a test checks that `mettled` lacks it.
+/// A marker string embedded in every binary built with planted bugs. A test checks that `mettled` does not have it.
 #[cfg(planted)]
 #[used]
 static PLANTED_MARK: &str = "mettle: planted bugs are compiled in";
@@ -217,15 +217,18 @@ static PLANTED_MARK: &str = "mettle: planted bugs are compiled in";
 #[macro_export]
 macro_rules! probe {
     ($name:literal) => {{
-        const _: () =
-            assert!($crate::probe::is_known($name), "the name must stand in probe::NAMES");
+        const _: () = assert!(
+            $crate::probe::is_known($name),
+            "the probe name must be listed in probe::NAMES"
+        );
         $crate::probe::reached($name)
     }};
 }
 
-/// Whether a planted bug is awake: `if planted!("R2") { … }`. Constant `false` in a plain build.
+/// Returns whether a planted bug is enabled: `if planted!("R2") { … }`. Always `false` in a normal build.
 ///
-/// The bug has an entry in `scenarios/src/planted.toml`; `cargo ci tidy` checks that. With several names, any of them counts.
+/// Each bug needs an entry in `scenarios/src/planted.toml`, which `cargo ci tidy` checks. Given several ids, the
+/// macro is true if any of them is enabled.
 #[macro_export]
 macro_rules! planted {
     ($($bug:literal),+) => {{

@@ -1,5 +1,6 @@
-//! `mettled snapshot …`: files as `etcdctl snapshot save` stores them, of this server or of etcd. They are saved of a
-//! member that does not run, looked at, and restored.
+//! The `mettled snapshot` subcommands: save a stopped member's data, inspect a snapshot, and restore one.
+//!
+//! The files have the format of `etcdctl snapshot save`, and may come from this server or from etcd.
 
 use std::fs::File;
 use std::io;
@@ -22,38 +23,39 @@ use arguments::Arguments;
 mod arguments;
 mod save;
 
-/// What `mettled snapshot` answers to anything else.
+/// The usage text, printed for invalid arguments.
 const USAGE: &str = "\
 mettled snapshot save FILE --data-dir DIR [--wal-dir DIR] [--salvage]
 mettled snapshot status FILE
-mettled snapshot restore FILE [--skip-hash-check] [--drop-auth] [--bump-revision N --mark-compacted] [the flags that \
-the member will be started with]
+mettled snapshot restore FILE [--skip-hash-check] [--drop-auth] [--bump-revision N --mark-compacted] [MEMBER FLAGS]
 
-Save takes what a member holds that does not run; `mettled export FILE --format etcd --data-dir DIR` does the same. \
-One that runs is asked with `etcdctl snapshot save`.
-With --salvage, save writes what is intact in a damaged directory and lists what it left out. The log and the state are
-not modified.
+save writes a snapshot of a stopped member; `mettled export FILE --format etcd --data-dir DIR` is an alias. For a
+running member, use `etcdctl snapshot save`. With --salvage, it saves the intact data of a corrupt directory and lists
+what it omitted, without modifying the WAL or the state.
 
-FILE is as `etcdctl snapshot save` stores it, of this server or of etcd 3.4 to 3.6. Restore it for each member of
-the new cluster, each time with the member's own --name and --data-dir, and start the members with the same flags.
-With --bump-revision the store begins N revisions later and without history, so that clients which saw more than FILE
-holds notice it: N must be more than was written since.";
+status prints a summary of FILE, which is a snapshot in the format of `etcdctl snapshot save`, from this server or from
+etcd 3.4 to 3.6.
 
-/// What a restored member is told with.
+restore creates a data directory from FILE. Run it once for each member of the new cluster, with that member's own
+--name and --data-dir, then start each member with the same flags. With --bump-revision, the store starts N revisions
+later and without history, so that clients that saw newer revisions than FILE holds notice the gap. N must exceed the
+number of revisions written since the snapshot.";
+
+/// The notice printed after a successful restore.
 const SAME_IDS: &str = "\
-Clusters with the same URLs and the same token have the same ids. Where a member of an earlier one may still start, \
+Clusters with the same URLs and token get the same ids. If a member of the old cluster might start again, \
 restore all members with a new --initial-cluster-token.";
 
-/// etcd's folder in its data directory.
+/// The subdirectory in which etcd keeps its data.
 pub(crate) const MEMBER: &str = "member";
 
 /// Exists in the data directory while a takeover from etcd is incomplete.
 pub(crate) const TAKEOVER_MARKER: &str = "takeover.incomplete";
 
-/// Chunks between file and state.
+/// Capacity of the chunk queue between the snapshot reader and the state writer.
 const CHUNKS_AHEAD: usize = 4;
 
-/// A file that is read in place.
+/// A [`Source`] that reads from a file on disk.
 pub(crate) struct Disk(pub(crate) File);
 
 impl Source for Disk {
@@ -64,15 +66,15 @@ impl Source for Disk {
     }
 }
 
-/// Does what the words behind `mettled snapshot` ask for; says what was done, or why not.
+/// Runs `mettled snapshot` with the arguments that follow it, and returns the text to print.
 ///
 /// # Errors
-/// A sentence for a person.
+/// Returns a message for the operator.
 pub fn run(
-    words: Vec<String>,
+    args: Vec<String>,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<String, String> {
-    let arguments = Arguments::parse(words)?;
+    let arguments = Arguments::parse(args)?;
     let Arguments { positional, flags, salvage, bump_revision, .. } = &arguments;
     let [command, path] = &positional[..] else { return Err(USAGE.to_owned()) };
     let waived = Waived { hash: arguments.skip_hash_check, auth: arguments.drop_auth };
@@ -96,7 +98,7 @@ pub fn run(
             if has_entries(&data_dir.join(MEMBER)) || data_dir.join(TAKEOVER_MARKER).exists() {
                 let shown = data_dir.display();
                 return Err(format!(
-                    "{shown}: holds the data of an etcd: restore into an empty directory"
+                    "{shown}: already holds etcd data: restore into an empty directory"
                 ));
             }
             let said = restore(reader, &flags).map_err(|error| format!("{path}: {error}"))?;
@@ -106,17 +108,17 @@ pub fn run(
     }
 }
 
-/// Whether a directory holds the data of an etcd, and no log of this server.
+/// Returns whether the directory holds etcd's data and no WAL of this server.
 pub fn is_of_etcd(data_dir: &Path) -> bool {
     data_dir.join(MEMBER).is_dir() && !has_log(data_dir)
 }
 
-/// The log's directory alone says nothing: it may be a mount point, or a link that `--wal-dir` made.
+/// Looks for segments, because the WAL directory alone may be just a mount point or the symlink from `--wal-dir`.
 fn has_log(data_dir: &Path) -> bool {
     has_segments(&data_dir.join(crate::wal::DIR))
 }
 
-/// Whether a directory holds segments of this server's log. etcd's segments have the same extension, but longer names.
+/// Returns whether `directory` holds WAL segments of this server. etcd's have the same extension but longer names.
 pub(crate) fn has_segments(directory: &Path) -> bool {
     let Ok(files) = directory.read_dir() else { return false };
     let is_number = |stem: &str| stem.len() == 16 && u64::from_str_radix(stem, 16).is_ok();
@@ -124,12 +126,12 @@ pub(crate) fn has_segments(directory: &Path) -> bool {
     names.any(|name| name.strip_suffix(".wal").is_some_and(is_number))
 }
 
-/// Whether a path is a directory that is not known to be empty.
+/// Returns whether `path` is a directory that is non-empty or unreadable.
 pub(crate) fn has_entries(path: &Path) -> bool {
     path.is_dir() && path.read_dir().ok().is_none_or(|mut files| files.next().is_some())
 }
 
-/// Whether a restore into a directory was interrupted: there is a part of a state, and no member has run.
+/// Returns whether a restore was interrupted: the directory has a partial state file, and no member has run in it.
 pub fn was_interrupted(data_dir: &Path) -> bool {
     let is_there = |name: &str| data_dir.join(name).exists();
     is_there(STATE_FILE_NEW)
@@ -137,35 +139,36 @@ pub fn was_interrupted(data_dir: &Path) -> bool {
         && ![STATE_FILE, ballast::FILE].into_iter().any(is_there)
 }
 
-/// `mettled export FILE --format etcd …`: another name of `mettled snapshot save FILE …`.
+/// Runs `mettled export FILE --format etcd …`, an alias of `mettled snapshot save FILE …`.
 ///
 /// # Errors
-/// A sentence for a person.
+/// Returns a message for the operator.
 pub fn export(
-    mut words: Vec<String>,
+    mut args: Vec<String>,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<String, String> {
-    if take(&mut words, "--format").as_deref() != Some("etcd") {
+    if take(&mut args, "--format").as_deref() != Some("etcd") {
         return Err(
-            "mettled export FILE --format etcd --data-dir DIR: there is no other format".to_owned()
+            "usage: mettled export FILE --format etcd --data-dir DIR (etcd is the only format)"
+                .to_owned(),
         );
     }
-    words.insert(0, "save".to_owned());
-    run(words, environment)
+    args.insert(0, "save".to_owned());
+    run(args, environment)
 }
 
-/// Takes a flag out of the words. Answers its value, which is empty where none follows.
-fn take(words: &mut Vec<String>, flag: &str) -> Option<String> {
-    let at = words.iter().position(|word| word.split('=').next() == Some(flag))?;
-    let word = words.remove(at);
-    Some(match word.split_once('=') {
+/// Removes `flag` and its value from the arguments, and returns the value (empty if none follows).
+fn take(args: &mut Vec<String>, flag: &str) -> Option<String> {
+    let at = args.iter().position(|arg| arg.split('=').next() == Some(flag))?;
+    let arg = args.remove(at);
+    Some(match arg.split_once('=') {
         Some((_, value)) => value.to_owned(),
-        None if at < words.len() => words.remove(at),
+        None if at < args.len() => args.remove(at),
         None => String::new(),
     })
 }
 
-/// Reads the flags of a member.
+/// Parses the member's flags.
 fn read(
     flags: &[String],
     environment: impl Iterator<Item = (String, String)>,
@@ -179,7 +182,7 @@ fn read(
 
 fn runtime() -> Result<Runtime, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.map_err(|error| format!("start the runtime: {error}"))
+    runtime.map_err(|error| format!("cannot start the runtime: {error}"))
 }
 
 fn open(path: &str, waived: Waived) -> Result<Reader<Disk>, String> {
@@ -189,7 +192,7 @@ fn open(path: &str, waived: Waived) -> Result<Reader<Disk>, String> {
     Reader::open(Disk(file), bytes, waived).map_err(|error| say(&error))
 }
 
-/// Creates the member of these flags from a snapshot.
+/// Creates the data directory of the member that `flags` describe from a snapshot.
 fn restore(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String> {
     flags.refuse_discovery()?;
     let config = flags.config().map_err(|error| error.to_string())?;
@@ -199,7 +202,7 @@ fn restore(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String>
         server::restore(&config, &target.platform, chunks)
     })?;
     Ok(format!(
-        "member {} has the store of revision {revision} in {}: start it with the same flags",
+        "restored member {} at revision {revision} in {}: start it with the same flags",
         config.name,
         flags.data_dir().display()
     ))
@@ -213,18 +216,18 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Creates the directories of these flags if necessary, and locks them.
+    /// Creates the data and WAL directories if necessary, and locks them.
     pub(crate) fn lock(flags: &flags::Flags) -> Result<Target, String> {
         let directory = flags.data_dir();
         let log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref())?;
         let platform = real::platform(&directory).map_err(|error| error.to_string())?;
         let runtime = runtime()?;
         let locked = runtime.block_on(platform.disk.lock());
-        locked.map_err(|error| format!("lock the data directory: {error}"))?;
+        locked.map_err(|error| format!("cannot lock the data directory: {error}"))?;
         Ok(Target { runtime, platform, _log_lock: log_lock })
     }
 
-    /// Feeds the contents of a file to `write`, as the chunks of a snapshot for a cluster.
+    /// Streams the file's contents to `write` as snapshot chunks for the cluster `cluster_id`.
     pub(crate) fn import<T, F: Future<Output = Result<T, Fatal>>>(
         &self,
         reader: Reader<Disk>,
@@ -236,10 +239,10 @@ impl Target {
         let imported = self.runtime.block_on(async {
             let read = tokio::task::spawn_blocking(read);
             let written = write(chunks).await;
-            (read.await.expect("reading a file does not panic"), written)
+            (read.await.expect("the snapshot reader panicked"), written)
         });
         match imported {
-            // Of two errors the file's is the cause, unless the writer stopped taking chunks.
+            // If both sides failed, the read error is the cause, unless the writer stopped accepting chunks first.
             (Err(error), _) if !matches!(error, ReadError::Refused(_)) => Err(error.to_string()),
             (_, Err(error)) => Err(error.to_string()),
             (Err(error), Ok(_)) => Err(error.to_string()),

@@ -1,4 +1,4 @@
-//! The files that record a takeover, and the decision whether one is due.
+//! Detects whether a data directory needs a takeover from etcd, and makes the takeover crash-safe.
 //!
 //! A takeover creates a marker file, writes this server's files, renames `member/`, puts a regular file in its place,
 //! and removes the marker. The rename is the commit point: an attempt that was interrupted before it starts over.
@@ -16,7 +16,7 @@ use crate::wal;
 /// The name of etcd's directory after a takeover.
 pub(super) const TAKEN: &str = "member.etcd";
 
-/// The content of the file that takes the place of etcd's directory.
+/// The contents of the guard file, which replaces etcd's `member/` directory so that etcd cannot start.
 const GUARD: &str = "\
 mettled has taken over this data directory. etcd's files are in member.etcd/.
 This file makes etcd fail to start here. Without it, etcd would serve an empty store.
@@ -33,7 +33,7 @@ To go back to the data as of the takeover, without any later write, stop mettled
 /// Returns whether [`adopt`](super::adopt) has to run.
 ///
 /// # Errors
-/// A message for the operator, when starting would ignore data.
+/// Returns a message for the operator if starting would silently ignore existing data.
 pub fn prepare(flags: &Flags) -> Result<bool, String> {
     let data_dir = flags.data_dir();
     let (member, shown) = (data_dir.join(MEMBER), data_dir.display());
@@ -44,7 +44,7 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
         }
         if !was_taken {
             return Err(format!(
-                "{shown}: a takeover from etcd was interrupted, and etcd's member/ is gone: put it back, or use a \
+                "{shown}: a takeover from etcd was interrupted, and etcd's member/ is missing: put it back, or use a \
                  new data directory"
             ));
         }
@@ -59,7 +59,7 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
     }
     if has_entries(&member) {
         return Err(format!(
-            "{shown} holds data of this server and of an etcd (member/), and only one can be served. To keep this \
+            "{shown} holds data from both this server and etcd (member/), and only one can be served. To keep this \
              server's data, move member/ out of the directory. To serve etcd's data, rename the directory, create it \
              again, and move member/ into it; with --wal-dir, also move this server's segments (16 digits and .wal) \
              out of that directory"
@@ -67,8 +67,8 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
     }
     if !has_own_data && !etcd_segments(&wal_dir).is_empty() {
         return Err(format!(
-            "{} holds the log of an etcd, but {shown} has no member/: put member/ back, or move the log away to start \
-             an empty member",
+            "{} holds an etcd WAL, but {shown} has no member/: put member/ back, or move the WAL away to start an \
+             empty member",
             wal_dir.display()
         ));
     }
@@ -79,19 +79,19 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
     Ok(false)
 }
 
-/// Where this server keeps its log.
+/// Returns this server's WAL directory.
 pub(super) fn wal_dir(flags: &Flags) -> PathBuf {
     flags.wal_dir.clone().unwrap_or_else(|| flags.data_dir().join(wal::DIR))
 }
 
-/// etcd's WAL segments in a directory, in order. Their names are `SEQUENCE-INDEX.wal`.
+/// Returns etcd's WAL segments in `directory`, in order. Their names have the form `SEQUENCE-INDEX.wal`.
 pub(super) fn etcd_segments(directory: &Path) -> Vec<PathBuf> {
     let mut paths = with_extension(directory, "wal");
     paths.retain(|path| path.file_stem().is_some_and(|stem| stem.to_string_lossy().contains('-')));
     paths
 }
 
-/// The files with an extension, sorted by name. A directory that cannot be listed has none.
+/// Returns the files with `extension`, sorted by name. An unreadable directory counts as empty.
 pub(super) fn with_extension(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let files = fs::read_dir(directory).into_iter().flatten().flatten().map(|file| file.path());
     let mut paths: Vec<PathBuf> =
@@ -100,8 +100,8 @@ pub(super) fn with_extension(directory: &Path, extension: &str) -> Vec<PathBuf> 
     paths
 }
 
-/// Creates the marker. The files of an earlier takeover move to `member.etcd.N` first, so that `member.etcd` beside
-/// the marker proves the commit.
+/// Creates the marker file. First moves the files of any earlier takeover to `member.etcd.N`, so that finding both
+/// `member.etcd` and the marker proves that this takeover committed.
 pub(super) fn begin(data_dir: &Path) -> io::Result<()> {
     let taken = data_dir.join(TAKEN);
     if taken.exists() {
@@ -114,7 +114,7 @@ pub(super) fn begin(data_dir: &Path) -> io::Result<()> {
     sync(data_dir)
 }
 
-/// Ends a takeover whose files are durable.
+/// Commits the takeover. The converted files must already be durable.
 pub(super) fn commit(data_dir: &Path) -> io::Result<()> {
     fs::rename(data_dir.join(MEMBER), data_dir.join(TAKEN))?;
     guard(data_dir)?;
@@ -129,7 +129,7 @@ pub(super) fn remove_marker(data_dir: &Path) -> io::Result<()> {
     sync(data_dir)
 }
 
-/// Puts a regular file where etcd expects its directory.
+/// Creates a regular file where etcd expects its `member/` directory, so that etcd cannot start.
 fn guard(data_dir: &Path) -> io::Result<()> {
     let path = data_dir.join(MEMBER);
     if path.is_file() {

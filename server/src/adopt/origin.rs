@@ -1,4 +1,4 @@
-//! Finds etcd's log, and decides from etcd's files whether its member can be taken over.
+//! Locates etcd's WAL, and decides from etcd's files whether the member can be taken over.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crate::flags::Flags;
 use crate::server::Origin;
 use crate::snapshot_command::{Disk, MEMBER};
 
-/// Reads the log and the snapshot files that belong to a database. An error is a clause about that etcd.
+/// Reads the WAL and snapshot files that belong to `database`. An error completes the sentence "that etcd …".
 pub(super) fn read(flags: &Flags, database: &Reader<Disk>) -> Result<LastState, String> {
     let content = |path: &Path| {
         fs::read(path).map_err(|error| format!("cannot be read: {}: {error}", path.display()))
@@ -27,7 +27,7 @@ pub(super) fn read(flags: &Flags, database: &Reader<Disk>) -> Result<LastState, 
     history.finish(&stored).map_err(|error| error.to_string())
 }
 
-/// etcd's segments, from `member/wal` or from this server's log directory.
+/// Finds etcd's WAL segments, either in `member/wal` or in this server's WAL directory.
 fn segments(flags: &Flags) -> Result<Vec<PathBuf>, String> {
     let (member, own) = (flags.data_dir().join(MEMBER), wal_dir(flags));
     let real = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
@@ -40,13 +40,13 @@ fn segments(flags: &Flags) -> Result<Vec<PathBuf>, String> {
     let (inside, outside) = (etcd_segments(&default), etcd_segments(&own));
     match (inside.is_empty(), outside.is_empty()) {
         (true, true) => Err(format!(
-            "has no log in {} or {} (pass the --wal-dir that it ran with)",
+            "has no WAL in {} or {} (pass the --wal-dir that it ran with)",
             default.display(),
             own.display()
         )),
         (true, false) => Ok(outside),
         (false, false) if real(&default) != real(&own) => Err(format!(
-            "has two logs, in {} and in {} (move the stale one away)",
+            "has two WALs, in {} and in {} (move the stale one away)",
             default.display(),
             own.display()
         )),
@@ -54,7 +54,7 @@ fn segments(flags: &Flags) -> Result<Vec<PathBuf>, String> {
     }
 }
 
-/// Accepts a restored directory, or the only member of a cluster. An error is a clause about that etcd.
+/// Accepts only a freshly restored directory or a single-member cluster. An error completes "that etcd …".
 pub(super) fn check(last: LastState) -> Result<Origin, String> {
     let LastState { identity, term, members, is_restored, pending, .. } = last;
     if members.get(&identity.member_id).is_none_or(|own| own.is_learner) {
@@ -73,7 +73,8 @@ pub(super) fn check(last: LastState) -> Result<Origin, String> {
 fn record(id: u64, member: Member) -> Result<MemberRecord, String> {
     let Member { name, peer_urls, is_learner } = member;
     let url = peer_urls.first().ok_or_else(|| format!("has no peer URL for member {id:x}"))?;
-    let peer_addr = peer_addr(url).map_err(|why| format!("has the peer URL {url:?}: {why}"))?;
+    let peer_addr =
+        peer_addr(url).map_err(|why| format!("has an invalid peer URL {url:?}: {why}"))?;
     Ok(MemberRecord { id, name, peer_urls, peer_addr, is_learner })
 }
 

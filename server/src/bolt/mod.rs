@@ -1,11 +1,11 @@
-//! The file format of bbolt, in which etcd keeps its store and its snapshots: written in one go, and read.
+//! A reader and a one-pass writer for bbolt files, the format of etcd's database and snapshots.
 //!
-//! A file is made of pages. The first two say where the tree of the outermost bucket begins, and the third which
-//! pages are free. A node of a tree takes one page or several in a row; its keys are in order. A bucket is an item of
-//! another bucket: its value says where its own tree begins, or is followed by that tree's only node.
+//! A file is a sequence of pages. The first two are meta pages, which point to the root bucket's B+tree; the third is
+//! the freelist. A tree node occupies one or more consecutive pages, and its keys are sorted. A nested bucket is an
+//! item in its parent, whose value either points to the bucket's root page or holds its only leaf inline.
 //!
 //! # Source
-//! bbolt 1.3, `page.go`, `bucket.go` and `db.go`: the layouts, the numbers of the kinds, the checksum.
+//! bbolt 1.3, `page.go`, `bucket.go` and `db.go`, for the layouts, page type flags and checksum.
 
 mod read;
 #[cfg(test)]
@@ -15,29 +15,29 @@ mod write;
 pub use read::{File, ReadError, Source};
 pub use write::{Bucket, Measure, Tree, head};
 
-/// Bytes of a page that this program writes; files of others may have larger ones.
+/// The page size of files written here, in bytes. Files written by etcd may have larger pages.
 pub const PAGE_BYTES: usize = 4096;
 
-/// Bytes of a node's head: its page (u64), kind (u16), number of items (u16), further pages (u32).
+/// Size of a node header in bytes: page id (u64), type (u16), item count (u16) and overflow page count (u32).
 const NODE_HEAD: usize = 16;
-/// Bytes of what a node says of an item.
+/// Size of the per-item header in a branch or leaf node, in bytes.
 const ITEM_HEAD: usize = 16;
 
-/// Kinds of nodes.
+/// Page type flags.
 const BRANCH: u16 = 0x01;
 const LEAF: u16 = 0x02;
 const META: u16 = 0x04;
 const FREE: u16 = 0x10;
 
-/// An item whose value is a bucket.
+/// The leaf item flag that marks the value as a nested bucket.
 const IS_BUCKET: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-/// Bytes of a meta page that the checksum behind them covers.
+/// The number of meta page bytes that the checksum covers. The checksum follows them.
 const META_BYTES: usize = 56;
 
-/// FNV-1a, 64 bits.
+/// Computes the 64-bit FNV-1a hash.
 fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)

@@ -1,8 +1,8 @@
-//! Files that are written and read again, damaged and cut.
+//! Round-trip, corruption and truncation tests for bbolt files.
 
 use super::*;
 
-/// A file with a bucket `key` of so many items, and two small ones.
+/// Builds a file with `items` in the bucket `key`, plus two inline buckets.
 fn file(items: &[(Vec<u8>, Vec<u8>)]) -> Vec<u8> {
     let mut measure = Measure::default();
     for (key, value) in items {
@@ -10,7 +10,7 @@ fn file(items: &[(Vec<u8>, Vec<u8>)]) -> Vec<u8> {
     }
     let mut tree = measure.place(4);
     let few = [(b"a".to_vec(), b"1".to_vec())];
-    let small = |name, items: &[_]| Bucket::small(name, items).expect("it is small");
+    let small = |name, items: &[_]| Bucket::small(name, items).expect("the bucket fits inline");
     let buckets = vec![small("meta", &few), tree.bucket("key"), small("empty", &[])];
     let mut file = head(buckets, tree.end());
     for (key, value) in items.iter().cloned() {
@@ -47,7 +47,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn the_second_head_does_when_the_first_is_damaged() {
+fn the_second_meta_page_is_used_if_the_first_is_corrupt() {
     let mut bytes = file(&items(3, 10));
     bytes[NODE_HEAD + 20] ^= 1;
     assert_eq!(read(&File::open(bytes.clone()).unwrap(), "key").len(), 3);
@@ -56,7 +56,7 @@ fn the_second_head_does_when_the_first_is_damaged() {
 }
 
 #[test]
-fn whatever_a_file_says_nobody_panics() {
+fn corrupt_files_cause_no_panic() {
     let whole = file(&items(40, 300));
     for at in (0..whole.len()).step_by(7) {
         let mut bytes = whole.clone();
@@ -67,14 +67,14 @@ fn whatever_a_file_says_nobody_panics() {
     }
     for end in (0..whole.len()).step_by(501) {
         if let Ok(file) = File::open(whole[..end].to_vec()) {
-            assert!(file.items("key", &mut |_, _| Ok(())).is_err(), "cut at {end}");
+            assert!(file.items("key", &mut |_, _| Ok(())).is_err(), "truncated at {end}");
         }
     }
 }
 
-/// With a few hundred such pages the walk would never end.
+/// Without the traversal limits, reading such a file would never finish.
 #[test]
-fn a_page_that_leads_to_itself_is_damaged() {
+fn a_page_cycle_is_reported_as_corruption() {
     let mut bytes = file(&items(40_000, 100));
     let branches = (0..bytes.len() / PAGE_BYTES).filter(|page| {
         let head = &bytes[page * PAGE_BYTES..];
@@ -91,12 +91,12 @@ fn a_page_that_leads_to_itself_is_damaged() {
     }
     let file = File::open(bytes).unwrap();
     let damaged = file.items("key", &mut |_, _| Ok(())).unwrap_err();
-    assert!(damaged.to_string().contains("leads to itself"), "{damaged}");
+    assert!(damaged.to_string().contains("part of a cycle"), "{damaged}");
 }
 
-/// Found by fuzzing: where a page lies could not be counted.
+/// Regression test from fuzzing: a huge page count overflowed the page offset.
 #[test]
-fn a_head_with_more_pages_than_a_file_can_have_is_refused() {
+fn an_impossible_page_count_is_rejected() {
     let mut bytes = file(&items(3, 10));
     for head in [NODE_HEAD, PAGE_BYTES + NODE_HEAD] {
         bytes[head + 40..head + 48].copy_from_slice(&u64::MAX.to_le_bytes());

@@ -1,5 +1,7 @@
-//! Writes a file from its first page to its last. A large tree is gone through twice: first for the sizes of its
-//! leaves ([`Measure`]), since the head of the file names its root, then for the leaves themselves ([`Tree`]).
+//! Writes a bbolt file sequentially, from the first page to the last.
+//!
+//! A large tree needs two passes, because the start of the file must point to the tree's root. [`Measure`] computes
+//! the leaf sizes, and [`Tree`] then writes the leaves.
 
 use std::collections::VecDeque;
 
@@ -8,16 +10,16 @@ use super::{
     VERSION, checksum,
 };
 
-/// A leaf is full when it has so many bytes. With leaves of one page, a store of 20 GB would have millions.
+/// Target leaf size in bytes. With single-page leaves, a 20 GB store would need millions.
 const LEAF_BYTES: usize = 64 << 10;
-/// Nodes that one branch leads to, at most.
+/// Maximum number of children of a branch node.
 const BRANCH_ITEMS: usize = 1000;
-/// A bucket that takes more than this has a tree of its own.
+/// Maximum size of an inline bucket, in bytes. A larger bucket gets its own pages.
 const INLINE_BYTES: usize = PAGE_BYTES / 4;
-/// The outermost bucket begins here, behind the meta pages and the free list.
+/// The page of the root bucket, after the two meta pages and the freelist.
 const ROOT_PAGE: u64 = 3;
 
-/// How a tree's items are divided into leaves.
+/// The first pass over a tree's items, which divides them into leaves.
 #[derive(Debug, Default)]
 pub struct Measure {
     leaves: VecDeque<Leaf>,
@@ -30,19 +32,19 @@ struct Leaf {
     bytes: usize,
 }
 
-/// A tree that has its place in the file.
+/// The second pass: a tree whose pages have been assigned, and whose leaves are being written.
 #[derive(Debug)]
 pub struct Tree {
     root: u64,
     end: u64,
     leaves: VecDeque<Leaf>,
     branches: Vec<u8>,
-    /// The page of the leaf that is being filled.
+    /// The first page of the leaf that is being filled.
     page: u64,
     items: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// A bucket as an item of the outermost one.
+/// A bucket's entry in the root bucket.
 #[derive(Debug)]
 pub struct Bucket {
     name: Vec<u8>,
@@ -50,7 +52,7 @@ pub struct Bucket {
 }
 
 impl Measure {
-    /// The next item. Keys ascend.
+    /// Accounts for the next item. Keys must be added in ascending order.
     pub fn add(&mut self, key: &[u8], value_bytes: usize) {
         let bytes = ITEM_HEAD + key.len() + value_bytes;
         let fits = |leaf: &&mut Leaf| leaf.bytes + bytes <= LEAF_BYTES;
@@ -62,13 +64,13 @@ impl Measure {
         }
     }
 
-    /// Puts the tree at a page and those behind it.
+    /// Assigns consecutive pages to the tree, starting at `first_page`.
     ///
     /// # Panics
-    /// Without an item: an empty bucket has no tree.
+    /// Panics if no item was added. An empty bucket must be written inline.
     #[must_use]
     pub fn place(self, first_page: u64) -> Tree {
-        assert!(!self.leaves.is_empty(), "a tree has an item");
+        assert!(!self.leaves.is_empty(), "a tree needs at least one item");
         let mut end = first_page;
         let mut level: Vec<(Vec<u8>, u64)> = Vec::new();
         for leaf in &self.leaves {
@@ -92,40 +94,44 @@ impl Measure {
 }
 
 impl Tree {
-    /// The page behind the tree.
+    /// Returns the id of the first page after the tree.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// The next item, as it was measured; answers with the pages that it makes full.
+    /// Adds the next item. Returns the encoded leaf if this item completes one.
     ///
     /// # Panics
-    /// When the items are others than those that were measured.
+    /// Panics if the items differ from those that were measured.
     pub fn write(&mut self, key: Vec<u8>, value: Vec<u8>) -> Option<Vec<u8>> {
         self.items.push((key, value));
-        let leaf = self.leaves.front().expect("an item more than was measured");
+        let leaf = self.leaves.front().expect("more items were written than measured");
         if self.items.len() < leaf.items {
             return None;
         }
         let items = std::mem::take(&mut self.items);
-        assert_eq!(leaf.first, items[0].0, "a leaf begins as it was measured");
+        assert_eq!(leaf.first, items[0].0, "the leaf's first key differs from the measured one");
         let pages = leaf_node(self.page, &items, 0);
-        assert_eq!(node_pages(leaf.bytes), (pages.len() / PAGE_BYTES) as u64, "its pages");
+        assert_eq!(
+            node_pages(leaf.bytes),
+            (pages.len() / PAGE_BYTES) as u64,
+            "the leaf's page count differs from the measured one"
+        );
         self.page += (pages.len() / PAGE_BYTES) as u64;
         self.leaves.pop_front();
         Some(pages)
     }
 
-    /// What comes behind the last leaf.
+    /// Returns the encoded branch pages, which follow the last leaf.
     ///
     /// # Panics
-    /// When an item is missing.
+    /// Panics if a measured item was not written.
     pub fn finish(self) -> Vec<u8> {
-        assert!(self.leaves.is_empty(), "{} leaves are missing", self.leaves.len());
+        assert!(self.leaves.is_empty(), "{} measured leaves were not written", self.leaves.len());
         self.branches
     }
 
-    /// The bucket that this is the tree of.
+    /// Returns a bucket entry named `name` that points to this tree.
     pub fn bucket(&self, name: &str) -> Bucket {
         let mut value = self.root.to_le_bytes().to_vec();
         value.extend(0_u64.to_le_bytes());
@@ -134,7 +140,7 @@ impl Tree {
 }
 
 impl Bucket {
-    /// A bucket with few items, which needs no pages of its own; else nothing.
+    /// Builds an inline bucket, which needs no pages of its own. Returns `None` if the items are too large for that.
     pub fn small(name: &str, items: &[(Vec<u8>, Vec<u8>)]) -> Option<Bucket> {
         let mut node = leaf_node(0, items, 0);
         node.truncate(leaf_bytes(items));
@@ -144,22 +150,22 @@ impl Bucket {
     }
 }
 
-/// Everything before the first tree: what `end` pages hold whose outermost bucket holds these.
+/// Encodes the first four pages (two meta pages, freelist, root bucket) of a file with `end` pages in total.
 ///
 /// # Panics
-/// When the buckets take more than a page.
+/// Panics if `buckets` do not fit in one page.
 pub fn head(mut buckets: Vec<Bucket>, end: u64) -> Vec<u8> {
     buckets.sort_by(|a, b| a.name.cmp(&b.name));
     let items: Vec<_> = buckets.into_iter().map(|bucket| (bucket.name, bucket.value)).collect();
     let root = leaf_node(ROOT_PAGE, &items, IS_BUCKET);
-    assert_eq!(root.len(), PAGE_BYTES, "the outermost bucket takes a page");
+    assert_eq!(root.len(), PAGE_BYTES, "the root bucket must fit in one page");
     let mut head = Vec::with_capacity(4 * PAGE_BYTES);
     for number in 0..2_u64 {
         let mut page = node_head(number, META, 0, 1);
         for word in [MAGIC, VERSION, PAGE_BYTES as u32, 0] {
             page.extend(word.to_le_bytes());
         }
-        // The root and its sequence, the free list, the number of pages, the transaction.
+        // Root page, root bucket sequence, freelist page, page count, transaction id.
         for word in [ROOT_PAGE, 0, 2, end, number] {
             page.extend(word.to_le_bytes());
         }
@@ -175,7 +181,7 @@ pub fn head(mut buckets: Vec<Bucket>, end: u64) -> Vec<u8> {
     head
 }
 
-/// The pages that a node of so many bytes takes.
+/// Returns the number of pages that a node of `bytes` bytes occupies.
 fn node_pages(bytes: usize) -> u64 {
     bytes.div_ceil(PAGE_BYTES) as u64
 }
@@ -183,7 +189,7 @@ fn node_pages(bytes: usize) -> u64 {
 fn node_head(page: u64, kind: u16, items: usize, pages: u64) -> Vec<u8> {
     let mut head = page.to_le_bytes().to_vec();
     head.extend(kind.to_le_bytes());
-    head.extend(u16::try_from(items).expect("a node has few items").to_le_bytes());
+    head.extend(u16::try_from(items).expect("a node's item count fits in u16").to_le_bytes());
     head.extend((pages as u32 - 1).to_le_bytes());
     head
 }
@@ -196,7 +202,7 @@ fn leaf_bytes(items: &[(Vec<u8>, Vec<u8>)]) -> usize {
 fn leaf_node(page: u64, items: &[(Vec<u8>, Vec<u8>)], flags: u32) -> Vec<u8> {
     let pages = node_pages(leaf_bytes(items));
     let mut node = node_head(page, LEAF, items.len(), pages);
-    // Where an item's key begins, counted from what the node says of the item.
+    // The offset of an item's key, relative to that item's header.
     let mut at = ITEM_HEAD * items.len();
     for (key, value) in items {
         for word in [flags, at as u32, key.len() as u32, value.len() as u32] {

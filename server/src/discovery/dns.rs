@@ -1,4 +1,4 @@
-//! Asks name servers for SRV records. The system's `getaddrinfo` knows addresses only.
+//! A minimal DNS client for SRV records, which `getaddrinfo` cannot look up.
 //!
 //! # Source
 //! RFC 1035, 4.2, for UDP and TCP; resolv.conf(5) for the search list, `ndots`, `timeout` and `attempts`.
@@ -20,7 +20,7 @@ const PORT: u16 = 53;
 /// The host and the port of an SRV record.
 pub(super) type Target = (String, u16);
 
-/// The name servers of this machine, and how names are completed.
+/// The name servers to query, and the search domains for relative names.
 pub(super) struct Resolver<'a> {
     servers: Vec<SocketAddr>,
     config: Config,
@@ -28,12 +28,12 @@ pub(super) struct Resolver<'a> {
 }
 
 impl Resolver<'_> {
-    /// With one `server`, the machine's settings do not count.
+    /// Creates a resolver that queries only `server`, or else follows `/etc/resolv.conf`.
     pub(super) fn new(server: Option<SocketAddr>, platform: &Platform) -> Resolver<'_> {
         if let Some(server) = server {
             return Resolver { servers: vec![server], config: Config::new(), platform };
         }
-        // As in the C library, a missing file or a wrong line leaves the defaults.
+        // As in the C library, a missing file or an invalid line falls back to the defaults.
         let file = std::fs::read("/etc/resolv.conf").unwrap_or_default();
         let (config, _) = Config::parse_with_errors(&file);
         let servers = config.get_nameservers_or_local();
@@ -41,11 +41,11 @@ impl Resolver<'_> {
         Resolver { servers, config, platform }
     }
 
-    /// The targets of a name, in no order; no target where the name is not known.
+    /// Returns the SRV targets of `name`, unordered. The list is empty if the name does not exist.
     pub(super) async fn targets(&self, name: &str) -> io::Result<Vec<Target>> {
         let mut outcome = Ok(Vec::new());
-        for name in completed(name, &self.config) {
-            match self.ask_in_turn(&name).await {
+        for name in candidate_names(name, &self.config) {
+            match self.query_each_server(&name).await {
                 Ok(targets) if targets.is_empty() => {}
                 Ok(targets) => return Ok(targets),
                 Err(error) => outcome = Err(error),
@@ -54,12 +54,13 @@ impl Resolver<'_> {
         outcome
     }
 
-    async fn ask_in_turn(&self, name: &str) -> io::Result<Vec<Target>> {
+    async fn query_each_server(&self, name: &str) -> io::Result<Vec<Target>> {
         let limit = Duration::from_secs(self.config.timeout.max(1).into());
-        let mut failure = io::Error::other("no name server is known");
+        let mut failure = io::Error::other("no name server is configured");
         for server in (0..self.config.attempts.max(1)).flat_map(|_| &self.servers) {
             let id = self.platform.entropy.next_u64() as u16;
-            let asked = timeout(&*self.platform.clock, limit, ask(*server, id, name)).await;
+            let asked =
+                timeout(&*self.platform.clock, limit, query_server(*server, id, name)).await;
             match asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(targets) => return Ok(targets),
                 Err(error) => failure = io::Error::other(format!("name server {server}: {error}")),
@@ -69,8 +70,8 @@ impl Resolver<'_> {
     }
 }
 
-/// The whole names for which a name may stand, in the order in which they are tried.
-fn completed(name: &str, config: &Config) -> Vec<String> {
+/// Returns the fully qualified candidates for `name`, in search order.
+fn candidate_names(name: &str, config: &Config) -> Vec<String> {
     if let Some(whole) = name.strip_suffix('.') {
         return vec![whole.to_owned()];
     }
@@ -82,24 +83,24 @@ fn completed(name: &str, config: &Config) -> Vec<String> {
     names
 }
 
-async fn ask(server: SocketAddr, id: u16, name: &str) -> io::Result<Vec<Target>> {
+async fn query_server(server: SocketAddr, id: u16, name: &str) -> io::Result<Vec<Target>> {
     let name = Name::new(name).map_err(io::Error::other)?;
     let mut query = Packet::new_query(id);
     query.set_flags(PacketFlag::RECURSION_DESIRED);
     query.questions.push(Question::new(name.clone(), TYPE::SRV.into(), CLASS::IN.into(), false));
     let query = query.build_bytes_vec().map_err(io::Error::other)?;
     let mut bytes = over_udp(server, &query).await?;
-    // A part of the records would make another cluster. A datagram that is cut may not even parse.
+    // Retry over TCP if truncated: a partial record set would define a different cluster. It may not even parse.
     if Packet::parse(&bytes).map_or(true, |answer| answer.has_flags(PacketFlag::TRUNCATION)) {
         bytes = over_tcp(server, &query).await?;
     }
     let answer = Packet::parse(&bytes).map_err(io::Error::other)?;
     if !matches!(answer.rcode(), RCODE::NoError | RCODE::NameError) {
-        return Err(io::Error::other(format!("it answers {:?}", answer.rcode())));
+        return Err(io::Error::other(format!("the response code is {:?}", answer.rcode())));
     }
     let is_asked = answer.questions.first().is_some_and(|question| question.qname == name);
     if answer.id() != id || !answer.has_flags(PacketFlag::RESPONSE) || !is_asked {
-        return Err(io::Error::other("it answers another question"));
+        return Err(io::Error::other("the response does not match the query"));
     }
     let targets = answer.answers.iter().filter_map(|record| match &record.rdata {
         RData::SRV(srv) => Some((srv.target.to_string(), srv.port)),
@@ -131,7 +132,7 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
 #[test]
 fn a_short_name_is_completed_first() {
     let config = Config::parse("search ns.svc.local. local\noptions ndots:2\n").unwrap();
-    assert_eq!(completed("a.b", &config), ["a.b.ns.svc.local", "a.b.local", "a.b"]);
-    assert_eq!(completed("a.b.c", &config), ["a.b.c", "a.b.c.ns.svc.local", "a.b.c.local"]);
-    assert_eq!(completed("a.b.", &config), ["a.b"]);
+    assert_eq!(candidate_names("a.b", &config), ["a.b.ns.svc.local", "a.b.local", "a.b"]);
+    assert_eq!(candidate_names("a.b.c", &config), ["a.b.c", "a.b.c.ns.svc.local", "a.b.c.local"]);
+    assert_eq!(candidate_names("a.b.", &config), ["a.b"]);
 }

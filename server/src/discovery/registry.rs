@@ -1,6 +1,6 @@
-//! How founders meet at a service: each registers, and the first so many are the cluster.
+//! The registration protocol of v2 and v3 discovery: each member registers, and the first `size` form the cluster.
 //!
-//! etcd watches the service. Here a member asks again and again, so a broken connection needs no way of its own.
+//! etcd watches the service. This implementation polls it, so a broken connection needs no special handling.
 //!
 //! # Source
 //! etcd `server/etcdserver/api/v3discovery` and `v2discovery`, `joinCluster`.
@@ -14,26 +14,26 @@ use std::time::Duration;
 use crate::config::peer_addr;
 use crate::platform::Clock;
 
-/// The first pause between two rounds of questions. Each later pause is twice as long.
+/// The initial delay between polls. It doubles after each poll.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The longest pause while founders are missing.
+/// The maximum delay between polls while waiting for other members to register.
 const WAITING_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// The longest pause while the service fails.
+/// The maximum retry backoff while the service is failing.
 const FAILING_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// So many failures in a row end the start, after a quarter of an hour or more.
+/// Startup fails after this many consecutive failures, which takes at least 15 minutes.
 const FAILURES_MAX: u32 = 70;
 
-/// What a member has registered.
+/// A member's registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// The id of the member, in hex.
+    /// The member id, in hex.
     pub(super) id: String,
-    /// `NAME=URL`, once for each peer URL, with commas between.
+    /// A comma-separated list with one `NAME=URL` per peer URL.
     pub(super) text: String,
 }
 
 impl Entry {
-    /// The entry of this member, whose URLs are sorted.
+    /// Builds this member's registration. `urls` must be sorted.
     pub(super) fn own(id: u64, name: &str, urls: &[String]) -> Entry {
         let pairs: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
         Entry { id: format!("{id:x}"), text: pairs.join(",") }
@@ -43,35 +43,35 @@ impl Entry {
         Some(self.text.split_once('=')?.0)
     }
 
-    /// Whether `--initial-cluster` would take the text as one member.
-    fn is_sound(&self) -> bool {
-        let is_sound = |(name, url)| Some(name) == self.name() && peer_addr(url).is_ok();
-        self.text.split(',').all(|pair| pair.split_once('=').is_some_and(is_sound))
+    /// Returns whether the text is a valid `--initial-cluster` value for exactly one member.
+    fn is_valid(&self) -> bool {
+        let is_valid = |(name, url)| Some(name) == self.name() && peer_addr(url).is_ok();
+        self.text.split(',').all(|pair| pair.split_once('=').is_some_and(is_valid))
     }
 }
 
-/// Why a question has no answer, as a sentence for a person.
+/// A failed request to the discovery service, with a message for the operator.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// A later question may be answered.
-    Passing(String),
-    /// Somebody has to act.
-    Lasting(String),
+    /// A transient failure; a retry may succeed.
+    Transient(String),
+    /// A permanent failure that the operator must fix.
+    Permanent(String),
 }
 
-/// A discovery service, for one cluster.
+/// A client for one cluster's keys at a discovery service.
 pub(super) trait Registry {
-    /// The key that holds the number of founders.
+    /// Returns the key that holds the initial cluster size.
     fn size_key(&self) -> String;
-    /// The value of that key.
+    /// Reads the value of the size key, if it exists.
     async fn size(&mut self) -> Result<Option<String>, Failure>;
-    /// Who has registered, the earliest first.
+    /// Reads all registrations, oldest first.
     async fn entries(&mut self) -> Result<Vec<Entry>, Failure>;
-    /// Registers a member. A member that has registered before keeps its place.
+    /// Registers a member. An existing registration keeps its position in the order.
     async fn register(&mut self, own: &Entry) -> Result<(), Failure>;
 }
 
-/// What a member does after a look at the service.
+/// The member's next action after polling the service.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Register,
@@ -79,8 +79,8 @@ enum Step {
     Begin(String),
 }
 
-/// Registers this member, and waits for the other founders. Answers all founders as `NAME=URL,…`.
-pub(super) async fn meet(
+/// Registers this member and waits for the other initial members. Returns all of them as `NAME=URL,…`.
+pub(super) async fn register_and_wait(
     mut registry: impl Registry,
     own: &Entry,
     clock: &dyn Clock,
@@ -94,20 +94,25 @@ pub(super) async fn meet(
                 if let Step::Wait { found, size } = step
                     && said.replace(found) != Some(found)
                 {
-                    tracing::info!(found, size, "waiting for the other founders to register");
+                    tracing::info!(
+                        found,
+                        size,
+                        "waiting for the other initial members to register"
+                    );
                     waits = 0;
                 }
                 (waits, failures) = (waits + 1, 0);
                 pause(waits, WAITING_PAUSE_MAX)
             }
-            Err(Failure::Lasting(why)) => return Err(why),
-            Err(Failure::Passing(why)) => {
+            Err(Failure::Permanent(why)) => return Err(why),
+            Err(Failure::Transient(why)) => {
                 failures += 1;
                 if failures == FAILURES_MAX {
-                    let remedy = "check its address and that it runs, and start again";
+                    let remedy =
+                        "check that it is running at that address, then restart this member";
                     return Err(format!("the service failed {failures} times ({why}): {remedy}"));
                 }
-                tracing::warn!(why, failures, "the discovery service is asked again");
+                tracing::warn!(why, failures, "discovery request failed; retrying");
                 pause(failures, FAILING_PAUSE_MAX)
             }
         };
@@ -115,7 +120,7 @@ pub(super) async fn meet(
     }
 }
 
-/// The pause after so many rounds, counted from 1.
+/// Returns the exponential backoff after `rounds` polls (counted from 1), capped at `longest`.
 fn pause(rounds: u32, longest: Duration) -> Duration {
     PAUSE.saturating_mul(2_u32.saturating_pow(rounds - 1)).min(longest)
 }
@@ -127,12 +132,12 @@ async fn round(
 ) -> Result<Step, Failure> {
     let key = registry.size_key();
     let lasting =
-        |what| Failure::Lasting(format!("{key} {what}: put the number of founders there"));
-    let size = registry.size().await?.ok_or_else(|| lasting("is not found".to_owned()))?;
+        |what| Failure::Permanent(format!("{key} {what}: set it to the initial cluster size"));
+    let size = registry.size().await?.ok_or_else(|| lasting("does not exist".to_owned()))?;
     let count = size.parse().ok().filter(|count| *count > 0);
-    let size = count.ok_or_else(|| lasting(format!("holds {size:?}")))?;
+    let size = count.ok_or_else(|| lasting(format!("has the invalid value {size:?}")))?;
     let entries = registry.entries().await?;
-    let step = judge(&entries, size, own, *has_registered).map_err(Failure::Lasting)?;
+    let step = next_step(&entries, size, own, *has_registered).map_err(Failure::Permanent)?;
     if step == Step::Register {
         registry.register(own).await?;
         *has_registered = true;
@@ -140,14 +145,14 @@ async fn round(
     Ok(step)
 }
 
-/// All founders come to the same list, since the order of the entries never changes.
-fn judge(
+/// Decides the next step. All members compute the same member list, because the order of entries never changes.
+fn next_step(
     entries: &[Entry],
     size: usize,
     own: &Entry,
     has_registered: bool,
 ) -> Result<Step, String> {
-    // As in etcd, a value without `=` is no member.
+    // As in etcd, entries without `=` are skipped.
     let founders: Vec<_> =
         entries.iter().filter(|entry| entry.name().is_some()).take(size).collect();
     let list = founders.iter().map(|entry| entry.text.as_str()).collect::<Vec<_>>().join(",");
@@ -155,7 +160,7 @@ fn judge(
     if listed.is_none() && founders.len() == size {
         return Err(format!(
             "the cluster is full ({list}): add this member with `etcdctl member add`, and start it with the \
-             flags that the command prints, without those of discovery"
+             flags that the command prints and without the discovery flags"
         ));
     }
     let mut names = BTreeSet::from([own.name()]);
@@ -163,14 +168,14 @@ fn judge(
         if !names.insert(other.name()) {
             let (name, Entry { id, text }) = (other.name().unwrap_or_default(), other);
             return Err(format!(
-                "two members have the name {name:?}: give each its own --name; if {text:?} is this member \
-                 with earlier flags, remove the key {id} at the service"
+                "two members have the name {name:?}: give each its own --name; if {text:?} is a stale registration \
+                 of this member, remove the key {id} from the discovery service"
             ));
         }
-        if !other.is_sound() {
+        if !other.is_valid() {
             let Entry { id, text } = other;
             return Err(format!(
-                "{id} has registered {text:?}, which is no NAME=URL: remove that key"
+                "{id} registered {text:?}, which is not a valid NAME=URL: remove that key"
             ));
         }
     }

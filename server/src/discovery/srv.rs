@@ -1,7 +1,7 @@
-//! The members as the SRV records of a domain name them.
+//! Discovers the initial members from a domain's DNS SRV records.
 //!
-//! A record has no member's name. This member finds itself by its address. A peer is called `HOST:PORT` until the peer
-//! has said its name; no id depends on a name.
+//! SRV records carry no member names. This member identifies its own record by address, and names each peer
+//! `HOST:PORT` until that peer publishes its real name. No id depends on a name.
 //!
 //! # Source
 //! etcd `embed/config.go`, `GetDNSClusterNames`, and `client/pkg/srv/srv.go`, `GetCluster`.
@@ -14,10 +14,10 @@ use crate::config::{is_secure, peer_addr, place};
 use crate::flags::discovery::SrvSettings;
 use crate::platform::Platform;
 
-/// The services that name peers, each with the scheme of its URLs.
+/// The SRV service names for peers, each with its URL scheme.
 const SERVICES: [(&str, &str); 2] = [("_etcd-server-ssl", "https"), ("_etcd-server", "http")];
 
-/// All members as `NAME=URL,…`; this member has the `name` and the peer URLs `own`.
+/// Returns all members as `NAME=URL,…`. `name` and `own` are this member's name and peer URLs.
 pub(super) async fn members(
     settings: &SrvSettings,
     name: &str,
@@ -37,14 +37,17 @@ pub(super) async fn members(
                 is_found = true;
                 members.push(format!("{name}={url}"));
             }
-            Some(_) => tracing::warn!(url, "a record names this member with another scheme"),
-            // Also a host without an address counts: all founders must come to the same list.
+            Some(_) => tracing::warn!(
+                url,
+                "ignoring an SRV record for this member: its scheme does not match"
+            ),
+            // Include hosts that do not resolve yet, because all members must compute the same list.
             None => members.push(format!("{}={url}", place(url)?)),
         }
     }
     if !is_found {
         return Err(format!(
-            "no SRV record leads to this member: DNS has {}, and --initial-advertise-peer-urls has {}; add a \
+            "no SRV record matches this member: DNS has {}, and --initial-advertise-peer-urls has {}; add a \
              record, or correct the flag",
             urls.into_iter().collect::<Vec<_>>().join(","),
             own.join(",")
@@ -53,7 +56,7 @@ pub(super) async fn members(
     Ok(members.join(","))
 }
 
-/// The peer URLs of both services. As in etcd, one service with records is enough.
+/// Looks up the peer URLs of both SRV services. As in etcd, records for one of them are enough.
 async fn urls(settings: &SrvSettings, platform: &Platform) -> Result<BTreeSet<String>, String> {
     let resolver = Resolver::new(settings.name_server, platform);
     let suffix = settings.suffix.as_ref().map(|suffix| format!("-{suffix}")).unwrap_or_default();
@@ -63,17 +66,17 @@ async fn urls(settings: &SrvSettings, platform: &Platform) -> Result<BTreeSet<St
         match resolver.targets(&name).await {
             Ok(targets) => {
                 let found = targets.iter().map(|(host, port)| format!("{scheme}://{host}:{port}"));
-                // The target `.` says that there is no such service.
+                // Skip the target `.`, which means that the service is not available.
                 urls.extend(found.filter(|url| peer_addr(url).is_ok()));
                 outcomes.push(format!("{name} has no SRV record"));
             }
             Err(error) => {
-                tracing::warn!(name, %error, "the SRV records cannot be looked up");
-                outcomes.push(format!("{name} cannot be looked up ({error})"));
+                tracing::warn!(name, %error, "SRV lookup failed");
+                outcomes.push(format!("the lookup of {name} failed ({error})"));
             }
         }
     }
-    // One port speaks one scheme. With both URLs the founders would come to different ids.
+    // A port listed under both schemes counts as https. With both URLs, members would derive different ids.
     let encrypted: BTreeSet<_> = urls
         .iter()
         .filter(|url| is_secure(url))
@@ -87,13 +90,13 @@ async fn urls(settings: &SrvSettings, platform: &Platform) -> Result<BTreeSet<St
     Ok(urls)
 }
 
-/// Where a URL leads; nowhere when its host is not known.
+/// Resolves a URL to its addresses. The set is empty if the host does not resolve.
 async fn addresses(url: &str) -> BTreeSet<SocketAddr> {
     let Ok(place) = place(url) else { return BTreeSet::new() };
     match tokio::net::lookup_host(place).await {
         Ok(found) => found.collect(),
         Err(error) => {
-            tracing::warn!(url, %error, "the host has no address yet");
+            tracing::warn!(url, %error, "cannot resolve the peer's host yet");
             BTreeSet::new()
         }
     }

@@ -1,4 +1,4 @@
-//! A discovery service that speaks etcd's v3 API: any etcd, or another `mettled`.
+//! A client for v3 discovery, where the service is any etcd or `mettled` cluster.
 //!
 //! # Source
 //! etcd 3.6 `server/etcdserver/api/v3discovery`, for the keys; `client/v3/client.go`, `getToken`, for the login.
@@ -21,37 +21,36 @@ use crate::platform::Clock;
 use crate::platform::real::Outward;
 use crate::transport::{Channel, Settings};
 
-/// See the head of the file.
+/// A client for one cluster's keys at a v3 discovery service.
 pub(super) struct Service {
-    /// The first endpoint is asked. After a failure that endpoint goes to the end.
+    /// Requests go to the first endpoint. After a failure, that endpoint moves to the end.
     endpoints: Vec<(Channel, Uri)>,
-    /// All keys of this cluster begin so.
+    /// The key prefix of this cluster.
     prefix: String,
     request_timeout: Duration,
     login: Option<(String, String)>,
     session: Session,
 }
 
-/// What a request shows of its user.
+/// The client's authentication state.
 enum Session {
-    /// The next request has to log in first.
+    /// Not yet authenticated; the next request logs in first.
     Unknown,
-    /// There is no user, or the service asks for no login.
+    /// No token is needed: no user is configured, or the service has authentication disabled.
     Open,
     Token(AsciiMetadataValue),
 }
 
 impl Service {
-    /// Nothing is connected before the first question.
+    /// Creates the client without connecting.
     pub(super) fn new(settings: V3Settings, clock: &Arc<dyn Clock>) -> Result<Service, String> {
         let V3Settings { endpoints, token, dial_timeout, request_timeout, login } = settings;
         let connect = |Endpoint { host, port, origin, trust }| {
-            let net = Outward::new(&host, port, trust.as_ref(), "h2").map_err(|error| {
-                format!("the certificates for {origin} cannot be used: {error}")
-            })?;
+            let net = Outward::new(&host, port, trust.as_ref(), "h2")
+                .map_err(|error| format!("cannot set up TLS for {origin}: {error}"))?;
             let settings =
                 Settings { connect_timeout: dial_timeout, ..Settings::new(None, request_timeout) };
-            // Any address leads to the service.
+            // A placeholder: `Outward` ignores the address and always connects to the service.
             let addr = (Ipv4Addr::UNSPECIFIED, port).into();
             Ok((Channel::new(Arc::new(net), clock.clone(), addr, settings), origin))
         };
@@ -75,7 +74,7 @@ impl Service {
         request
     }
 
-    /// A request with the token of the user.
+    /// Builds a request with the timeout and the auth token, logging in first if needed.
     async fn request<T>(&mut self, message: T) -> Result<Request<T>, Failure> {
         if matches!(self.session, Session::Unknown) {
             self.session = self.log_in().await.map_err(|status| self.failed(&status))?;
@@ -94,7 +93,9 @@ impl Service {
         match AuthClient::with_origin(channel, origin).authenticate(request).await {
             Ok(answer) => {
                 let token = answer.into_inner().token.parse();
-                token.map(Session::Token).map_err(|_| Status::internal("the token is no text"))
+                token
+                    .map(Session::Token)
+                    .map_err(|_| Status::internal("the auth token is not valid ASCII"))
             }
             Err(status) if status.message().ends_with("authentication is not enabled") => {
                 Ok(Session::Open)
@@ -110,7 +111,7 @@ impl Service {
         Ok(answer.into_inner().kvs)
     }
 
-    /// Turns to the next endpoint, and says what the failure means.
+    /// Rotates to the next endpoint, and classifies the failure as transient or permanent.
     fn failed(&mut self, status: &Status) -> Failure {
         let (channel, origin) = &self.endpoints[0];
         channel.renew();
@@ -119,13 +120,14 @@ impl Service {
         let why = format!("{origin}: {cause}");
         self.endpoints.rotate_left(1);
         self.session = Session::Unknown;
-        // etcd has the same code for an outdated token as for a wrong password.
+        // etcd returns the same status code for a stale token as for a wrong password.
         let is_outdated = why.ends_with("revision of auth store is old");
         if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) && !is_outdated {
-            let remedy = "give --discovery-user and --discovery-password of a user who may write";
-            return Failure::Lasting(format!("{why}: {remedy} {}/", self.prefix));
+            let remedy =
+                "set --discovery-user and --discovery-password to a user with write access to";
+            return Failure::Permanent(format!("{why}: {remedy} {}/", self.prefix));
         }
-        Failure::Passing(why)
+        Failure::Transient(why)
     }
 }
 
@@ -141,7 +143,7 @@ impl Registry for Service {
 
     async fn entries(&mut self) -> Result<Vec<Entry>, Failure> {
         let members = format!("{}/members/", self.prefix);
-        // `0` follows `/`.
+        // `0` is the byte after `/`, so this range covers exactly the prefix.
         let mut found = self.range(members.clone(), format!("{}/members0", self.prefix)).await?;
         found.sort_by_key(|member| member.create_revision);
         let entry = |member: &KeyValue| Entry {

@@ -1,5 +1,4 @@
-//! Reads what etcd's WAL and `snap/*.snap` files say about a member: its ids, its term, its cluster, and the requests
-//! that its database may lack.
+//! Recovers an etcd member's ids, term, membership and unapplied requests from its WAL and `snap/*.snap` files.
 //!
 //! # Source
 //! etcd 3.4 and 3.5, `wal/wal.go`, `snap/snapshotter.go`, `raft/raftpb/raft.proto`, `membership/cluster.go`.
@@ -99,11 +98,11 @@ struct MemberJson {
 /// A member of an etcd cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Empty if the member never started.
+    /// The member's name; empty if the member never started.
     pub name: String,
-    /// Empty if no file has them.
+    /// The member's peer URLs; empty if none of the files records them.
     pub peer_urls: Vec<String>,
-    /// Whether the member does not vote.
+    /// Whether the member is a learner.
     pub is_learner: bool,
 }
 
@@ -113,7 +112,7 @@ pub(super) fn stored_member(value: &[u8]) -> Option<(u64, Member)> {
     Some((id, Member { name, peer_urls: peer_urls.unwrap_or_default(), is_learner: false }))
 }
 
-/// Where an etcd member stood when it stopped.
+/// The state of an etcd member at the time it stopped.
 #[derive(Debug)]
 pub struct LastState {
     /// The ids of the member and its cluster.
@@ -138,7 +137,7 @@ pub struct History {
     identity: Option<Identity>,
     hard_state: HardState,
     snapshot: SnapshotMetadata,
-    /// The WAL has every entry after this index.
+    /// The WAL contains every entry after this index.
     start: u64,
     last_index: u64,
     /// Configuration changes, and all entries after the consistent index.
@@ -146,7 +145,7 @@ pub struct History {
 }
 
 impl History {
-    /// For a database with this [consistent index](super::Reader::consistent_index).
+    /// Creates an empty history for a database with this [consistent index](super::Reader::consistent_index).
     pub fn new(consistent_index: u64) -> History {
         History { consistent_index, ..History::default() }
     }
@@ -155,7 +154,7 @@ impl History {
     pub fn add_segment(&mut self, segment: &[u8]) -> Result<(), ReadError> {
         for record in records(segment) {
             let record = record?;
-            // The checksum runs across segments. The first segment may follow purged ones.
+            // The checksum chains across segments. Seed it from the first one, whose predecessors may be purged.
             self.crc = match record.kind {
                 CRC if self.crc == 0 => record.crc,
                 CRC => self.crc,
@@ -193,7 +192,7 @@ impl History {
         }
     }
 
-    /// Adds a `.snap` file, after all segments. As in etcd, the newest file counts that is intact and committed.
+    /// Adds a `.snap` file; call after all segments. As in etcd, the newest intact and committed snapshot wins.
     pub fn add_snapshot(&mut self, file: &[u8]) {
         let file = SnapshotFile::decode(file).ok();
         let file = file.filter(|file| crc32c::crc32c(&file.data) == file.crc);
@@ -206,16 +205,18 @@ impl History {
         }
     }
 
-    /// Combines the files. `stored` is the database's [member list](super::Reader::members).
+    /// Computes the member's final state. `stored` is the database's [member list](super::Reader::members).
     pub fn finish(self, stored: &BTreeMap<u64, Member>) -> Result<LastState, ReadError> {
-        let identity = self.identity.ok_or_else(|| refused("has a log without ids".to_owned()))?;
+        let identity = self
+            .identity
+            .ok_or_else(|| refused("has a WAL without member and cluster ids".to_owned()))?;
         let (applied, snapshot) = (self.consistent_index, self.snapshot.index);
         let (term, last_index) = (self.hard_state.term, self.last_index.max(snapshot));
         let start = if snapshot > self.last_index { snapshot } else { self.start };
         if start > snapshot {
             return Err(refused(format!("lacks a snapshot file for log entries up to {start}")));
         }
-        // Every election raises the term.
+        // A restore writes term 1 and any election raises it, so term 1 means that etcd has not run since.
         let is_restored = term == 1 && snapshot > 0 && last_index == snapshot;
         if !is_restored && !(start..=last_index).contains(&applied) {
             return Err(refused(format!(
@@ -230,7 +231,7 @@ impl History {
         Ok(LastState { identity, term, last_index, members, is_restored, pending })
     }
 
-    /// The bucket cannot supply the ids: a restore by etcd 3.4 leaves the old cluster in it.
+    /// Derives the membership from the snapshot and the WAL. The `members` bucket is stale after a restore by etcd 3.4.
     fn members(&self, stored: &BTreeMap<u64, Member>) -> Result<BTreeMap<u64, Member>, ReadError> {
         let known = |id: u64, is_learner: bool| Member {
             is_learner,

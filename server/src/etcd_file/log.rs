@@ -1,7 +1,7 @@
-//! Decodes the records of etcd's log, and the requests in its entries.
+//! Decodes etcd's WAL records, and the requests in their entries.
 //!
-//! A segment is a row of frames: a length, whose highest byte says how many bytes of padding follow, and a record.
-//! Zeros follow the last frame.
+//! A segment is a sequence of frames, followed by zeros. Each frame is a 64-bit length, whose top byte encodes the
+//! amount of padding, and a record.
 //!
 //! # Source
 //! etcd 3.4 and 3.5, `wal/decoder.go`, `walpb/record.proto`, `raft/raftpb/raft.proto`.
@@ -11,13 +11,13 @@ use prost::Message as _;
 
 use crate::bolt::ReadError;
 
-/// Of a record that holds an entry.
+/// The WAL record type of a Raft entry.
 pub(super) const ENTRY: i64 = 2;
-/// Of an entry that changes members.
+/// The entry types of membership changes: `ConfChange` and `ConfChangeV2`.
 const CONF_CHANGE: [i32; 2] = [1, 2];
-/// The bits of a frame's head that are its length.
+/// The mask for the record length in a frame header.
 const LENGTH: u64 = (1 << 56) - 1;
-/// etcd logs a grant with a longer TTL, and then rejects it.
+/// etcd's maximum lease TTL, in seconds. A grant with a longer TTL is logged, but rejected when applied.
 const TTL_MAX: i64 = 9_000_000_000;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -40,10 +40,10 @@ pub(super) struct Entry {
     pub(super) data: bytes::Bytes,
 }
 
-/// What an entry asks for (`etcdserverpb.InternalRaftRequest`), as far as it changes keys, leases or alarms.
+/// The fields of `etcdserverpb.InternalRaftRequest` that change keys, leases or alarms.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Request {
-    /// Of the v2 API, where members published themselves.
+    /// A v2 API request, which members use to publish their attributes.
     #[prost(bytes = "bytes", optional, tag = "2")]
     v2: Option<bytes::Bytes>,
     #[prost(bytes = "bytes", optional, tag = "4")]
@@ -64,7 +64,7 @@ struct Request {
     lease_checkpoint: Option<bytes::Bytes>,
 }
 
-/// `LeaseGrantRequest`
+/// The fields of etcd's `LeaseGrantRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Grant {
     #[prost(int64, tag = "1")]
@@ -73,7 +73,7 @@ struct Grant {
     id: i64,
 }
 
-/// `LeaseRevokeRequest`
+/// The fields of etcd's `LeaseRevokeRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Revocation {
     #[prost(int64, tag = "1")]
@@ -91,14 +91,14 @@ pub enum Pending {
     Txn(pb::TxnRequest),
     /// A lease grant.
     LeaseGrant {
-        /// The lease.
+        /// The lease id.
         id: i64,
-        /// In seconds.
+        /// The TTL, in seconds.
         ttl: i64,
     },
     /// A lease revocation.
     LeaseRevoke {
-        /// The lease.
+        /// The lease id.
         id: i64,
     },
 }
@@ -107,7 +107,7 @@ impl Pending {
     /// Decodes the data of a normal entry. Returns `None` for any other request: a lost compaction can be repeated,
     /// and alarms and v2 keys are not taken over.
     pub(super) fn decode(entry: &[u8]) -> Result<Option<Pending>, ReadError> {
-        // A bare v2 request has other field types.
+        // A bare v2 request fails to decode, because its fields have different types.
         let request = Request::decode(entry).ok().filter(|request| request.v2.is_none());
         let Some(request) = request else { return Ok(None) };
         Ok(if let Some(put) = request.put {
@@ -128,11 +128,11 @@ impl Pending {
 }
 
 impl Request {
-    /// Whether etcd notes an entry in the state's file as the last one. One of the v2 API alone may be no such message.
+    /// Returns whether the database's consistent index must cover this entry for no data to be missing.
     ///
-    /// It notes none that writes no key. A compaction that got lost may be asked for again; a lease has to be there, or
-    /// gone.
-    fn is_noted(entry: &[u8], has_lease: &dyn Fn(i64) -> bool) -> bool {
+    /// etcd does not advance that index for entries that write no key. So v2 requests (which may not even decode) and
+    /// compactions (which can be repeated) are exempt, as are lease grants and revocations that `has_lease` reflects.
+    fn must_be_applied(entry: &[u8], has_lease: &dyn Fn(i64) -> bool) -> bool {
         let Ok(request) = Request::decode(entry) else { return false };
         if request.v2.is_some() || request == Request::default() || request.compaction.is_some() {
             return false;
@@ -147,8 +147,8 @@ impl Request {
     }
 }
 
-/// The index of the last entry in a segment that the state's file has to know; nothing when there is none. `has_lease`
-/// says which leases that file has.
+/// Returns the index of the last entry in `segment` that the database must have applied, if any. `has_lease`
+/// reports whether the database holds a lease.
 pub fn last_request(
     segment: &[u8],
     has_lease: &dyn Fn(i64) -> bool,
@@ -158,7 +158,9 @@ pub fn last_request(
         let record = record?;
         if record.kind == ENTRY {
             let entry = Entry::decode(record.data).map_err(damaged)?;
-            if !CONF_CHANGE.contains(&entry.kind) && Request::is_noted(&entry.data, has_lease) {
+            if !CONF_CHANGE.contains(&entry.kind)
+                && Request::must_be_applied(&entry.data, has_lease)
+            {
                 last = Some(entry.index);
             }
         }
@@ -166,7 +168,7 @@ pub fn last_request(
     Ok(last)
 }
 
-/// The records of a segment. An incomplete last frame was never acknowledged, and ends the segment.
+/// Iterates over a segment's records. An incomplete last frame was never acknowledged, and ends the segment.
 pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Result<Record, ReadError>> {
     std::iter::from_fn(move || {
         let (head, after) = rest.split_first_chunk::<8>()?;
@@ -183,7 +185,7 @@ pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Result<Record, Re
 }
 
 pub(super) fn damaged(error: prost::DecodeError) -> ReadError {
-    ReadError::Refused(format!("has a log that cannot be read: {error}"))
+    ReadError::Refused(format!("has a WAL that cannot be decoded: {error}"))
 }
 
 #[cfg(test)]
@@ -208,12 +210,12 @@ mod tests {
     #[test]
     fn the_last_request_is_found_between_other_records() {
         let crc = frame(&Record { kind: 4, crc: 0, data: bytes::Bytes::new() });
-        // Of the v2 API: its field 5 is a truth value, where the others have a message.
+        // A v2 request: its field 5 is a boolean, whereas in `InternalRaftRequest` it is a message.
         let published = entry(0, 3, b"\x12\x03PUT\x28\x00");
         let mut log = [crc, entry(1, 1, b"member"), entry(0, 2, b""), published].concat();
         let last_request = |log: &[u8]| last_request(log, &|id| id == 9);
         assert_eq!(last_request(&log).unwrap(), None);
-        // A compaction, a grant of lease 9, a revocation of lease 8; then grant and revocation the other way round.
+        // Only lease 9 exists. The cases: compact, grant 9, revoke 8, grant 8, revoke 9.
         for (data, last) in [
             (&b"\x3a\x00"[..], None),
             (b"\x42\x02\x10\x09", None),

@@ -1,9 +1,8 @@
-//! etcd's own file: what `etcdctl snapshot save` stores, and etcd restores. The way out for our users, and the
-//! way in for etcd's.
+//! Reads and writes etcd's snapshot format, for backups and for migration to and from etcd.
 //!
-//! A file is one of bbolt ([`bolt`](crate::bolt)) with etcd's buckets, and the SHA-256 of all that behind it.
-//! `key` has every change by revision, `lease` the leases, `meta` how far log and compaction have come. Members are
-//! left out: whoever restores a file names the members of the new cluster.
+//! A snapshot, as saved by `etcdctl snapshot save`, is a bbolt file ([`bolt`](crate::bolt)) followed by its SHA-256.
+//! The bucket `key` holds every change by revision, `lease` the leases, and `meta` the applied index and the compact
+//! revision. Members are not written, because a restore defines the new cluster's members.
 //!
 //! # Source
 //! etcd 3.4 and 3.5, `mvcc/kvstore.go`, `lease/lessor.go`, `server/storage/schema/bucket.go`.
@@ -20,17 +19,17 @@ pub use write::Writer;
 
 use crate::mvcc::Revision;
 
-/// Every change: the key is a revision, the value a `mvccpb.KeyValue`.
+/// The bucket of all changes. Each key is a revision, and each value a `mvccpb.KeyValue`.
 const KEY: &str = "key";
-/// The leases: the key is the id, the value a [`LeaseRecord`].
+/// The bucket of leases. Each key is a lease id, and each value a [`LeaseRecord`].
 const LEASE: &str = "lease";
-/// What stands once.
+/// The bucket of metadata: the consistent index, term and compact revision.
 const META: &str = "meta";
-/// The members, as JSON.
+/// The bucket of members, stored as JSON.
 const MEMBERS: &str = "members";
-/// Whether clients are asked who they are.
+/// The bucket that records whether authentication is enabled.
 const AUTH: &str = "auth";
-/// Buckets that etcd expects, though nothing is in them.
+/// The buckets that etcd requires but that are written empty.
 const EMPTY: [&str; 7] =
     ["alarm", AUTH, "authRoles", "authUsers", "cluster", MEMBERS, "members_removed"];
 
@@ -45,7 +44,7 @@ struct LeaseRecord {
     remaining_ttl: i64,
 }
 
-/// A revision as a key: main, `_`, sub, and `t` behind a deletion.
+/// Encodes a revision as a bucket key: main, `_`, sub, and a trailing `t` for a tombstone.
 fn revision_key(revision: Revision, is_deletion: bool) -> Vec<u8> {
     let mut key = revision.main.to_be_bytes().to_vec();
     key.push(b'_');

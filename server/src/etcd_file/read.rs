@@ -1,4 +1,4 @@
-//! Reads etcd's file. It comes from outside: whatever it says is checked.
+//! Reads an etcd snapshot or database file. The file is untrusted, so all its contents are validated.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::bolt::{File, ReadError, Source};
 use crate::command::KeyValue;
 use crate::mvcc::{AppliedMark, Build, Lease, Revision, Standing};
 
-/// A file without a checksum ends with a whole number of these.
+/// The size of a bbolt file is a multiple of this, so a remainder of 32 bytes indicates a trailing SHA-256.
 const SECTOR_BYTES: u64 = 512;
-/// Bytes that are hashed at a time.
+/// Chunk size for hashing the file, in bytes.
 const HASHED_BYTES: u64 = 1 << 20;
-/// A restored cluster begins with this entry, which nobody ever proposes.
-const BEGINNING: AppliedMark = AppliedMark { index: 1, term: 1 };
+/// The applied index and term at which a restored cluster starts. No such entry is ever proposed.
+const RESTORED_MARK: AppliedMark = AppliedMark { index: 1, term: 1 };
 
-/// A file that is being read.
+/// An open etcd snapshot or database file.
 pub struct Reader<S> {
     file: File<S>,
     summary: Summary,
@@ -28,53 +28,53 @@ pub struct Reader<S> {
     consistent_index: u64,
 }
 
-/// What a file holds.
+/// A summary of a snapshot's contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The newest revision.
     pub revision: i64,
-    /// History below this cannot be read; -1 for all of it.
+    /// The compact revision; -1 if the store was never compacted.
     pub compact_revision: i64,
-    /// Changes, with those of keys that are gone.
+    /// The number of stored changes, including tombstones and old versions.
     pub changes: u64,
-    /// Leases.
+    /// The number of leases.
     pub leases: usize,
 }
 
-/// What a person has said to be right.
+/// The safety checks that the operator has overridden.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Waived {
-    /// The file has no checksum at its end.
+    /// Whether to skip verifying the trailing SHA-256 (`--skip-hash-check`).
     pub hash: bool,
-    /// Its users and roles are lost.
+    /// Whether to accept a file with authentication enabled, and drop its users and roles (`--drop-auth`).
     pub auth: bool,
 }
 
-/// Why a file is not taken.
+/// The reason why a snapshot file is rejected. Its message is meant to follow the file's name.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// The file itself.
+    /// The file is unreadable or malformed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Nobody would be asked for a password any more.
+    /// The file has authentication enabled, so restoring it would expose the data without access control.
     #[error(
-        "asks clients for users and passwords, which this server does not do yet; --drop-auth restores the keys \
-         alone, for everybody to read and write"
+        "has authentication enabled, which this server does not support yet; --drop-auth restores the keys without \
+         users and roles, so any client can read and write them"
     )]
     Auth,
-    /// It was changed, or cut.
-    #[error("is damaged: its SHA-256 is another than the one at its end")]
+    /// The SHA-256 does not match: the file was modified or truncated.
+    #[error("is corrupt: its contents do not match the SHA-256 at its end")]
     Hash,
-    /// It was not saved by a client.
+    /// The file has no trailing SHA-256, so `snapshot save` did not produce it.
     #[error(
-        "has no checksum at its end, as `etcdctl snapshot save` puts there; --skip-hash-check takes a copy of \
-         etcd's member/snap/db"
+        "has no checksum at its end, which `etcdctl snapshot save` always appends; to use a copy of etcd's \
+         member/snap/db, pass --skip-hash-check"
     )]
     NoHash,
 }
 
 impl<S: Source> Reader<S> {
-    /// Reads everything of a file of so many bytes once.
+    /// Opens a file of `bytes` bytes, and scans it once to validate it and build the summary.
     pub fn open(source: S, bytes: u64, waived: Waived) -> Result<Reader<S>, FileError> {
         if !waived.hash {
             check_hash(&source, bytes)?;
@@ -105,13 +105,13 @@ impl<S: Source> Reader<S> {
             summary.changes += 1;
             Ok(())
         })?;
-        // The newest change may be compacted away.
+        // Compaction may have removed the newest change, if that was a deletion.
         summary.revision = summary.revision.max(summary.compact_revision);
         let mut leases = BTreeMap::new();
         file.items(LEASE, &mut |_, value| {
             let LeaseRecord { id, ttl, remaining_ttl } =
                 LeaseRecord::decode(value).map_err(|error| refused("lease", &error))?;
-            let granted = BEGINNING.index;
+            let granted = RESTORED_MARK.index;
             leases.insert(id, Lease { ttl, remaining: remaining_ttl, granted, noted: 0 });
             Ok(())
         })?;
@@ -119,17 +119,17 @@ impl<S: Source> Reader<S> {
         Ok(Reader { file, summary, leases, consistent_index })
     }
 
-    /// What the file holds.
+    /// Returns a summary of the file's contents.
     pub fn summary(&self) -> Summary {
         self.summary
     }
 
-    /// How far etcd's log was applied to the file.
+    /// Returns the index of the last Raft entry that etcd applied to the file.
     pub fn consistent_index(&self) -> u64 {
         self.consistent_index
     }
 
-    /// The bucket `members`, by id. It may list members of an earlier cluster.
+    /// Returns the `members` bucket, by id. It may list members of an earlier cluster.
     pub fn members(&self) -> Result<BTreeMap<u64, Member>, ReadError> {
         let mut members = BTreeMap::new();
         self.file.items(MEMBERS, &mut |_, value| {
@@ -141,8 +141,8 @@ impl<S: Source> Reader<S> {
         Ok(members)
     }
 
-    /// Lets the store begin so many revisions later, with no history before: clients that were told more than the
-    /// file knows notice that they have missed something.
+    /// Advances the revision by `revisions` and marks all history as compacted, so that clients that saw revisions
+    /// newer than the snapshot get a compaction error and resync.
     ///
     /// # Source
     /// `etcdutl snapshot restore --bump-revision N --mark-compacted`.
@@ -151,18 +151,18 @@ impl<S: Source> Reader<S> {
         self.summary.compact_revision = self.summary.revision;
     }
 
-    /// Where a store begins that is made of the file.
+    /// Returns the applied index and revisions at which a store restored from this file starts.
     pub fn standing(&self) -> Standing {
         let Summary { revision, compact_revision, .. } = self.summary;
-        Standing { applied: BEGINNING, revision, compact_revision }
+        Standing { applied: RESTORED_MARK, revision, compact_revision }
     }
 
-    /// Its leases, each granted by the beginning.
+    /// Returns the file's leases. Each counts as granted at the restored cluster's first index.
     pub fn leases(&self) -> &BTreeMap<i64, Lease> {
         &self.leases
     }
 
-    /// Gives what the file holds as the chunks of a snapshot for a cluster; `take` says whether it took one.
+    /// Converts the file to this server's snapshot chunks and passes them to `take`, which returns false to abort.
     pub fn chunks(
         &self,
         cluster_id: u64,
@@ -170,13 +170,13 @@ impl<S: Source> Reader<S> {
     ) -> Result<(), ReadError> {
         let leases = self.leases.iter().map(|(id, lease)| (*id, *lease));
         let mut build = Build::begin(cluster_id, self.standing(), leases);
-        let gone = || ReadError::Refused("the state is not taken any more".to_owned());
+        let gone = || ReadError::Refused("the import stopped accepting data".to_owned());
         let mut give = |chunk| take(chunk).then_some(()).ok_or_else(gone);
         self.changes(&mut |revision, kv| build.add(revision, &kv).try_for_each(&mut give))?;
         give(build.end())
     }
 
-    /// Goes through all changes in the order of revisions; a deletion has version 0.
+    /// Calls `take` for every change, in revision order. A deletion has version 0.
     pub fn changes(
         &self,
         take: &mut dyn FnMut(Revision, KeyValue) -> Result<(), ReadError>,
@@ -188,7 +188,7 @@ impl<S: Source> Reader<S> {
                 return Err(ReadError::Refused(format!("revision {revision} is out of order")));
             }
             if value.is_empty() {
-                // `etcdutl snapshot restore --bump-revision` leaves such a revision.
+                // `etcdutl snapshot restore --bump-revision` writes a revision with an empty value.
                 return Ok(());
             }
             let kv = mvccpb::KeyValue::decode(value)
@@ -197,7 +197,9 @@ impl<S: Source> Reader<S> {
             let mod_revision = revision.main;
             let is_whole = !key.is_empty() && (is_deletion || version > 0);
             if !is_whole {
-                return Err(ReadError::Refused(format!("revision {revision} is of no key")));
+                return Err(ReadError::Refused(format!(
+                    "revision {revision} has an empty key or an invalid version"
+                )));
             }
             let kv = if is_deletion {
                 KeyValue { key, mod_revision, ..KeyValue::default() }
@@ -210,10 +212,10 @@ impl<S: Source> Reader<S> {
 }
 
 fn refused(what: &str, error: &prost::DecodeError) -> ReadError {
-    ReadError::Refused(format!("{what} cannot be read: {error}"))
+    ReadError::Refused(format!("{what} cannot be decoded: {error}"))
 }
 
-/// Reads what [`revision_key`](super::revision_key) writes.
+/// Decodes a [`revision_key`](super::revision_key). Returns the revision and whether it is a tombstone.
 fn revision(key: &[u8]) -> Result<(Revision, bool), ReadError> {
     let parts = || {
         let (main, rest) = key.split_first_chunk::<8>()?;
@@ -223,7 +225,7 @@ fn revision(key: &[u8]) -> Result<(Revision, bool), ReadError> {
         let is_one = (is_deletion || mark.is_empty()) && main > 0;
         is_one.then_some((Revision { main, sub: u32::try_from(sub).ok()? }, is_deletion))
     };
-    parts().ok_or_else(|| ReadError::Refused(format!("{key:02x?} is no revision")))
+    parts().ok_or_else(|| ReadError::Refused(format!("{key:02x?} is not a valid revision key")))
 }
 
 fn check_hash(source: &impl Source, bytes: u64) -> Result<(), FileError> {

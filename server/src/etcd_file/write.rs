@@ -1,4 +1,4 @@
-//! Writes a store as etcd's file, piece by piece, while the store goes on.
+//! Streams a point-in-time view of the store in etcd's snapshot format, without blocking writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use crate::command::KeyValue;
 use crate::mvcc::{Lease, Revision, Standing, Store, StoreError, Walk, Whole};
 use crate::planted;
 
-/// The first page behind the head.
+/// The first page after the meta pages, the freelist and the root bucket.
 const FIRST_PAGE: u64 = 4;
-/// Bytes of records that are read at a time.
+/// Bytes of records read from the store at a time.
 const READ_BYTES: usize = 1 << 20;
-/// Bytes of a piece, at most: clients take messages of up to 4 MiB.
+/// Maximum size of an output chunk, in bytes; well below the 4 MiB message limit of gRPC clients.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A file that is being written.
+/// Produces a snapshot file chunk by chunk.
 pub struct Writer {
-    /// The store that `whole` is of: it stays open.
+    /// Keeps the store open while the view `whole` is in use.
     _store: Arc<Store>,
     whole: Whole,
     cursor: Cursor,
     omitted: BTreeMap<Bytes, Revision>,
-    /// The tree of all changes; nothing once it is written.
+    /// The tree of the `key` bucket; `None` once it is fully written.
     tree: Option<Tree>,
-    /// What comes next.
+    /// Encoded bytes that have not been returned yet.
     ready: BytesMut,
     hash: Option<Sha256>,
     left: u64,
@@ -45,7 +45,7 @@ struct Cursor {
 }
 
 impl Writer {
-    /// Reads the store once, for the sizes alone.
+    /// Starts a snapshot. Scans the store once to compute the file's layout.
     pub fn begin(store: Arc<Store>) -> Result<Writer, StoreError> {
         Writer::omitting(store, BTreeMap::new())
     }
@@ -56,9 +56,12 @@ impl Writer {
         omitted: BTreeMap<Bytes, Revision>,
     ) -> Result<Writer, StoreError> {
         let whole = store.whole()?;
-        let mut buckets: Vec<Bucket> =
-            EMPTY.iter().map(|name| Bucket::small(name, &[]).expect("it is empty")).collect();
-        buckets.push(Bucket::small(META, &meta(whole.standing())).expect("it has a few numbers"));
+        let mut buckets: Vec<Bucket> = EMPTY
+            .iter()
+            .map(|name| Bucket::small(name, &[]).expect("an empty bucket fits inline"))
+            .collect();
+        buckets
+            .push(Bucket::small(META, &meta(whole.standing())).expect("the metadata fits inline"));
 
         let leases: Vec<_> =
             whole.leases().iter().map(|(&id, &granted)| lease(id, granted)).collect();
@@ -97,7 +100,7 @@ impl Writer {
                 buckets.push(tree.bucket(KEY));
                 page = tree.end();
             }
-            None => buckets.push(Bucket::small(KEY, &[]).expect("it is empty")),
+            None => buckets.push(Bucket::small(KEY, &[]).expect("an empty bucket fits inline")),
         }
         let mut ready = BytesMut::from(&head(buckets, page)[..]);
         ready.extend(behind_head);
@@ -115,8 +118,8 @@ impl Writer {
         })
     }
 
-    /// The next piece, and how many bytes of the file come behind it; nothing after the last, which is the checksum of
-    /// the others. As etcd, it does not count the checksum.
+    /// Returns the next chunk and the number of bytes remaining, or `None` at the end. The last chunk is the SHA-256,
+    /// which, as in etcd, the remaining count excludes.
     pub fn next_piece(&mut self) -> Result<Option<(Bytes, u64)>, StoreError> {
         while self.ready.is_empty() && self.tree.is_some() {
             self.read_on()?;
@@ -136,14 +139,14 @@ impl Writer {
         Ok(Some((piece, self.left)))
     }
 
-    /// Reads the store another time, now for its records.
+    /// Encodes the next batch of changes, as part of the second pass over the store.
     fn read_on(&mut self) -> Result<(), StoreError> {
         let changes = self.cursor.next_changes(&self.whole, &self.omitted)?;
         if changes.is_empty() {
             self.ready.extend(self.tree.take().map(Tree::finish).unwrap_or_default());
             return Ok(());
         }
-        let tree = self.tree.as_mut().expect("it is written as long as changes come");
+        let tree = self.tree.as_mut().expect("the tree exists while changes remain");
         for (revision, kv) in changes {
             let (key, value) = change(revision, kv);
             self.ready.extend(tree.write(key, value.encode_to_vec()).unwrap_or_default());
@@ -171,7 +174,7 @@ fn lease(id: i64, lease: Lease) -> (Vec<u8>, Vec<u8>) {
 }
 
 impl Cursor {
-    /// Empty at the end.
+    /// Returns the next batch of changes; empty at the end.
     fn next_changes(
         &mut self,
         whole: &Whole,
@@ -202,7 +205,7 @@ impl Cursor {
     }
 }
 
-/// A change as an item. Of a deletion etcd keeps the key alone.
+/// Converts a change to an item of the `key` bucket. As in etcd, a tombstone stores only the key.
 fn change(revision: Revision, kv: KeyValue) -> (Vec<u8>, mvccpb::KeyValue) {
     let is_deletion = kv.version == 0;
     let value = if is_deletion {

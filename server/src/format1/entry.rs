@@ -16,10 +16,10 @@ use crate::identity::Life;
 /// member that loses its disk before its first start in the new format.
 pub(super) const INCARNATION: Life = Life { incarnation: 1, boot: 1 };
 
-/// The proposal id of the converted entry at `index`. No member has the id 0.
+/// Returns the proposal id for the converted entry at `index`. It uses member id 0, which no real member has.
 ///
-/// Format 1 did not record the applied proposals, and its log may be cut. With one id for every index, the
-/// de-duplication window of a state follows from its applied index alone.
+/// Format 1 did not record applied proposals, and its log may be compacted. With one id per index, a state's
+/// deduplication window can be derived from its applied index alone.
 pub(super) fn proposal_id(index: Index) -> ProposalId {
     ProposalId { member: 0, boot: 0, sequence: index }
 }
@@ -59,12 +59,12 @@ impl OldEntry {
     pub(super) fn convert(self) -> Result<Entry, String> {
         let OldEntry { term, index, payload } = self;
         let body = match payload {
-            // An empty entry has no proposal id, and would leave a gap in the window.
+            // An empty entry has no proposal id and would leave a gap in the deduplication window, so use a no-op.
             OldPayload::Empty => Body::Audit(Statement::filler(0)),
             OldPayload::Command(bytes) => {
                 let (_member, _sequence, body) =
                     postcard::from_bytes::<(u64, u64, OldBody)>(&bytes)
-                        .map_err(|error| format!("entry {index} does not decode: {error}"))?;
+                        .map_err(|error| format!("cannot decode entry {index}: {error}"))?;
                 body.convert()
             }
         };

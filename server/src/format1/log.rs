@@ -1,4 +1,4 @@
-//! Reads a log of format 1 without changing it, by the recovery rules of commit 057aa02.
+//! Reads a format 1 WAL without modifying it, following that format's recovery rules.
 //!
 //! Segments and batches are framed as the `wal` module describes for version 2. The batch bodies differ.
 
@@ -13,7 +13,7 @@ use super::entry::OldEntry;
 use crate::consensus::types::{HardState, Index, SnapshotMark, Stored};
 use crate::identity::Identity;
 
-/// The version in the header of an old segment.
+/// The version number in a format 1 segment header.
 pub(super) const VERSION: u32 = 1;
 
 const SEGMENT_MAGIC: &[u8] = b"METTLELG";
@@ -23,10 +23,10 @@ const BATCH_HEADER_LEN: usize = 40;
 /// Every write begins at a multiple of this size.
 const PAGE: usize = 4096;
 
-/// The content of an old log, with converted entries.
+/// The contents of a format 1 WAL, with its entries converted.
 pub(super) struct OldLog {
     pub(super) identity: Identity,
-    /// Not yet checked for gaps, or against the state.
+    /// The hard state and entries, not yet checked for gaps or against the state file.
     pub(super) stored: Stored,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn segment_path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:016x}.wal"))
 }
 
-/// The segment numbers in `dir`, ascending. A missing directory has no segments.
+/// Returns the segment numbers in `dir`, ascending. A missing directory has no segments.
 pub(super) fn segments(dir: &Path) -> io::Result<Vec<u64>> {
     let files = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -51,13 +51,13 @@ pub(super) fn segments(dir: &Path) -> io::Result<Vec<u64>> {
     Ok(numbers)
 }
 
-/// The format version of the first segment whose header verifies.
+/// Returns the format version of the first segment that has a valid header.
 pub(super) fn version(dir: &Path) -> Option<u32> {
     let header = |number| Header::read(&segment_path(dir, number)).ok().flatten();
     segments(dir).ok()?.into_iter().find_map(header).map(|header| header.version)
 }
 
-/// A segment header that verifies and has version 0, which every version of the server refuses.
+/// Builds a segment header with a valid checksum and version 0, which every server version rejects.
 pub(super) fn refused_header() -> Vec<u8> {
     let mut bytes = SEGMENT_MAGIC.to_vec();
     bytes.resize(SEGMENT_HEADER_LEN - 4, 0);
@@ -66,17 +66,18 @@ pub(super) fn refused_header() -> Vec<u8> {
     bytes
 }
 
-/// Reads the log in `dir`. A torn tail is left out, and any other damage is an error.
+/// Reads the WAL in `dir`. A torn tail is dropped; any other corruption is an error.
 pub(super) fn read(dir: &Path) -> Result<OldLog, String> {
-    let unreadable = |path: &Path, error: io::Error| format!("read {}: {error}", path.display());
+    let unreadable =
+        |path: &Path, error: io::Error| format!("cannot read {}: {error}", path.display());
     let corrupt = |path: &Path, why: &str| format!("{} is corrupt: {why}", path.display());
     let numbers = segments(dir).map_err(|error| unreadable(dir, error))?;
     let (Some(&first), Some(&last)) = (numbers.first(), numbers.last()) else {
-        return Err(format!("the log is missing from {}", dir.display()));
+        return Err(format!("the WAL is missing from {}", dir.display()));
     };
     let path = segment_path(dir, first);
     let header = Header::read(&path).map_err(|error| unreadable(&path, error))?;
-    let header = header.ok_or_else(|| corrupt(&path, "its header does not verify"))?;
+    let header = header.ok_or_else(|| corrupt(&path, "invalid segment header"))?;
     let mut reader = Reader {
         identity: header.identity,
         sequence: header.first_sequence.saturating_sub(1),
@@ -137,7 +138,7 @@ struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// The batch at the start of `bytes`, if it verifies.
+    /// Decodes the batch at the start of `bytes`. Returns `None` if its magic or checksum is wrong.
     fn decode(bytes: &'a [u8], identity: Identity) -> Option<Batch<'a>> {
         let (header, rest) = bytes.split_at_checked(BATCH_HEADER_LEN)?;
         if !header.starts_with(BATCH_MAGIC) {
@@ -160,15 +161,15 @@ impl<'a> Batch<'a> {
 #[derive(Deserialize)]
 struct Record {
     hard_state: Option<HardState>,
-    /// A snapshot was installed, and replaces all earlier entries.
+    /// An installed snapshot, which replaces all earlier entries.
     restart: Option<SnapshotMark>,
-    /// The log was cut at this mark.
+    /// The index and term up to which the log was compacted.
     start: Option<SnapshotMark>,
-    /// The first entry truncates the log at its index.
+    /// Appended entries. They overwrite any existing entries from the first one's index on.
     entries: Vec<OldEntry>,
 }
 
-/// The log up to the last batch that was read.
+/// The log state accumulated from the batches read so far.
 struct Reader {
     identity: Identity,
     sequence: u64,
@@ -182,32 +183,32 @@ impl Reader {
     fn segment(&mut self, number: u64, bytes: &[u8], is_last: bool) -> Result<(), String> {
         let Some(header) = Header::decode(bytes) else {
             let is_torn = is_last && !self.was_synced(number, bytes);
-            return if is_torn { Ok(()) } else { Err("its header does not verify".to_owned()) };
+            return if is_torn { Ok(()) } else { Err("invalid segment header".to_owned()) };
         };
         let found = (header.version, header.identity, header.segment);
         let follows = header.first_sequence == self.sequence + 1 && header.prev_crc == self.crc;
         if found != (VERSION, self.identity, number) || !follows {
-            return Err("it does not continue the log".to_owned());
+            return Err("the segment does not follow the previous one".to_owned());
         }
         let mut end = SEGMENT_HEADER_LEN;
         while let Some((start, batch)) = self.next_batch(number, bytes, end) {
             let record = postcard::from_bytes(batch.body)
-                .map_err(|error| format!("batch {} does not decode: {error}", batch.sequence))?;
+                .map_err(|error| format!("cannot decode batch {}: {error}", batch.sequence))?;
             self.add(record);
             (self.sequence, self.crc) = (batch.sequence, batch.crc);
             end = start + BATCH_HEADER_LEN + batch.body.len();
         }
-        // A segment was synced completely before the next segment was created.
+        // Each segment was fully fsynced before the next was created, so only the last can have a torn tail.
         let rest = &bytes[end..];
         let is_damaged = if is_last { self.was_synced(number, rest) } else { !is_zero(rest) };
         if is_damaged {
             let batch = self.sequence + 1;
-            return Err(format!("batch {batch}, after byte {end}, was synced and does not verify"));
+            return Err(format!("batch {batch}, after byte {end}, was fsynced but is invalid"));
         }
         Ok(())
     }
 
-    /// The batch that continues the log at `end`, or after the padding there, with its offset.
+    /// Returns the next batch in sequence and its offset. It starts at `end`, or after the page padding there.
     fn next_batch<'a>(
         &self,
         segment: u64,
@@ -221,7 +222,7 @@ impl Reader {
         (found == (segment, self.sequence + 1, self.crc)).then_some((start, batch))
     }
 
-    /// Whether a later batch in `rest` proves that the next batch was synced. Then it is damaged, not torn.
+    /// Returns whether a later batch in `rest` proves that the next batch was fsynced, and so is corrupt, not torn.
     fn was_synced(&self, segment: u64, rest: &[u8]) -> bool {
         (0..rest.len())
             .filter_map(|offset| Batch::decode(&rest[offset..], self.identity))
@@ -246,7 +247,7 @@ impl Reader {
     }
 }
 
-/// The checksum of a batch, over the identity, the header before the checksum, and the body.
+/// Computes a batch's checksum over the member's identity, the header up to the checksum field, and the body.
 pub(super) fn checksum(identity: Identity, header: &[u8], body: &[u8]) -> u32 {
     let mut crc = crc32c::crc32c(&identity.cluster_id.to_le_bytes());
     crc = crc32c::crc32c_append(crc, &identity.member_id.to_le_bytes());

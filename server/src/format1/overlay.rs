@@ -19,9 +19,9 @@ pub(super) struct Overlay {
 struct Changes {
     /// The length that redb sees.
     len: u64,
-    /// How many bytes of the file redb has not truncated.
+    /// The length of the real file's prefix that is still visible, after any truncation by redb.
     file_len: u64,
-    /// Offsets and bytes, oldest first.
+    /// The buffered writes as offset and bytes, oldest first.
     writes: Vec<(u64, Vec<u8>)>,
 }
 

@@ -50,18 +50,18 @@ pub(super) struct OldState {
     pub(super) standing: Standing,
     /// The index of the last snapshot from the leader, or 0.
     pub(super) installed: u64,
-    /// The published attributes, converted.
+    /// The members' published attributes, converted to the current format.
     pub(super) cluster: Cluster,
 }
 
-/// Whether the file is an intact state of format 1.
+/// Returns whether `path` is an intact format 1 state file.
 pub(super) fn is_format_1(path: &Path) -> bool {
     let head = guarded(|| open_database(path)?.map(|db| meta::<Head>(&db, "head")).transpose());
     matches!(head, Ok(Some(Head { format: FORMAT, .. })))
 }
 
 impl OldState {
-    /// Opens the file and verifies its pages. A missing file is an empty state, as it was for commit 057aa02.
+    /// Opens the file and verifies its pages. In format 1, a missing file means an empty state.
     pub(super) fn open(path: &Path, identity: Identity) -> Result<OldState, StoreError> {
         guarded(|| {
             let Some(db) = open_database(path)? else {
@@ -91,7 +91,7 @@ impl OldState {
         })
     }
 
-    /// The next records in revision order, or an empty list at the end.
+    /// Returns the next batch of records in revision order; empty at the end.
     ///
     /// Records that a compaction has not removed yet are included. The new store removes them.
     pub(super) fn records_after(

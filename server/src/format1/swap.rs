@@ -1,9 +1,9 @@
-//! Replaces the old files by the staged files, in steps that a restart resumes.
+//! Replaces the format 1 files with the converted files, in steps that resume after a crash.
 //!
-//! The commit point is the creation of a marker, segment 0 of the log. Every version of the server refuses a log with
-//! that segment. So the old server cannot accept writes that the remaining steps would discard.
+//! The commit point is the creation of a marker file, WAL segment 0. Every server version rejects a WAL with that
+//! segment, so the old server cannot accept writes that the remaining steps would discard.
 //!
-//! The log is staged inside its own directory, which may be on another file system than the state.
+//! The new WAL is staged inside the WAL directory, which may be on a different file system than the state.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -18,7 +18,7 @@ pub(super) const STAGED_STATE: &str = "state.converted";
 /// The segment number of the marker. Real segments are numbered from 1.
 const MARKER: u64 = 0;
 
-/// The directory of the new log, relative to the data directory.
+/// Returns the staging directory of the new WAL, relative to the data directory.
 pub(super) fn staged_log() -> String {
     format!("{}/converted", wal::DIR)
 }
@@ -27,7 +27,7 @@ fn marker(dir: &Path) -> PathBuf {
     segment_path(&dir.join(wal::DIR), MARKER)
 }
 
-/// Whether a conversion has passed its commit point and has steps left.
+/// Returns whether a conversion has passed its commit point but is not finished.
 pub(super) fn is_committed(dir: &Path) -> bool {
     marker(dir).exists()
 }
@@ -48,14 +48,14 @@ pub(super) fn commit(dir: &Path) -> io::Result<()> {
     fs::rename(staged, marker(dir))
 }
 
-/// Removes or renames one file, and returns whether steps are left. The files alone determine the step.
+/// Removes or renames one file, and returns whether steps remain. The step is derived from the files on disk alone.
 pub(super) fn step(dir: &Path) -> io::Result<bool> {
-    // The previous step, possibly of a killed process, must be durable first.
+    // Make the previous step durable first; a process that was killed may have performed it.
     sync_directories(dir)?;
     let (log, new_log) = (dir.join(wal::DIR), dir.join(staged_log()));
     let new_state = dir.join(STAGED_STATE);
     if new_state.try_exists()? {
-        // No new segment moves before the state, so all segments in the log are old.
+        // New segments are moved only after the state file, so every segment in the WAL directory is still old.
         match segments(&log)?.into_iter().find(|number| *number != MARKER) {
             Some(old) => fs::remove_file(segment_path(&log, old))?,
             None => fs::rename(new_state, dir.join(STATE_FILE))?,

@@ -1,4 +1,4 @@
-//! Conversions of the three directories in `tests/it/versions/057aa02-three.tar.gz`.
+//! Conversion tests, using the three data directories in `tests/it/versions/057aa02-three.tar.gz`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -60,7 +60,7 @@ impl Member {
         log::segment_path(&self.dir.join(wal::DIR), number)
     }
 
-    /// Opens the converted files as a start does.
+    /// Opens the converted files as the server does at startup.
     fn open(&self) -> (Store, Recovered, Option<Kept>) {
         let disk = real::platform(&self.dir).unwrap().disk;
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -72,7 +72,7 @@ impl Member {
         (store, recovered, runtime.block_on(Kept::read(&*disk)))
     }
 
-    /// The contents of all files except the lock, by relative path.
+    /// Returns the contents of all files except the lock file, by relative path.
     fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let (mut files, mut paths) = (BTreeMap::new(), vec![self.dir.clone()]);
         while let Some(path) = paths.pop() {
@@ -86,7 +86,7 @@ impl Member {
         files
     }
 
-    /// Continues the log of m1 in segment 2, whose first batch cuts the log after entry `index`.
+    /// Adds segment 2 to m1's WAL, with one batch that compacts the log up to entry `index`.
     fn roll_and_cut(&self, index: u64) {
         let first = fs::read(self.segment(1)).unwrap();
         let prev_crc = &first[LAST_BATCH + 36..LAST_BATCH + 40];
@@ -189,7 +189,11 @@ fn an_interrupted_conversion_is_redone_or_resumed() {
         for _ in 0..steps {
             assert!(swap::step(&member.dir).unwrap());
         }
-        assert_eq!(log::version(&member.dir.join(wal::DIR)), Some(0), "no server may open it");
+        assert_eq!(
+            log::version(&member.dir.join(wal::DIR)),
+            Some(0),
+            "the marker segment must block every server version"
+        );
         assert!(member.convert().unwrap().is_some());
         assert_complete(&member);
     }
@@ -220,9 +224,9 @@ fn damaged_files_are_refused_and_stay_unchanged() {
         assert!(member.files() == before, "a file changed: {error}");
     };
     refuses("batch 7,", |member| edit(&member.segment(1), |bytes| bytes[24_576 + 50] ^= 1));
-    refuses("header does not verify", |member| edit(&member.segment(1), |bytes| bytes[8] ^= 2));
+    refuses("invalid segment header", |member| edit(&member.segment(1), |bytes| bytes[8] ^= 2));
     refuses("ends at entry 4", |member| edit(&member.segment(1), |bytes| bytes.truncate(24_576)));
-    refuses("the log is missing", |member| fs::remove_file(member.segment(1)).unwrap());
+    refuses("the WAL is missing", |member| fs::remove_file(member.segment(1)).unwrap());
     refuses("state.redb: ", |member| {
         edit(&member.dir.join(STATE_FILE), |bytes| bytes[4096..].fill(0));
     });

@@ -1,12 +1,12 @@
-//! The list of names is that of the probes.
+//! Checks that every name in `NAMES` is used by a `probe!` in the source.
 
 use std::fs;
 use std::path::Path;
 
 use super::*;
 
-fn sources(folder: &Path, texts: &mut String) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn sources(dir: &Path, texts: &mut String) {
+    for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             sources(&path, texts);
@@ -17,11 +17,11 @@ fn sources(folder: &Path, texts: &mut String) {
 }
 
 #[test]
-fn every_name_is_of_a_probe_that_exists() {
+fn every_listed_probe_name_is_used() {
     let mut texts = String::new();
     sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut texts);
     for name in NAMES {
-        assert!(texts.contains(&format!("probe!(\"{name}\")")), "nobody reaches {name}");
+        assert!(texts.contains(&format!("probe!(\"{name}\")")), "no probe! uses the name {name}");
     }
     assert!(contains("abc", "bc") && contains("abc", "") && !contains("abc", "ca"));
     assert!(NAMES.is_sorted() && is_known("log cut") && !is_known("log cutt"));

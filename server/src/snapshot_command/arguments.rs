@@ -13,48 +13,48 @@ pub(super) struct Arguments {
     pub(super) drop_auth: bool,
     pub(super) mark_compacted: bool,
     pub(super) salvage: bool,
-    /// 0 for none, as in etcdutl.
+    /// The value of `--bump-revision`; 0 if unset, as in etcdutl.
     pub(super) bump_revision: i64,
 }
 
 impl Arguments {
-    pub(super) fn parse(words: Vec<String>) -> Result<Arguments, String> {
-        let (mut parsed, mut words) = (Arguments::default(), words.into_iter());
-        while let Some(word) = words.next() {
-            let (name, value) = match word.split_once('=') {
+    pub(super) fn parse(args: Vec<String>) -> Result<Arguments, String> {
+        let (mut parsed, mut args) = (Arguments::default(), args.into_iter());
+        while let Some(arg) = args.next() {
+            let (name, value) = match arg.split_once('=') {
                 Some((name, value)) => (name, Some(value)),
-                None => (word.as_str(), None),
+                None => (arg.as_str(), None),
             };
             match name {
-                "--" => parsed.positional.extend(words.by_ref()),
+                "--" => parsed.positional.extend(args.by_ref()),
                 "--skip-hash-check" => parsed.skip_hash_check = boolean(name, value)?,
                 "--drop-auth" => parsed.drop_auth = boolean(name, value)?,
                 "--mark-compacted" => parsed.mark_compacted = boolean(name, value)?,
                 "--salvage" => parsed.salvage = boolean(name, value)?,
                 "--bump-revision" => {
                     let count =
-                        value.map(str::to_owned).or_else(|| words.next()).unwrap_or_default();
+                        value.map(str::to_owned).or_else(|| args.next()).unwrap_or_default();
                     let revisions = count.parse::<i64>().ok().filter(|revisions| *revisions >= 0);
                     parsed.bump_revision = revisions.ok_or_else(|| {
                         format!("{name} {count:?}: expected a number of revisions")
                     })?;
                 }
                 _ if name.starts_with('-') => {
-                    let value = if takes_value(&word) { words.next() } else { None };
-                    parsed.flags.push(word);
+                    let value = if takes_value(&arg) { args.next() } else { None };
+                    parsed.flags.push(arg);
                     parsed.flags.extend(value);
                 }
-                _ => parsed.positional.push(word),
+                _ => parsed.positional.push(arg),
             }
         }
         if parsed.mark_compacted != (parsed.bump_revision > 0) {
-            return Err("--bump-revision and --mark-compacted go together".to_owned());
+            return Err("--bump-revision and --mark-compacted must be used together".to_owned());
         }
         Ok(parsed)
     }
 }
 
-/// The spellings of Go's `strconv.ParseBool`. A flag without a value is true.
+/// Parses a boolean as Go's `strconv.ParseBool` does. A flag without a value is true.
 fn boolean(name: &str, value: Option<&str>) -> Result<bool, String> {
     match value {
         None | Some("1" | "t" | "T" | "true" | "True" | "TRUE") => Ok(true),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_may_stand_anywhere_among_the_flags() {
+    fn the_file_may_appear_anywhere_among_the_flags() {
         let first = parse("restore f --skip-hash-check --name m --state-redb").unwrap();
         assert_eq!(first.positional, ["restore", "f"]);
         assert_eq!(first.flags, ["--name", "m", "--state-redb"]);

@@ -1,4 +1,4 @@
-//! `mettled snapshot save FILE …`: the way out for what a member holds that does not run.
+//! `mettled snapshot save`: exports the data of a stopped member as an etcd snapshot.
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
@@ -17,31 +17,31 @@ use crate::platform::{Platform, real};
 use crate::server::{self, Salvaged, Stopped};
 use crate::{format1, wal, wal_dir};
 
-/// Most warnings, and most keys, that a salvage lists.
+/// Maximum number of warnings, and of damaged keys, that `--salvage` lists.
 const LINES_MAX: usize = 100;
-/// Most bytes of a key that are shown.
+/// Maximum number of bytes printed per key.
 const KEY_BYTES_MAX: usize = 256;
 
-/// Writes the data of the member of these flags to a file, and describes the result.
+/// Saves the data of the member that `flags` describe to `file`, and returns the text to print.
 ///
 /// # Errors
-/// A message for the operator.
+/// Returns a message for the operator.
 pub(super) fn save(file: &str, flags: &Flags, is_salvage: bool) -> Result<String, String> {
     let directory = flags.data_dir();
     let told = |why: &dyn Display| format!("{}: {why}", directory.display());
-    // Nothing is made in a directory that was named by mistake.
+    // Check first, so that a mistyped path does not get files created in it.
     let exists = |name: &str| fs::symlink_metadata(directory.join(name)).is_ok();
     if !exists(wal::DIR) && !exists(STATE_FILE) {
-        return Err(told(&"holds no member of this server"));
+        return Err(told(&"not a mettled data directory"));
     }
     let user = rustix::process::geteuid().as_raw();
     check_user(&directory, user).map_err(|why| told(&why))?;
     if is_salvage {
         return salvage(file, flags);
     }
-    let hint = |why: String| format!("{why}; --salvage saves what is intact");
+    let hint = |why: String| format!("{why}; use --salvage to save the intact data");
     if !exists(wal::DIR) {
-        return Err(hint(told(&"its log is missing")));
+        return Err(hint(told(&"the WAL is missing")));
     }
     let config = flags.config().map_err(|error| error.to_string())?;
     format1::convert(flags)?;
@@ -55,13 +55,13 @@ pub(super) fn save(file: &str, flags: &Flags, is_salvage: bool) -> Result<String
     Ok(saved(file, revision, writes_left))
 }
 
-/// Writes what is intact, and lists what was left out.
+/// Saves the intact data, and returns a report of what was omitted.
 fn salvage(file: &str, flags: &Flags) -> Result<String, String> {
     let directory = flags.data_dir();
     let told = |why: &dyn Display| format!("{}: {why}", directory.display());
     let config = flags.config().map_err(|error| error.to_string())?;
     let (runtime, platform) = lock(&directory)?;
-    // A log directory that is gone is reported as a missing log.
+    // Ignore a missing `--wal-dir` here; salvage reports it as a missing WAL.
     let log_dir = flags.wal_dir.as_deref().filter(|path| path.is_dir());
     let _log_lock = log_dir.map(|path| wal_dir::place(&directory, Some(path))).transpose()?;
     let salvaged = runtime.block_on(server::salvage(&config, &platform));
@@ -80,9 +80,7 @@ fn lock(directory: &Path) -> Result<(Runtime, Platform), String> {
     let shown = directory.display();
     runtime.block_on(platform.disk.lock()).map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => {
-            format!(
-                "{shown}: the member runs: stop it first, or ask it with `etcdctl snapshot save`"
-            )
+            format!("{shown}: the member is running: stop it first, or use `etcdctl snapshot save`")
         }
         _ => format!("{shown}: {error}"),
     })?;
@@ -90,17 +88,17 @@ fn lock(directory: &Path) -> Result<(Runtime, Platform), String> {
 }
 
 fn saved(file: &str, revision: i64, writes_left: usize) -> String {
-    let saved = format!("{file} has the store of revision {revision}");
+    let saved = format!("saved {file} at revision {revision}");
     if writes_left == 0 {
         return saved;
     }
     format!(
-        "{saved}, but not the last {writes_left} writes of the log, which the cluster may have committed. Save the \
-         other members too, and keep the file of the highest revision"
+        "{saved}, without the last {writes_left} writes in the WAL, which the cluster may have committed. Save the \
+         other members too, and keep the file with the highest revision"
     )
 }
 
-/// One line for each warning and each damaged key. Keys that lost their current value come first.
+/// Formats one line per warning and per damaged key. Keys that lost their current value come first.
 fn losses(salvaged: &Salvaged) -> String {
     let Salvaged { damaged, lost_keys, warnings, .. } = salvaged;
     let mut lines: Vec<String> = warnings.iter().take(LINES_MAX).cloned().collect();
@@ -131,8 +129,8 @@ fn losses(salvaged: &Salvaged) -> String {
     if lines.is_empty() { "no damage was found".to_owned() } else { lines.join("\n") }
 }
 
-/// Log and state are opened as at a start, which writes to them. Files that another user makes would be lost to the
-/// member.
+/// Requires the caller to own the state file. Opening the WAL and the state writes to them, as at startup, and the
+/// member could not access files created by another user.
 fn check_user(directory: &Path, user: u32) -> Result<(), String> {
     match fs::metadata(directory.join(STATE_FILE)).map(|found| found.uid()) {
         Ok(owner) if owner != user => {
@@ -142,7 +140,7 @@ fn check_user(directory: &Path, user: u32) -> Result<(), String> {
     }
 }
 
-/// The file has its name once it is whole. Only the user reads it, since values are in it.
+/// Writes to `PATH.part` and renames it when complete. The mode is 0600, because the file holds all values.
 fn write(mut writer: Writer, path: &str) -> io::Result<()> {
     let part = format!("{path}.part");
     let mut write = || {
@@ -162,15 +160,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_user_takes_nothing_away_from_the_member() {
-        let folder = std::env::temp_dir().join(format!("mettle-save-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let state = folder.join(STATE_FILE);
+    fn only_the_owner_of_the_state_file_may_save() {
+        let dir = std::env::temp_dir().join(format!("mettle-save-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        let state = dir.join(STATE_FILE);
         fs::write(&state, "").unwrap();
         let owner = fs::metadata(&state).unwrap().uid();
-        assert_eq!(check_user(&folder, owner), Ok(()));
-        let refused = check_user(&folder, owner + 1).unwrap_err();
+        assert_eq!(check_user(&dir, owner), Ok(()));
+        let refused = check_user(&dir, owner + 1).unwrap_err();
         assert!(refused.starts_with(&format!("belongs to user {owner}:")), "{refused}");
-        fs::remove_dir_all(&folder).unwrap();
+        fs::remove_dir_all(&dir).unwrap();
     }
 }
