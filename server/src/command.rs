@@ -1,7 +1,7 @@
-//! What a client may ask of the store and what it answers, free of protobuf.
+//! Requests, responses and replicated commands, independent of protobuf.
 //!
-//! These are the words that `api/` translates to and from the wire, that the log carries (as
-//! the bytes of [`Command::encode`]) and that `apply` turns into changes of `mvcc`.
+//! `api/` converts these types to and from the wire format, the Raft log stores them (as the bytes of
+//! [`Command::encode`]), and `apply` turns them into changes to the `mvcc` store.
 
 use serde::{Deserialize, Serialize};
 
@@ -38,85 +38,87 @@ pub use request::{
     PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
 };
 
-/// One entry of the log, as the state machine sees it.
+/// The decoded payload of a Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Who proposes, and for whom.
+    /// The proposal id and the user.
     pub header: Header,
-    /// What to do.
+    /// The operation to apply.
     pub body: Body,
 }
 
-/// Who proposes a command, and for whom.
+/// The origin of a command: its proposal id and its user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// Names the proposal: the member where a client waits can answer it, and a copy is not applied.
+    /// The proposal id, used to route the response to the waiting client and to skip duplicates.
     pub id: ProposalId,
-    /// The user in whose name the command is proposed; empty without auth.
+    /// The user that sent the request; empty without auth.
     pub user: String,
-    /// The auth store's revision at which the user's rights were looked up; 0 without auth.
+    /// The auth store revision at which the user's permissions were checked; 0 without auth.
     pub auth_revision: u64,
 }
 
 impl Header {
-    /// A header without auth.
+    /// Returns a header with no auth information.
     pub fn of(id: ProposalId) -> Header {
         Header { id, user: String::new(), auth_revision: 0 }
     }
 }
 
-/// A proposal's name: no two proposals of a cluster share it.
+/// A cluster-wide unique proposal id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ProposalId {
-    /// The member that proposed.
+    /// The id of the proposing member.
     pub member: u64,
-    /// Which start of that member.
+    /// The boot count of the proposing member.
     pub boot: u64,
-    /// Counts the proposals of that start from a random number, which names the process.
+    /// A per-boot proposal counter. It starts at a random value, which identifies the process.
     pub sequence: u64,
 }
 
-/// The kinds of change. New kinds are added at the end: the log outlives the code.
+/// The operation of a command. Add variants only at the end: existing logs store the variant index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// Put one key.
+    /// Puts one key.
     Put(PutRequest),
-    /// Delete a range.
+    /// Deletes a key range.
     DeleteRange(DeleteRangeRequest),
-    /// Compare, then do one of two lists.
+    /// Evaluates comparisons, then runs the success or the failure branch.
     Txn(TxnRequest),
-    /// Forget history below a revision.
+    /// Discards history below a revision.
     Compact(CompactRequest),
-    /// A member says how it is called and where clients reach it.
+    /// Publishes a member's name and client URLs.
     Publish(Attributes),
-    /// A member that has lost its log is taken in anew.
+    /// Readmits a member that has lost its log, under a new incarnation.
     Rejoin(Rejoin),
-    /// A member says what its state adds up to.
+    /// Publishes a member's state digest.
     Audit(Statement),
-    /// Grant a lease.
+    /// Grants a lease.
     LeaseGrant(LeaseGrant),
-    /// End a lease, and delete the keys that hang on it.
+    /// Revokes a lease and deletes its attached keys.
     LeaseRevoke(LeaseRevoke),
-    /// A lease ran out.
+    /// Revokes a lease whose TTL has expired on the leader.
     LeaseExpire(LeaseExpire),
-    /// What leases have left.
+    /// Checkpoints the remaining TTL of leases.
     LeaseNote(LeaseNote),
-    /// A member has no space for the state, or has space again.
+    /// Raises or clears a member's NOSPACE alarm.
     Alarm(Alarm),
-    /// A member comes, goes, votes, or moves.
+    /// Adds, removes, promotes or updates a member.
     Member(MemberChange),
-    /// The state of a member is said to be damaged, or well again.
+    /// Raises or clears a member's CORRUPT alarm.
     Corruption(Corruption),
 }
 
 impl Body {
-    /// Whether a client writes with it: not while a member is said to be damaged.
+    /// Returns whether this is a client write, which is rejected while a CORRUPT alarm is raised.
     ///
     /// # Source
     /// etcd `apply/uber_apply.go`, `applierV3Corrupt`.
     pub fn is_write(&self) -> bool {
+        if planted!("M56") && matches!(self, Body::Txn(_)) {
+            return false;
+        }
         match self {
-            Body::Txn(_) if planted!("M56") => false,
             Body::Put(_)
             | Body::DeleteRange(_)
             | Body::Txn(_)

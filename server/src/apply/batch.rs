@@ -1,71 +1,75 @@
-//! Committed entries that were read: what each asks for, and whether all of it happens in memory.
+//! Decodes committed entries into a batch, and decides whether it can be applied without disk I/O.
 
 use crate::command::Command;
 use crate::consensus::types::{Entry, Membership, Payload};
 use crate::mvcc::{AppliedMark, Store, StoreError};
 
-/// More commands, or commands of more bytes, are not applied in a moment.
-const BRIEF: usize = 64;
-const BRIEF_BYTES: usize = 256 << 10;
+/// Limits on the entry count and the size of a batch that is applied inline, on the async runtime.
+const INLINE_ENTRIES_MAX: usize = 64;
+const INLINE_BYTES_MAX: usize = 256 << 10;
 
-/// Committed entries that the state does not have yet, in order.
+/// Decoded committed entries that are not applied yet, in log order.
 pub struct Batch {
-    pub(super) asked: Vec<(AppliedMark, Asked)>,
-    /// All of it happens in memory, in a moment.
+    pub(super) decoded: Vec<(AppliedMark, DecodedEntry)>,
+    /// Whether the batch is small and needs no disk I/O.
     pub(super) is_brief: bool,
 }
 
-/// What an entry asks for.
-pub(super) enum Asked {
-    /// Nothing: somebody began to lead.
+/// The decoded payload of a log entry.
+pub(super) enum DecodedEntry {
+    /// A new leader's no-op entry.
     Nothing,
-    /// A command, or a proposal's copy.
+    /// A command, possibly a duplicate of an earlier proposal.
     Command(Command),
-    /// A change of the members, after which these vote.
+    /// A membership change: the resulting Raft configuration and the command that caused it.
     Members(Membership, Command),
 }
 
 impl Batch {
-    /// Reads entries. Those at or below the applied index are skipped.
+    /// Decodes entries, skipping those at or below the applied index.
     pub(super) fn read(store: &Store, entries: &[Entry]) -> Result<Batch, StoreError> {
         let applied = store.applied().index;
         let news = &entries[entries.partition_point(|entry| entry.index <= applied)..];
         let mark = |entry: &Entry| AppliedMark { index: entry.index, term: entry.term };
-        let asked =
-            news.iter().map(|entry| Ok::<_, StoreError>((mark(entry), Asked::read(entry)?)));
-        Ok(Batch { asked: asked.collect::<Result<_, StoreError>>()?, is_brief: false })
+        let decoded =
+            news.iter().map(|entry| Ok::<_, StoreError>((mark(entry), DecodedEntry::read(entry)?)));
+        Ok(Batch { decoded: decoded.collect::<Result<_, StoreError>>()?, is_brief: false })
     }
 
-    /// Reads entries that are applied in a moment, in memory alone: no need to leave the thread for them. Nothing
-    /// where they are others.
+    /// Decodes entries if they are few and can be applied from memory alone, which avoids a switch to a blocking
+    /// thread. Returns `None` otherwise.
     pub fn brief(store: &Store, entries: &[Entry]) -> Result<Option<Batch>, StoreError> {
-        if entries.len() > BRIEF || entries.iter().map(Entry::size).sum::<usize>() > BRIEF_BYTES {
+        if entries.len() > INLINE_ENTRIES_MAX
+            || entries.iter().map(Entry::size).sum::<usize>() > INLINE_BYTES_MAX
+        {
             return Ok(None);
         }
         let batch = Batch::read(store, entries)?;
-        let bodies = batch.asked.iter().filter_map(|(_, asked)| match asked {
-            Asked::Nothing => None,
-            Asked::Command(command) | Asked::Members(_, command) => Some(&command.body),
+        let bodies = batch.decoded.iter().filter_map(|(_, decoded)| match decoded {
+            DecodedEntry::Nothing => None,
+            DecodedEntry::Command(command) | DecodedEntry::Members(_, command) => {
+                Some(&command.body)
+            }
         });
-        let is_brief = store.has_all_at_hand(bodies);
+        let is_brief = store.can_apply_inline(bodies);
         Ok(is_brief.then_some(Batch { is_brief, ..batch }))
     }
 }
 
-impl Asked {
-    fn read(entry: &Entry) -> Result<Asked, StoreError> {
+impl DecodedEntry {
+    fn read(entry: &Entry) -> Result<DecodedEntry, StoreError> {
         let decode = |bytes| decode(entry.index, bytes);
         Ok(match &entry.payload {
-            Payload::Empty => Asked::Nothing,
-            Payload::Command(bytes) => Asked::Command(decode(bytes)?),
+            Payload::Empty => DecodedEntry::Nothing,
+            Payload::Command(bytes) => DecodedEntry::Command(decode(bytes)?),
             Payload::Membership { membership, command } => {
-                Asked::Members(Membership::clone(membership), decode(command)?)
+                DecodedEntry::Members(Membership::clone(membership), decode(command)?)
             }
         })
     }
 }
 
-/// A command that cannot be read may be clear to another member's newer program: never skip it.
+/// Decodes a command. A failure is fatal: a member on a newer release may apply it, so skipping it would diverge.
 fn decode(index: u64, bytes: &[u8]) -> Result<Command, StoreError> {
     Command::decode(bytes).map_err(|error| StoreError::Command { index, reason: error.to_string() })
 }

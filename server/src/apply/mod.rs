@@ -1,8 +1,7 @@
-//! Turns committed entries into changes of the store: deterministic, without waiting for anything.
+//! Applies committed log entries to the store, synchronously and deterministically.
 //!
-//! What an entry does depends on the entries up to it and on nothing else, so that all members
-//! agree. A refusal that depends on the log alone is an answer ([`Rejected`]); any other error
-//! stops the member ([`StoreError`]).
+//! The effect of an entry depends only on the log up to that entry, so all members agree. A rejection that depends
+//! only on the log is a normal response ([`Rejected`]); any other error stops the member ([`StoreError`]).
 
 use crate::command::{
     Applied, Body, Command, Granted, LeaseGrant, LeaseRevoke, MemberChange, MemberChangeKind,
@@ -17,67 +16,67 @@ mod batch;
 #[cfg(test)]
 mod tests;
 
-use batch::Asked;
 pub use batch::Batch;
+use batch::DecodedEntry;
 
-/// What one proposal is answered.
+/// A proposal id and the result of applying that proposal.
 pub type Answer = (ProposalId, Result<Applied, Rejected>);
 
-/// What a batch of entries did.
+/// The result of applying a batch of entries.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// One for each proposal that came for the first time, in order.
+    /// One response per proposal, in log order. Duplicates get none.
     pub answers: Vec<Answer>,
-    /// What watchers are to be told, by revision.
+    /// Watch events, grouped by revision.
     pub events: Vec<Changes>,
 }
 
-/// Applies committed entries as one batch, together with the mark of the last.
+/// Applies committed entries as one atomic batch, and advances the applied index with them.
 ///
-/// Entries at or below the applied index are skipped. The batch is not durable by itself:
-/// the log is, until [`Store::flush`].
+/// Entries at or below the applied index are skipped. Until [`Store::flush`], only the WAL makes the batch durable.
 pub fn apply_batch(store: &Store, entries: &[Entry]) -> Result<Outcome, StoreError> {
     Batch::read(store, entries)?.apply(store)
 }
 
 impl Batch {
-    /// Applies all of it.
+    /// Applies all entries of the batch to `store`.
     pub fn apply(&self, store: &Store) -> Result<Outcome, StoreError> {
-        let Some((last, _)) = self.asked.last() else { return Ok(Outcome::default()) };
+        let Some((last, _)) = self.decoded.last() else { return Ok(Outcome::default()) };
         if planted!("R1") {
             store.commit_mark_early(*last)?;
         }
-        let compacts =
-            |asked: &Asked| matches!(asked, Asked::Command(Command { body: Body::Compact(_), .. }));
-        if self.asked.iter().any(|(_, asked)| compacts(asked)) {
-            store.show_all()?;
+        let compacts = |decoded: &DecodedEntry| {
+            matches!(decoded, DecodedEntry::Command(Command { body: Body::Compact(_), .. }))
+        };
+        if self.decoded.iter().any(|(_, decoded)| compacts(decoded)) {
+            store.publish_view()?;
         }
         let before = store.revision();
         let outcome = store.write(self.is_brief, |writer| {
             let mut outcome = Outcome::default();
-            for (mark, asked) in &self.asked {
-                apply_entry(writer, *mark, asked, &mut outcome)?;
+            for (mark, decoded) in &self.decoded {
+                apply_entry(writer, *mark, decoded, &mut outcome)?;
                 probe::fact(Fact::Applied { index: mark.index, revision: writer.revision() });
             }
             Ok(outcome)
         })?;
         if probe::is_heard() {
-            tell_hash(store, before)?;
-            store.tell_digest();
+            report_hash(store, before)?;
+            store.report_digest();
         }
         Ok(outcome)
     }
 }
 
-/// A member reports the hash of its store at every multiple of this revision, and less often the more it holds: a
-/// hash reads all of it.
-fn told_revisions(revision: i64) -> i64 {
+/// Returns the number of revisions between hash reports to the simulator. It grows with the revision, because hashing
+/// reads the whole store.
+fn hash_report_interval(revision: i64) -> i64 {
     (revision.unsigned_abs().next_power_of_two() as i64 / 16).max(64)
 }
 
-/// Tells what the store holds at the last such revision passed since `before`.
-fn tell_hash(store: &Store, before: i64) -> Result<(), StoreError> {
-    let step = told_revisions(store.revision());
+/// Reports the KV hash at the last multiple of the report interval, if one was passed since revision `before`.
+fn report_hash(store: &Store, before: i64) -> Result<(), StoreError> {
+    let step = hash_report_interval(store.revision());
     let revision = store.revision() / step * step;
     if revision <= before {
         return Ok(());
@@ -91,21 +90,21 @@ fn tell_hash(store: &Store, before: i64) -> Result<(), StoreError> {
 fn apply_entry(
     writer: &mut Writer<'_>,
     mark: AppliedMark,
-    asked: &Asked,
+    decoded: &DecodedEntry,
     outcome: &mut Outcome,
 ) -> Result<(), StoreError> {
     let applied = writer.applied().index;
     if mark.index != applied + 1 {
         return Err(StoreError::Gap { applied, found: mark.index });
     }
-    match asked {
-        Asked::Nothing => {}
-        Asked::Members(membership, command) => {
+    match decoded {
+        DecodedEntry::Nothing => {}
+        DecodedEntry::Members(membership, command) => {
             let answer = change_membership(writer, mark.index, membership, command)?;
             outcome.answers.push(answer);
         }
-        Asked::Command(Command { header, body }) => {
-            // The first copy of a proposal is answered, and no other.
+        DecodedEntry::Command(Command { header, body }) => {
+            // Only the first copy of a retried proposal is applied and gets a response.
             if writer.admit(header.id) {
                 outcome.answers.push((header.id, apply_body(writer, body, mark.term)?));
                 outcome.events.extend(writer.end_request());
@@ -119,8 +118,9 @@ fn apply_entry(
     Ok(())
 }
 
-/// A change that the leader has checked against all changes before it: whoever finds it wrong has another state.
-/// Consensus goes by it already, so it is made also for somebody who has started anew since, and waits no more.
+/// Applies a membership change. The leader validated it against all earlier changes, so a failure here means that this
+/// member's state has diverged. Raft already uses the new configuration, so the change is applied even if its proposer
+/// has restarted since.
 fn change_membership(
     writer: &mut Writer<'_>,
     index: u64,
@@ -129,13 +129,15 @@ fn change_membership(
 ) -> Result<Answer, StoreError> {
     let Body::Member(change) = body else {
         return Err(StoreError::Corrupt(format!(
-            "entry {index} changes the membership by {body:?}"
+            "membership entry {index} carries a command that is not a membership change: {body:?}"
         )));
     };
     let checked = writer.cluster().check_change(change);
     writer.admit(header.id);
     if !matches!(checked, Ok(Some(_))) {
-        let why = format!("the change of entry {index} does not fit to the members: {checked:?}");
+        let why = format!(
+            "membership change in entry {index} is invalid for the current members: {checked:?}"
+        );
         return Err(StoreError::Corrupt(why));
     }
     writer.change_members(change);
@@ -148,8 +150,8 @@ fn change_membership(
     Ok((header.id, Ok(Applied::Member(()))))
 }
 
-/// The leader has taken such a command for no change of the membership: it only moves a member, or it does not fit,
-/// or too many members are silent.
+/// Applies a member command that the leader appended as a normal entry, because it only updates peer URLs, is invalid,
+/// or too many members are unreachable.
 fn apply_to_members(writer: &mut Writer<'_>, change: &MemberChange) -> Result<Applied, Rejected> {
     match (writer.cluster().check_change(change)?, &change.kind) {
         (None, _) => {
@@ -161,12 +163,12 @@ fn apply_to_members(writer: &mut Writer<'_>, change: &MemberChange) -> Result<Ap
     }
 }
 
-/// Why a raised alarm forbids a command. A member that has not heard of the alarm proposes on, so what counts is
-/// which came first in the log.
+/// Returns the rejection that a raised alarm causes for `body`, if any. Members keep proposing until they learn of an
+/// alarm, so log order decides.
 ///
 /// # Source
 /// etcd `apply/uber_apply.go`, `applierV3Capped` and `applierV3Corrupt`.
-fn forbidden(cluster: &Cluster, body: &Body) -> Option<Rejected> {
+fn alarm_rejection(cluster: &Cluster, body: &Body) -> Option<Rejected> {
     if body.is_write() && !cluster.corrupt.is_empty() {
         return Some(Rejected::Corrupt);
     }
@@ -174,7 +176,7 @@ fn forbidden(cluster: &Cluster, body: &Body) -> Option<Rejected> {
 }
 
 fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<Applied> {
-    if let Some(alarm) = forbidden(writer.cluster(), body) {
+    if let Some(alarm) = alarm_rejection(writer.cluster(), body) {
         probe!("command applied after an alarm");
         return Ok(Err(alarm));
     }
@@ -228,8 +230,10 @@ fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<
             Err(Rejected::LeaseNotFound)
         }
         Body::LeaseExpire(expire) => {
-            let is_of_leader = expire.term == term || planted!("X3");
-            let is_due = is_of_leader && writer.lease_as(expire.id, expire.seen).is_some();
+            // Planted bug: an expiry proposed by a deposed leader takes effect.
+            let term = if planted!("X3") { expire.term } else { term };
+            let is_of_leader = expire.term == term;
+            let is_due = is_of_leader && writer.lease_at_version(expire.id, expire.seen).is_some();
             if is_due {
                 writer.end_lease(expire.id)?;
             } else {
@@ -243,6 +247,6 @@ fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<
             }
             Ok(Applied::LeaseNote(note.term == term))
         }
-        other => unreachable!("{other:?} is about no lease"),
+        other => unreachable!("not a lease command: {other:?}"),
     })
 }

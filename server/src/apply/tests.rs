@@ -1,4 +1,4 @@
-//! What an entry does depends on the log alone.
+//! Tests that the effect of an entry depends only on the log.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -28,9 +28,9 @@ fn entries_already_applied_are_skipped() {
     assert_eq!(store.revision(), 4);
 }
 
-/// A member that has not heard of an alarm proposes on.
+/// A member keeps proposing until it learns of the alarm, so apply must enforce it.
 #[test]
-fn what_comes_after_an_alarm_in_the_log_makes_nothing_larger() {
+fn nospace_rejects_later_entries_that_grow_the_store() {
     let store = fresh();
     let alarm = |is_raised| Body::Alarm(Alarm { member: 1, is_raised });
     let write = || Body::Put(put("a", "1"));
@@ -62,7 +62,7 @@ fn a_command_that_cannot_be_read_stops_the_member() {
 }
 
 #[test]
-fn every_entry_moves_the_mark_and_members_are_kept() {
+fn every_entry_advances_the_applied_index_and_membership_is_persisted() {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, StoreLimits::default()).unwrap();
     let (change, membership) = entry_that_adds(2, &[1, 2], 3);
@@ -79,7 +79,7 @@ fn every_entry_moves_the_mark_and_members_are_kept() {
 }
 
 #[test]
-fn members_change_also_for_somebody_who_has_started_anew() {
+fn a_membership_change_applies_after_its_proposer_restarted() {
     let store = fresh();
     let id = ProposalId { member: IDENTITY.member_id, boot: 2, sequence: 1 };
     let command = Command { header: Header::of(id), body: Body::Put(put("a", "")) };
@@ -105,7 +105,7 @@ fn bodies() -> impl Strategy<Value = Body> {
 proptest! {
     #![proptest_config(cases(100))]
 
-    /// Members cut the log into other batches, flush at other times, and have other names.
+    /// Members with different ids, batch boundaries and flush times reach the same state.
     #[test]
     fn all_members_agree(
         bodies in prop::collection::vec(bodies(), 1..60),

@@ -1,85 +1,85 @@
-//! What the log says of a single member: its name, its lives, its alarms, and what its state adds up to.
+//! Commands about a single member: its attributes, incarnation, alarms and state digest.
 
 use serde::{Deserialize, Serialize};
 
 use crate::identity::Life;
 
-/// The alarm NOSPACE of a member. While any is raised, the cluster takes nothing that makes its state larger.
+/// A member's NOSPACE alarm. While any is raised, the cluster rejects commands that may grow the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// The member.
+    /// The member id.
     pub member: u64,
-    /// Whether the alarm is raised, or taken back.
+    /// True to raise the alarm, false to clear it.
     pub is_raised: bool,
 }
 
-/// The alarm CORRUPT of a member. Members with a damaged state mend themselves: a leader raises it only when no quorum
-/// agrees. While any is raised, clients write nothing.
+/// A member's CORRUPT alarm. While any is raised, the cluster rejects client writes. Corrupt members normally repair
+/// themselves, so the leader raises it only when no quorum agrees on the state digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Corruption {
-    /// The member.
+    /// The member id.
     pub member: u64,
-    /// Whether the alarm is raised, or taken back.
+    /// True to raise the alarm, false to clear it.
     pub is_raised: bool,
 }
 
-/// What a member's state adds up to after an entry; equal for all members whose states are.
+/// A member's state digest at a log index. Members with equal states report equal digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {
-    /// Who says it.
+    /// The id of the reporting member.
     pub member: u64,
-    /// The entry, plus the kind of the digest. Only every 64th entry has a digest. So a program of another kind takes
-    /// this for an entry of which it knows nothing, and ignores the statement.
+    /// The log index plus the digest version. Only every 64th entry has a digest, so a binary with a different digest
+    /// version resolves this to an index without one and ignores the report.
     pub index: u64,
-    /// The digest.
+    /// The state digest.
     pub digest: u64,
 }
 
 impl Statement {
-    /// What this program's digests cover; below 64. 0: records and revisions. 1: also leases, members, alarms and
-    /// applied proposals.
+    /// The digest version; must be below 64. Version 0 covers records and revisions. Version 1 adds leases, members,
+    /// alarms and applied proposals.
     const KIND: u64 = 1;
 
-    /// What a member of this program says of its state after an entry.
+    /// Returns a report of `member`'s state digest after the log index `entry`, in the current digest version.
     pub fn after(member: u64, entry: u64, digest: u64) -> Statement {
         Statement { member, index: entry + Statement::KIND, digest }
     }
 
-    /// A statement that only takes a place in the log. It speaks of no entry, so every program ignores it.
+    /// Returns a no-op that only occupies a log index. It refers to no entry, so every release ignores it.
     pub fn filler(member: u64) -> Statement {
         Statement { member, index: 0, digest: 0 }
     }
 
-    /// Whether it only takes a place in the log.
+    /// Returns whether this is a no-op made by [`Statement::filler`].
     pub fn is_filler(&self) -> bool {
         self.index == 0
     }
 
-    /// The entry that it speaks of. For a digest of another kind, that is an entry without a digest.
+    /// Returns the log index of the digest. For a different digest version, this is an index that has no digest.
     pub fn entry(&self) -> u64 {
         self.index.saturating_sub(Statement::KIND)
     }
 }
 
-/// A member that has lost its log begins another life. Whoever knows of it forgets what the old life
-/// promised; nothing that the old life acknowledged counts for this entry.
+/// Starts a new incarnation of a member that has lost its log. Peers that see this entry discard the old
+/// incarnation's promises, and its acknowledgements do not count towards committing the entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejoin {
-    /// The member.
+    /// The member id.
     pub member: u64,
-    /// The life that it begins, with more starts than any before.
+    /// The new incarnation. Its boot count is higher than any earlier one.
     pub life: Life,
 }
 
-/// What a member tells the cluster of itself when it starts.
+/// The attributes that a member publishes at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
-    /// Its id.
+    /// The member id.
     pub member: u64,
-    /// Its name.
+    /// The member name.
     pub name: String,
-    /// Where clients reach it.
+    /// The advertised client URLs.
     pub client_urls: Vec<String>,
-    /// Its disk and its process.
+    /// The member's incarnation and boot count.
     pub life: Life,
 }

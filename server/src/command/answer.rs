@@ -1,11 +1,11 @@
-//! The answers: what a read found, and what a command did when it was applied.
+//! Responses to reads and to applied commands.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Granted, Statement};
 
-/// A key with all that etcd says of it.
+/// A key with its value and metadata, as in etcd's `mvccpb.KeyValue`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyValue {
     /// The key.
@@ -16,98 +16,98 @@ pub struct KeyValue {
     pub create_revision: i64,
     /// Revision of the last change.
     pub mod_revision: i64,
-    /// Puts since creation, from 1.
+    /// The number of puts since the key was created, starting at 1.
     pub version: i64,
-    /// 0 for none.
+    /// The id of the attached lease; 0 for none.
     pub lease: i64,
 }
 
-/// Answer of a Range.
+/// The response to a Range request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeResponse {
-    /// Store revision when it was read.
+    /// The store revision at the time of the read.
     pub revision: i64,
-    /// What was found, ordered and limited.
+    /// The matching keys, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit cut something off.
+    /// Whether the limit excluded further keys.
     pub more: bool,
-    /// How many keys lie in the range, whatever the limit.
+    /// The number of keys in the range, regardless of the limit.
     pub count: i64,
 }
 
-/// Answer of a Put.
+/// The response to a Put request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PutResponse {
     /// Store revision after the put.
     pub revision: i64,
-    /// What was there before, when asked for.
+    /// The previous key-value pair, if requested.
     pub prev_kv: Option<KeyValue>,
 }
 
-/// Answer of a DeleteRange.
+/// The response to a `DeleteRange` request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeleteRangeResponse {
     /// Store revision after the delete.
     pub revision: i64,
-    /// How many keys were deleted.
+    /// The number of deleted keys.
     pub deleted: i64,
-    /// What was there before, when asked for.
+    /// The deleted key-value pairs, if requested.
     pub prev_kvs: Vec<KeyValue>,
 }
 
-/// Answer of a Txn.
+/// The response to a Txn request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TxnResponse {
     /// Store revision after the transaction.
     pub revision: i64,
-    /// Which branch ran.
+    /// Whether the success branch ran.
     pub succeeded: bool,
-    /// One answer for each operation of the branch that ran.
+    /// One response for each operation of the branch that ran.
     pub responses: Vec<ResponseOp>,
 }
 
-/// Answer of one operation of a transaction.
+/// The response to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResponseOp {
-    /// Of a Range.
+    /// A Range response.
     Range(RangeResponse),
-    /// Of a Put.
+    /// A Put response.
     Put(PutResponse),
-    /// Of a DeleteRange.
+    /// A `DeleteRange` response.
     DeleteRange(DeleteRangeResponse),
-    /// Of a transaction inside.
+    /// The response of a nested transaction.
     Txn(TxnResponse),
 }
 
-/// What applying one command answered.
+/// The result of applying one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// Of a Put.
+    /// A Put response.
     Put(PutResponse),
-    /// Of a DeleteRange.
+    /// A `DeleteRange` response.
     DeleteRange(DeleteRangeResponse),
-    /// Of a Txn.
+    /// A Txn response.
     Txn(TxnResponse),
-    /// Of a Compact: the store's revision afterwards.
+    /// The store revision after a compaction.
     Compact(i64),
-    /// Of a Publish, which says nothing.
+    /// A member's attributes were published.
     Publish(()),
-    /// Of a Rejoin: who was taken in.
+    /// The id of the member that rejoined.
     Rejoin(u64),
-    /// Of an Audit: what was said.
+    /// The state digest that a member reported.
     Audit(Statement),
-    /// Of a LeaseGrant: which lease.
+    /// The granted lease.
     LeaseGrant(Granted),
-    /// Of a LeaseRevoke: the store's revision afterwards.
+    /// The store revision after a lease was revoked.
     LeaseRevoke(i64),
-    /// Of a LeaseExpire: whether the lease is over.
+    /// Whether a lease expiry revoked the lease; false if the expiry was stale.
     LeaseExpire(bool),
-    /// Of a LeaseNote: whether it counts.
+    /// Whether a lease checkpoint was accepted; false if it came from an earlier term.
     LeaseNote(bool),
-    /// Of an Alarm: whether it changed anything.
+    /// Whether the set of NOSPACE alarms changed.
     Alarm(bool),
-    /// Of a change of a member, which says nothing.
+    /// A membership change was applied.
     Member(()),
-    /// Of a Corruption: whether it changed anything.
+    /// Whether the set of CORRUPT alarms changed.
     Corruption(bool),
 }

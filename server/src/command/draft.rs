@@ -1,5 +1,6 @@
-//! A command that has no number yet: the body is encoded where the client waits, the header where
-//! proposals are counted, and nothing is copied in between.
+//! Two-step encoding of a command, which avoids copying the body.
+//!
+//! The client's task encodes the body. The header is filled in later, when the proposal id is assigned.
 
 use bytes::Bytes;
 
@@ -7,25 +8,25 @@ use super::image::{PREFIX, VERSION, checksum_of_start};
 use super::{Body, Header, ProposalId};
 use crate::encoding;
 
-/// Bytes that an encoded header takes beside the user's name, at most: four numbers and a length.
+/// Maximum size of an encoded header without the user name, in bytes: five varints.
 const HEADER_BYTES_MAX: usize = 5 * 10;
 
-/// Combining two checksums takes as long as reading this much once more.
+/// Body size in bytes from which combining two CRCs is cheaper than checksumming the body again.
 const COMBINED_BYTES_MIN: usize = 64 << 10;
 
-/// See the head of the file.
+/// An encoded command that has no proposal id yet.
 #[derive(Debug)]
 pub struct Draft {
-    /// Its id stands for none.
+    /// The header; its id is a placeholder.
     header: Header,
-    /// Room for what goes before the body, and the body.
+    /// Reserved space for the prefix and the header, followed by the encoded body.
     image: Vec<u8>,
     body_at: usize,
     body_crc: u32,
 }
 
 impl Draft {
-    /// Encodes a body that is proposed in this header's name; the id in it is ignored.
+    /// Encodes `body` and reserves space for `header`, whose id is ignored.
     pub fn new(header: Header, body: &Body) -> Draft {
         let body_at = PREFIX + HEADER_BYTES_MAX + header.user.len();
         let image = encoding::behind(body_at, body);
@@ -33,16 +34,16 @@ impl Draft {
         Draft { header, image, body_at, body_crc }
     }
 
-    /// Bytes of the command, but for a few.
+    /// Returns the size of the encoded command in bytes, rounded up by the unused header space.
     pub fn size(&self) -> usize {
         self.image.len()
     }
 
-    /// The command of this name, as the log carries it.
+    /// Writes the header with proposal id `id` and returns the encoded command.
     pub fn named(self, id: ProposalId) -> Bytes {
         let Draft { header, mut image, body_at, body_crc } = self;
-        let header = postcard::to_stdvec(&Header { id, ..header })
-            .expect("a header is plain bytes and numbers");
+        let header =
+            postcard::to_stdvec(&Header { id, ..header }).expect("a header always serializes");
         let start = body_at - header.len() - PREFIX;
         image[start] = VERSION;
         image[start + PREFIX..body_at].copy_from_slice(&header);
@@ -52,7 +53,7 @@ impl Draft {
     }
 }
 
-/// The checksum of what has the checksum `start`, and then a body.
+/// Extends the checksum `start` over `body`, whose own checksum is `body_crc`.
 fn with_body(start: u32, body: &[u8], body_crc: u32) -> u32 {
     if body.len() < COMBINED_BYTES_MIN {
         crc32c::crc32c_append(start, body)
@@ -69,7 +70,7 @@ mod tests {
     };
 
     #[test]
-    fn a_draft_that_is_named_is_the_command() {
+    fn a_draft_with_an_id_equals_the_encoded_command() {
         let small = Body::Compact(CompactRequest { revision: 4, physical: true });
         let value = Bytes::from(vec![7; COMBINED_BYTES_MIN]);
         let key = Bytes::from_static(b"k");
@@ -88,7 +89,7 @@ mod tests {
                 let header = Header { id, user: user.clone(), auth_revision: number };
                 let draft =
                     Draft::new(Header { id: ProposalId::default(), ..header.clone() }, body);
-                assert_eq!(draft.image.capacity(), draft.size(), "the bounds count the size");
+                assert_eq!(draft.image.capacity(), draft.size(), "memory limits rely on size()");
                 let command = Command { header, body: body.clone() };
                 assert_eq!(draft.named(id), command.encode());
             }

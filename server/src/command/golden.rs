@@ -1,4 +1,4 @@
-//! The bytes of commands of version 2. Logs hold them: a command that needs other bytes needs another version.
+//! Golden encodings of version 2 commands. Existing logs contain these bytes, so any change needs a new version.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::identity::Life;
 
-/// The value is written as the bytes, and the bytes are read as the value.
+/// Asserts that `value` encodes to `bytes` and that `bytes` decode to `value`.
 #[track_caller]
 fn pinned<T>(value: T, bytes: &[u8])
 where

@@ -1,60 +1,59 @@
-//! A command as bytes: what the log carries and members send each other.
+//! The binary encoding of a command, as stored in the log and sent between members.
 //!
 //! # Layout
-//! A version (1 byte), a CRC32C (4 bytes, little-endian) over the version and all that follows the
-//! checksum, and the postcard bytes of header and body. Later versions keep the first five bytes, so
-//! every member can check what it only passes on.
+//! A version (1 byte), a CRC32C (4 bytes, little-endian) over all other bytes, then the postcard encoding of header
+//! and body. Later versions must keep the first five bytes, so that any member can verify a command it only forwards.
 //!
-//! The member that proposes makes the checksum; whoever takes the bytes from a peer, and whoever
-//! applies them, checks it. TCP's 16 bits miss a flip now and then, and the log would seal it.
+//! The proposer computes the checksum. It is verified on receipt from a peer and again on apply: TCP's 16-bit checksum
+//! misses some bit flips, and the WAL would then store the corrupt bytes under a valid checksum of its own.
 //!
-//! Version 1 had neither version nor checksum: its bytes begin with the member's id, a postcard
-//! number of ten bytes, so its first byte is at least 0x80.
+//! Version 1 had neither version nor checksum. It begins with the member id as a ten-byte varint, so its first byte is
+//! at least 0x80.
 
 use bytes::Bytes;
 
 use super::{Body, Command, Header, MemberChange, ProposalId};
 use crate::encoding;
 
-/// The version that this program writes and reads.
+/// The command encoding version that this binary reads and writes.
 pub const VERSION: u8 = 2;
-/// Bytes of version and checksum.
+/// Size of the version and the checksum, in bytes.
 pub(super) const PREFIX: usize = 5;
-/// The first byte of a [`Body::Member`].
+/// The postcard tag of [`Body::Member`].
 const MEMBER: u8 = 12;
-/// Every first byte from here on is of a command of version 1.
+/// A first byte at or above this value indicates a version 1 command.
 const UNVERSIONED: u8 = 0x80;
 
-/// Why bytes are no command of this program.
+/// An error from verifying or decoding a command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
-    /// Shorter than version and checksum.
+    /// The input is too short to hold a version and a checksum.
     #[error("it has {0} bytes, fewer than a version and a checksum take")]
     Short(usize),
-    /// Written by another program.
+    /// The command has an unsupported encoding version.
     #[error(
-        "it has version {found}, this program reads {VERSION}; use the program that wrote it, or \
-         one that reads both"
+        "encoding version is {found}, but this binary reads version {VERSION}; use the release that wrote it, \
+         or one that reads both"
     )]
     Version {
         /// The version found.
         found: u8,
     },
-    /// The bytes are not those that were proposed.
+    /// The bytes changed after they were proposed.
     #[error("its checksum is {computed:08x}, the proposer's {stored:08x}")]
     Checksum {
-        /// What the bytes add up to.
+        /// The checksum of the received bytes.
         computed: u32,
-        /// What the proposer wrote.
+        /// The checksum written by the proposer.
         stored: u32,
     },
-    /// The bytes are whole and say nothing that this program knows.
+    /// The checksum is valid, but this version cannot decode the command.
     #[error("{0}")]
     Body(postcard::Error),
 }
 
 impl Command {
-    /// The bytes that the log carries.
+    /// Encodes the command for the log.
     pub fn encode(&self) -> Bytes {
         let mut image = encoding::behind(PREFIX, &(&self.header, &self.body));
         image[0] = VERSION;
@@ -63,7 +62,7 @@ impl Command {
         image.into()
     }
 
-    /// Reads what [`Command::encode`] wrote.
+    /// Verifies and decodes the output of [`Command::encode`].
     pub fn decode(image: &[u8]) -> Result<Command, ImageError> {
         match image.first() {
             Some(&found) if found >= UNVERSIONED => return Err(ImageError::Version { found: 1 }),
@@ -75,14 +74,14 @@ impl Command {
         Ok(Command { header, body })
     }
 
-    /// The name of a command that was checked; none if this program does not read its version.
+    /// Returns the proposal id of an already verified command, or `None` if its version is unsupported.
     pub fn id(image: &[u8]) -> Option<ProposalId> {
         let is_known = image.first() == Some(&VERSION);
         let (header, _) = postcard::take_from_bytes::<Header>(image.get(PREFIX..)?).ok()?;
         is_known.then_some(header.id)
     }
 
-    /// The change of a member in a command that was checked, if the command is one. Others are not read.
+    /// Decodes an already verified command if it is a membership change. Other bodies are not decoded.
     pub fn member_change(image: &[u8]) -> Option<(ProposalId, MemberChange)> {
         let (header, body) = postcard::take_from_bytes::<Header>(image.get(PREFIX..)?).ok()?;
         if body.first() != Some(&MEMBER) || image.first() != Some(&VERSION) {
@@ -94,16 +93,16 @@ impl Command {
         }
     }
 
-    /// Whether the bytes are those that were proposed, whatever their version (from 2 on).
+    /// Verifies the checksum of an encoded command of version 2 or later.
     pub fn check(image: &[u8]) -> Result<(), ImageError> {
         let stored = image.get(1..PREFIX).ok_or(ImageError::Short(image.len()))?;
-        let stored = u32::from_le_bytes(stored.try_into().expect("four bytes"));
+        let stored = u32::from_le_bytes(stored.try_into().expect("the slice has four bytes"));
         let computed = checksum(image);
         if computed == stored { Ok(()) } else { Err(ImageError::Checksum { computed, stored }) }
     }
 }
 
-/// The checksum of an image of this version as far as its header.
+/// Returns the checksum of the version byte and the encoded header.
 pub(super) fn checksum_of_start(header: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&[VERSION]), header)
 }
@@ -142,13 +141,13 @@ mod tests {
 
     #[test]
     fn a_command_of_version_1_is_refused_by_name() {
-        // As commit 057aa02 wrote a compaction: the member's id, the sequence, the body.
+        // A compaction as encoded by commit 057aa02: member id, sequence, body.
         let old =
             [0xcd, 0xd2, 0x91, 0x8b, 0xd2, 0xb8, 0x81, 0xcf, 0x8e, 0x01, 0x07, 0x03, 0x08, 0x01];
         let error = Command::decode(&old).unwrap_err();
         assert_eq!(error, ImageError::Version { found: 1 });
-        let text = "it has version 1, this program reads 2; \
-                    use the program that wrote it, or one that reads both";
+        let text = "encoding version is 1, but this binary reads version 2; \
+                    use the release that wrote it, or one that reads both";
         assert_eq!(error.to_string(), text);
     }
 

@@ -1,58 +1,58 @@
-//! What becomes of leases, as commands say it.
+//! Lease commands.
 
 use serde::{Deserialize, Serialize};
 
-/// A lease to be granted.
+/// A request to grant a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseGrant {
-    /// Its id, never 0.
+    /// The lease id; never 0.
     pub id: i64,
-    /// For how long (s).
+    /// The TTL in seconds.
     pub ttl: i64,
 }
 
-/// A lease that was granted.
+/// The result of granting a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Granted {
-    /// Its id.
+    /// The lease id.
     pub id: i64,
-    /// The store's revision.
+    /// The store revision.
     pub revision: i64,
 }
 
-/// A lease that a client ends.
+/// A client's request to revoke a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRevoke {
-    /// Which.
+    /// The lease id.
     pub id: i64,
 }
 
-/// Which grant of a lease, and which note on it, somebody speaks of: what is said of another counts for nothing.
+/// The version of a lease: its grant and its last checkpoint. A command that carries a stale version is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseMark {
-    /// The entry that granted the lease.
+    /// The log index of the grant.
     pub granted: u64,
-    /// The entry that noted something of it last; 0 for none.
+    /// The log index of the last checkpoint; 0 for none.
     pub noted: u64,
 }
 
-/// A lease that ran out at the leader of a term. The entry counts only if it is of that term: a leader that
-/// was replaced cannot know whether the lease was renewed since.
+/// A lease expiry observed by the leader of `term`. It takes effect only if its log entry has the same term, because
+/// a deposed leader cannot know whether the lease has been renewed since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseExpire {
-    /// Which.
+    /// The lease id.
     pub id: i64,
-    /// As the leader saw it.
+    /// The lease version that the leader observed.
     pub seen: LeaseMark,
     /// The leader's term.
     pub term: u64,
 }
 
-/// What leases have left, so that another leader does not begin to count anew.
+/// A checkpoint of remaining lease TTLs, so that a new leader does not restart them from the full TTL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseNote {
-    /// Leases as the leader saw them, each with what it has left (s); 0 for one that was renewed.
+    /// For each lease: id, observed version, and remaining TTL in seconds (0 if the lease was renewed).
     pub remaining: Vec<(i64, LeaseMark, i64)>,
-    /// The leader's term: a note of another leader counts for nothing.
+    /// The leader's term. The checkpoint is ignored if its log entry has a different term.
     pub term: u64,
 }

@@ -1,10 +1,10 @@
-//! Names the history that a log belongs to.
+//! Identifies the history that a log belongs to, to detect forked clusters.
 //!
-//! Raft identifies an entry by index and term. After a restore, an old copy or a forced new cluster, two leaders may
-//! use the same term for different entries. So each leader begins its term with a *marker*: an entry with a random
-//! number, and the numbers of the leaders before it.
+//! Raft identifies an entry by index and term. After a snapshot restore, a restart from a stale copy of the data, or
+//! `--force-new-cluster`, two leaders may use the same term for different entries. So each leader begins its term with
+//! a *marker*: an entry with a random nonce and the nonces of earlier leaders.
 //!
-//! A marker is a [`Body::Publish`] of a reserved member id. Earlier releases apply and store it like any other.
+//! A marker is a [`Body::Publish`] for a reserved member id, so earlier releases apply and store it unchanged.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::{Attributes, Body, Command, Header, ProposalId};
 use crate::identity::Life;
 
-/// A lineage lists at most this many terms: the first one, and the latest ones.
+/// Maximum number of terms in a lineage. The first term and the most recent ones are kept.
 const TENURES_MAX: usize = 24;
 
 /// One leader's term.
@@ -23,37 +23,37 @@ const TENURES_MAX: usize = 24;
 pub struct Tenure {
     /// The term.
     pub term: u64,
-    /// The index of its marker.
+    /// The log index of the term's marker entry.
     pub index: u64,
-    /// Drawn by the leader.
+    /// A random number chosen by the leader.
     pub nonce: u64,
-    /// `--force-new-cluster` began it.
+    /// Whether `--force-new-cluster` started this term.
     pub is_forced: bool,
 }
 
-/// The store that a log began with, and its leaders since.
+/// The identity of a log's history: its initial store and its leaders since then.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// A digest of the restored snapshot, [`Lineage::EMPTY`], or 0 if an earlier release began the log.
+    /// A digest of the restored snapshot, [`Lineage::EMPTY`], or 0 if an earlier release created the log.
     pub origin: u64,
-    /// In order. Leaders of earlier releases write no marker.
+    /// Leader terms in ascending order. Leaders that ran an earlier release wrote no marker and are absent.
     pub tenures: Vec<Tenure>,
-    /// Terms up to this one may have been dropped from the list.
+    /// Terms up to this one may have been dropped from `tenures`.
     pub forgotten: u64,
 }
 
 impl Lineage {
-    /// The member id under which markers are proposed and published.
+    /// The reserved member id under which markers are proposed and published.
     pub const SLOT: u64 = u64::MAX;
-    /// The origin of a cluster that began without keys.
+    /// The `origin` of a cluster that started with an empty store.
     pub const EMPTY: u64 = 1;
 
-    /// The lineage of the last marker that a state has applied.
+    /// Extracts the lineage of the last applied marker from the published member attributes.
     pub fn among(published: &BTreeMap<u64, Attributes>) -> Option<Lineage> {
         Lineage::parse(published.get(&Lineage::SLOT)?)
     }
 
-    /// The lineage in a command, if the command is a marker.
+    /// Returns the lineage in an encoded command, if the command is a marker.
     pub fn in_command(image: &[u8]) -> Option<Lineage> {
         Command::id(image).filter(|id| id.member == Lineage::SLOT)?;
         match Command::decode(image).ok()?.body {
@@ -68,15 +68,15 @@ impl Lineage {
         postcard::from_bytes(&bytes?).ok()
     }
 
-    /// Adds a term, and returns its marker.
+    /// Appends a leader term and returns its encoded marker command.
     pub fn begin(&mut self, tenure: Tenure) -> Bytes {
         if self.tenures.len() == TENURES_MAX {
             self.forgotten = self.tenures.remove(1).term;
         }
         self.tenures.push(tenure);
         let mut name = String::new();
-        for byte in postcard::to_stdvec(self).expect("a lineage is plain numbers") {
-            write!(name, "{byte:02x}").expect("a string takes any text");
+        for byte in postcard::to_stdvec(self).expect("a lineage always serializes") {
+            write!(name, "{byte:02x}").expect("writing to a String cannot fail");
         }
         let life = Life { incarnation: 1, boot: tenure.term };
         let attributes = Attributes { member: Lineage::SLOT, name, client_urls: Vec::new(), life };
@@ -84,17 +84,17 @@ impl Lineage {
         Command { header: Header::of(id), body: Body::Publish(attributes) }.encode()
     }
 
-    /// Whether the log certainly does not have this marker.
+    /// Returns whether the marker of `tenure` is definitely not in this log.
     pub fn lacks(&self, tenure: &Tenure) -> bool {
         tenure.term > self.forgotten && !self.tenures.contains(tenure)
     }
 
-    /// Whether the log began with a snapshot.
+    /// Returns whether the log started from a restored snapshot.
     pub fn is_restored(&self) -> bool {
         self.origin > Lineage::EMPTY
     }
 
-    /// Whether `--force-new-cluster` made this history out of the other one.
+    /// Returns whether `--force-new-cluster` forked this history from `other`.
     pub fn was_forced_from(&self, other: &Lineage) -> bool {
         let shares_root =
             other.tenures.first().is_none_or(|root| self.tenures.first() == Some(root));
@@ -103,7 +103,7 @@ impl Lineage {
             && self.tenures.iter().any(|tenure| tenure.is_forced && other.lacks(tenure))
     }
 
-    /// Whether the two logs began with different stores.
+    /// Returns whether the two logs are known to have started from different stores.
     pub fn began_otherwise(&self, other: &Lineage) -> bool {
         self.origin != 0 && other.origin != 0 && self.origin != other.origin
     }

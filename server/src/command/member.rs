@@ -1,55 +1,55 @@
-//! Who belongs to the cluster, as commands say it.
+//! Membership change commands.
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// A member as the cluster knows it. What it says of itself is in [`Attributes`](super::Attributes).
+/// A member's entry in the cluster membership. The member publishes the rest as [`Attributes`](super::Attributes).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRecord {
-    /// Its id.
+    /// The member id.
     pub id: u64,
-    /// The name with which the cluster was declared; empty for one that was added.
+    /// The name from the initial cluster configuration; empty for a member added later.
     pub name: String,
-    /// Where peers reach it, as written.
+    /// The peer URLs, unresolved.
     pub peer_urls: Vec<String>,
-    /// The first of them as an address, as whoever proposed it resolved the name.
+    /// The address of the first peer URL, as resolved by the proposer.
     pub peer_addr: SocketAddr,
-    /// Whether it receives entries without voting.
+    /// Whether the member is a non-voting learner.
     pub is_learner: bool,
 }
 
-/// A change of who belongs to the cluster.
+/// A membership change, with the settings needed to validate it deterministically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChange {
-    /// What changes.
+    /// The change to make.
     pub kind: MemberChangeKind,
-    /// The members with which the cluster was declared: the log knows them from its first change on.
+    /// The initial members. The replicated state learns them from the first membership change.
     pub founders: Vec<MemberRecord>,
-    /// Whether a change is refused that a quorum might not survive (`--strict-reconfig-check`).
+    /// Whether to reject a change that could lose the quorum (`--strict-reconfig-check`).
     pub is_strict: bool,
-    /// Most learners (`--max-learners`).
+    /// The maximum number of learners (`--max-learners`).
     pub learners_max: u32,
 }
 
-/// The kinds of such a change. New kinds are added at the end.
+/// The kinds of membership change. Add variants only at the end: existing logs store the variant index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberChangeKind {
-    /// A member comes.
+    /// Adds a member.
     Add(MemberRecord),
-    /// A member goes, for good.
+    /// Removes a member permanently.
     Remove(u64),
-    /// A learner votes from now on.
+    /// Promotes a learner to a voter.
     Promote(u64),
-    /// Peers reach a member elsewhere.
+    /// Changes a member's peer URLs.
     Update {
-        /// Which.
+        /// The member id.
         id: u64,
-        /// Where.
+        /// The new peer URLs.
         peer_urls: Vec<String>,
-        /// The first of them as an address.
+        /// The resolved address of the first peer URL.
         peer_addr: SocketAddr,
     },
-    /// All members go but this one, which votes (`--force-new-cluster`).
+    /// Makes this member the only voter and removes all others (`--force-new-cluster`).
     Alone(MemberRecord),
 }

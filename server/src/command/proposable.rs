@@ -1,4 +1,4 @@
-//! The requests that can be proposed: each knows its place in the log and the type of its answer.
+//! Maps each request type that can be proposed to its command body and its response type.
 
 use super::{
     Alarm, Applied, Attributes, Body, CompactRequest, Corruption, DeleteRangeRequest,
@@ -6,22 +6,22 @@ use super::{
     PutRequest, PutResponse, Rejoin, RequestOp, TxnRequest, TxnResponse,
 };
 
-/// A request that changes the store when the entry that carries it is applied.
+/// A request that is replicated through the log and takes effect when its entry is applied.
 pub trait Proposable {
-    /// What applying such a request answers.
+    /// The response type.
     type Answer;
 
-    /// Whether the request may make the store larger: a store over its quota refuses it.
+    /// Returns whether the request may grow the store. A store over its quota rejects such requests.
     fn grows(&self) -> bool;
 
-    /// The request as the log carries it.
+    /// Wraps the request in a command body.
     fn into_body(self) -> Body;
 
-    /// The answer in `applied`, or `applied` itself when another kind of request was applied.
+    /// Extracts the response from `applied`, or returns `applied` as an error if it is for another request type.
     fn answer(applied: Applied) -> Result<Self::Answer, Applied>;
 }
 
-/// One row for each kind: request, kind, answer, and whether the request may make the store larger.
+/// Implements `Proposable`. Each row has the request type, variant, response type, and whether the store may grow.
 macro_rules! proposable {
     ($($request:ident => $kind:ident($answer:ty), grows: $grows:expr;)*) => {
         $(
@@ -47,7 +47,7 @@ macro_rules! proposable {
         )*
 
         impl Body {
-            /// Whether the command may make the store larger: a store over its quota refuses it.
+            /// Returns whether the command may grow the store. A store over its quota rejects such commands.
             pub fn grows(&self) -> bool {
                 match self {
                     $(Body::$kind(request) => request.grows(),)*
@@ -75,7 +75,7 @@ proposable! {
 }
 
 impl TxnRequest {
-    /// Whether any branch, here or inside, has a put.
+    /// Returns whether any branch contains a put, including nested transactions.
     fn may_put(&self) -> bool {
         self.success.iter().chain(&self.failure).any(|op| match op {
             RequestOp::Put(_) => true,
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_of_another_kind_comes_back() {
+    fn a_response_of_another_type_is_returned_as_an_error() {
         let applied = Applied::Compact(7);
         assert_eq!(PutRequest::answer(applied.clone()), Err(applied.clone()));
         assert_eq!(CompactRequest::answer(applied), Ok(7));

@@ -1,18 +1,18 @@
-//! Why a command that was applied changed nothing.
+//! Reasons for which the state machine rejects a command.
 
-/// Why the state machine refused a command. Depends on the log alone, so all members agree.
+/// The reason a command was rejected without changing anything. It depends only on the log, so all members agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
-    /// The revision asked for is gone.
+    /// The requested revision has been compacted.
     #[error("required revision has been compacted")]
     Compacted,
-    /// The revision asked for is not there yet.
+    /// The requested revision is higher than the current one.
     #[error("required revision is a future revision")]
     FutureRevision,
-    /// A lease with this id is there already.
+    /// A lease with this id already exists.
     #[error("lease already exists")]
     LeaseExists,
-    /// Put with a lease that does not exist.
+    /// The request refers to a lease that does not exist.
     #[error("requested lease not found")]
     LeaseNotFound,
     /// `ignore_value` or `ignore_lease` on a key that does not exist.
@@ -21,10 +21,10 @@ pub enum Rejected {
     /// The backend is over its quota.
     #[error("database space exceeded")]
     NoSpace,
-    /// A member is said to have a damaged state.
+    /// A CORRUPT alarm is raised.
     #[error("corrupt cluster")]
     Corrupt,
-    /// A member with this id is there already.
+    /// A member with this id already exists.
     #[error("member ID already exist")]
     MemberExists,
     /// Another member has one of these peer URLs.
@@ -33,19 +33,19 @@ pub enum Rejected {
     /// No such member.
     #[error("member not found")]
     MemberNotFound,
-    /// The member to promote votes already.
+    /// The member to promote is already a voter.
     #[error("can only promote a learner member")]
     NotALearner,
-    /// The learner to promote does not keep up with the leader.
+    /// The learner to promote has not caught up with the leader.
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerNotReady,
-    /// As many learners as there may be.
+    /// The cluster already has the maximum number of learners.
     #[error("too many learner members in cluster")]
     TooManyLearners,
-    /// Without enough members that have begun, the change could cost the quorum.
+    /// Too few voters have started, so the change could lose the quorum.
     #[error("re-configuration failed due to not enough started members")]
     NotEnoughStarted,
-    /// Too many members are silent.
+    /// Too many members are unreachable.
     #[error("unhealthy cluster")]
     Unhealthy,
 }

@@ -1,46 +1,48 @@
-//! What clients ask of keys: to read, to put, to delete, to compare, to compact.
+//! Key-value requests: range, put, delete, transaction and compaction.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Keys `[key, range_end)`; the meaning of special ends is etcd's.
+/// The keys in `[key, range_end)`, with etcd's special values for `range_end`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
     /// First key.
     pub key: Bytes,
-    /// Empty: just `key`. `\0`: every key from `key` on. Else the first key not included.
+    /// The exclusive end. Empty means only `key`; `\0` means every key from `key` on.
     pub range_end: Bytes,
 }
 
+/// A request to read a key range.
+///
 /// # Source
 /// etcd `rpc.proto`, `RangeRequest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeRequest {
-    /// What to read.
+    /// The keys to read.
     pub range: KeyRange,
-    /// 0 for no limit.
+    /// The maximum number of keys to return; 0 for no limit.
     pub limit: i64,
-    /// 0 or below for now.
+    /// The revision to read at; 0 or below for the current one.
     pub revision: i64,
-    /// How to order.
+    /// The sort field and direction.
     pub sort: Option<(SortTarget, SortOrder)>,
-    /// Answered from the local store without a quorum.
+    /// Whether to read the local store without confirming with a quorum.
     pub serializable: bool,
-    /// Leave values out.
+    /// Whether to omit values.
     pub keys_only: bool,
-    /// Only `count`.
+    /// Whether to return only `count`.
     pub count_only: bool,
-    /// Bounds on mod and create revision; 0 for none.
+    /// The lowest mod revision to return; 0 for no filter.
     pub min_mod_revision: i64,
-    /// See above.
+    /// The highest mod revision to return; 0 for no filter.
     pub max_mod_revision: i64,
-    /// See above.
+    /// The lowest create revision to return; 0 for no filter.
     pub min_create_revision: i64,
-    /// See above.
+    /// The highest create revision to return; 0 for no filter.
     pub max_create_revision: i64,
 }
 
-/// What to sort by.
+/// The field by which range results are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SortTarget {
     /// By key.
@@ -55,20 +57,22 @@ pub enum SortTarget {
     Value,
 }
 
-/// Which way to sort.
+/// The sort direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SortOrder {
-    /// Not said: smallest first, but a limit cuts (to itself and one more) before anything is sorted.
+    /// Unspecified. Sorts ascending, but only after truncating the range to `limit + 1` keys.
     ///
     /// # Source
-    /// etcd `txn/range.go` lifts the limit for an order, not for a target; 3.4.23 answers so.
+    /// etcd `txn/range.go` defers the limit if a sort order is set, but not for a target alone; 3.4.23 behaves so.
     None,
     /// Smallest first.
     Ascend,
-    /// Greatest first.
+    /// Largest first.
     Descend,
 }
 
+/// A request to put a key.
+///
 /// # Source
 /// etcd `rpc.proto`, `PutRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,70 +81,74 @@ pub struct PutRequest {
     pub key: Bytes,
     /// The value.
     pub value: Bytes,
-    /// 0 for none.
+    /// The id of the lease to attach; 0 for none.
     pub lease: i64,
-    /// Answer with what was there before.
+    /// Whether to return the previous key-value pair.
     pub prev_kv: bool,
-    /// Keep the key's value (an error if there is no key).
+    /// Whether to keep the current value. The put fails if the key does not exist.
     pub ignore_value: bool,
-    /// Keep the key's lease (an error if there is no key).
+    /// Whether to keep the current lease. The put fails if the key does not exist.
     pub ignore_lease: bool,
 }
 
 impl PutRequest {
-    /// Whether the put or its answer takes something from the key's record before it.
+    /// Returns whether the put or its response needs the key's previous record.
     pub fn needs_previous(&self) -> bool {
         self.prev_kv || self.ignore_value || self.ignore_lease
     }
 }
 
+/// A request to delete a key range.
+///
 /// # Source
 /// etcd `rpc.proto`, `DeleteRangeRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteRangeRequest {
-    /// What to delete.
+    /// The keys to delete.
     pub range: KeyRange,
-    /// Answer with what was there before.
+    /// Whether to return the deleted key-value pairs.
     pub prev_kv: bool,
 }
 
+/// A transaction request.
+///
 /// # Source
 /// etcd `rpc.proto`, `TxnRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnRequest {
-    /// All must hold.
+    /// The comparisons that select the branch.
     pub compare: Vec<Compare>,
-    /// Done when they do.
+    /// The operations to run if all comparisons hold.
     pub success: Vec<RequestOp>,
-    /// Done when they do not.
+    /// The operations to run if any comparison fails.
     pub failure: Vec<RequestOp>,
 }
 
 /// One operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestOp {
-    /// Read.
+    /// Reads a key range.
     Range(RangeRequest),
-    /// Put.
+    /// Puts a key.
     Put(PutRequest),
-    /// Delete.
+    /// Deletes a key range.
     DeleteRange(DeleteRangeRequest),
-    /// A transaction inside.
+    /// Runs a nested transaction.
     Txn(TxnRequest),
 }
 
-/// One comparison; over a range it must hold for every key in it (and holds for none).
+/// One comparison. It must hold for every key in the range; a range without keys compares like a missing key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
-    /// Which keys.
+    /// The keys to compare.
     pub range: KeyRange,
-    /// How.
+    /// The comparison operator.
     pub result: CompareResult,
-    /// With what.
+    /// The field to compare and the operand.
     pub target: CompareTarget,
 }
 
-/// How to compare.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareResult {
     /// `==`
@@ -153,7 +161,7 @@ pub enum CompareResult {
     NotEqual,
 }
 
-/// What to compare with. A missing key has version, revisions and lease 0; comparing its value fails.
+/// The compared field and its operand. A missing key has version, revisions and lease 0, and fails value comparisons.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareTarget {
     /// The key's version.
@@ -168,12 +176,14 @@ pub enum CompareTarget {
     Lease(i64),
 }
 
+/// A request to compact history.
+///
 /// # Source
 /// etcd `rpc.proto`, `CompactionRequest`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompactRequest {
-    /// History below this goes.
+    /// History below this revision is discarded.
     pub revision: i64,
-    /// Answer only when it is physically gone.
+    /// Whether to respond only after the compacted records have been removed from storage.
     pub physical: bool,
 }
