@@ -1,7 +1,7 @@
-//! What the state added up to after some of the last entries, for members to compare.
+//! State digests at recent log indexes, which members compare to detect divergence.
 //!
-//! The digest covers all that the log decides: records, revisions, leases, members, alarms, and which proposals were
-//! applied. Whoever changes what it covers, or how, raises the kind in [`Statement`](crate::command::Statement).
+//! The digest covers all replicated state: records, revisions, leases, members, alarms and applied proposals. Any
+//! change to its inputs or algorithm must increase the digest version in [`Statement`](crate::command::Statement).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,26 +11,26 @@ use super::memory::Memory;
 use super::mix::mixed;
 use crate::command::Lineage;
 
-/// Every so many entries there is one. The numbers between them tell the kinds of statements apart.
+/// The number of log entries between digests. The indexes in between encode the digest version in reports.
 pub(crate) const DIGEST_EVERY: u64 = 64;
-/// So many are remembered.
-const MOST: usize = 64;
+/// The number of digests retained.
+const RETAINED_MAX: usize = 64;
 
-/// Entries, each with the digest of the state after it. In memory only: a member that starts again begins anew.
+/// Recent log indexes, each with the state digest after that entry. Not persisted across restarts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checkpoints(Arc<VecDeque<(u64, u64)>>);
 
 impl Memory {
-    /// An entry was applied. An index that still forgets is further at one member than at another, so it gives no
-    /// digest.
+    /// Records the digest if one is due at the applied index. Skipped while compaction is pruning the key index,
+    /// because members prune at different rates.
     pub(super) fn note_checkpoint(&mut self) {
         let index = self.state.applied.index;
-        if !index.is_multiple_of(DIGEST_EVERY) || self.forgetting.is_some() {
+        if !index.is_multiple_of(DIGEST_EVERY) || self.pruning.is_some() {
             return;
         }
         let digest = self.digest();
         let remembered = Arc::make_mut(&mut self.checkpoints.0);
-        if remembered.len() == MOST {
+        if remembered.len() == RETAINED_MAX {
             remembered.pop_front();
         }
         remembered.push_back((index, digest));
@@ -43,10 +43,10 @@ impl Memory {
         mixed([self.index.digest(), self.state.revision as u64, self.leases.digest()]) | 2
     }
 
-    /// Visits no record and no lease: their sums are kept while they change.
+    /// Computes the state digest. Record and lease digests are maintained incrementally, so this scans neither.
     fn digest(&self) -> u64 {
         let rest = postcard::to_stdvec(&(&*self.cluster, &*self.proposals))
-            .expect("values of ours always serialize");
+            .expect("cluster and proposals always serialize");
         mixed([
             self.index.digest(),
             self.state.revision as u64,
@@ -58,11 +58,11 @@ impl Memory {
 }
 
 impl Store {
-    /// The lineage of the entries that were applied.
+    /// Returns the lineage of the applied log.
     pub fn lineage(&self) -> Lineage {
         let cluster = self.cluster();
         Lineage::among(&cluster.published).unwrap_or_else(|| {
-            // Each member publishes itself at its start. Until then, the store is the one that the log began with.
+            // Members publish their attributes at startup. Until one has, this is still the log's initial store.
             let memory = self.memory().ok().filter(|_| cluster.published.is_empty());
             Lineage { origin: memory.map_or(0, |memory| memory.origin()), ..Lineage::default() }
         })
@@ -70,12 +70,12 @@ impl Store {
 }
 
 impl Checkpoints {
-    /// The digest after an entry, if it is remembered.
+    /// Returns the digest after log entry `index`, if it is still retained.
     pub(crate) fn after(&self, index: u64) -> Option<u64> {
         self.0.iter().find(|(after, _)| *after == index).map(|(_, digest)| *digest)
     }
 
-    /// The last entry that has a digest.
+    /// Returns the most recent log index that has a digest, and that digest.
     pub(crate) fn newest(&self) -> Option<(u64, u64)> {
         self.0.back().copied()
     }

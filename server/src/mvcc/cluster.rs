@@ -1,4 +1,4 @@
-//! The cluster as the log describes it: its membership, and the attributes its members published.
+//! Replicated cluster metadata: membership, published member attributes and alarms.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,33 +9,33 @@ use crate::command::{Attributes, Downgrade, Lineage, Rejoin};
 use crate::consensus::types::Membership;
 use crate::identity::Life;
 
-/// Kept beside the keys, in the same transactions; no revision speaks of it.
+/// Cluster metadata. It is stored atomically with the keys, but changing it does not create a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// The membership last applied; empty while it never changed.
+    /// The last applied Raft configuration; empty until the first membership change.
     pub membership: Membership,
-    /// What members published, by id. The id 0 holds the [`Downgrade`], and the highest id the [`Lineage`].
+    /// Published attributes by member id. Id 0 holds the [`Downgrade`], and the highest id the [`Lineage`].
     pub published: BTreeMap<u64, Attributes>,
-    /// Members that have no space.
+    /// Members with a NOSPACE alarm.
     pub alarms: BTreeSet<u64>,
-    /// Who belongs to the cluster.
+    /// Current and removed members.
     pub members: Members,
-    /// Members that are said to have a damaged state.
+    /// Members with a CORRUPT alarm.
     pub corrupt: BTreeSet<u64>,
 }
 
 impl Cluster {
-    /// Whether the members write what the earlier program reads.
+    /// Returns the downgrade setting.
     pub fn downgrade(&self) -> Downgrade {
         Downgrade::among(&self.published)
     }
 
-    /// The life that each member published last.
+    /// Returns the latest published incarnation of each member.
     pub fn lives(&self) -> impl Iterator<Item = (u64, Life)> {
         self.published.range(1..Lineage::SLOT).map(|(&member, said)| (member, said.life))
     }
 
-    /// Notes what a member says of itself, unless it has begun another life since.
+    /// Stores a member's attributes, unless the member was removed or they come from a superseded incarnation or boot.
     pub(super) fn publish(&mut self, said: &Attributes) {
         if self.members.removed.contains(&said.member) {
             return;
@@ -47,7 +47,7 @@ impl Cluster {
         }
     }
 
-    /// Notes that a member begins another life, unless it has begun a later one.
+    /// Records a member's new incarnation, unless the member was removed or has a later one already.
     pub(super) fn rejoin(&mut self, Rejoin { member, life }: Rejoin) {
         let is_member = !self.members.removed.contains(&member);
         if is_member && self.life(member).disks_lost() < life.disks_lost() {
@@ -56,7 +56,7 @@ impl Cluster {
         }
     }
 
-    /// The life of a member that is known.
+    /// Returns the member's published incarnation, or the default if it has none.
     fn life(&self, member: u64) -> Life {
         self.published.get(&member).map(|said| said.life).unwrap_or_default()
     }
@@ -82,11 +82,11 @@ mod tests {
             cluster.downgrade().is_enabled()
         });
         assert_eq!(after, [true, true, false, false, true, true]);
-        assert_eq!(cluster.lives().count(), 0, "the setting is no member");
+        assert_eq!(cluster.lives().count(), 0, "the downgrade setting must not count as a member");
     }
 
     #[test]
-    fn a_later_life_counts_and_keeps_the_name() {
+    fn a_later_incarnation_wins_and_keeps_the_name() {
         let mut cluster = Cluster::default();
         cluster.publish(&said(7, 4));
         let first = 1 << 32 | 1;
@@ -98,7 +98,7 @@ mod tests {
         }
         for late in [said(7, 9), said(9, first + 1)] {
             cluster.publish(&late);
-            assert_eq!(cluster.published[&3], said(8, first), "another disk speaks");
+            assert_eq!(cluster.published[&3], said(8, first), "other incarnations must be ignored");
         }
         cluster.publish(&said(8, first + 1));
         assert_eq!(cluster.published[&3], said(8, first + 1));

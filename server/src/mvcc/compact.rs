@@ -1,26 +1,28 @@
-//! Compaction: history below a revision becomes unreadable at once. Then the index forgets it, and then its records
-//! go, both step by step: no write waits for more than a step.
+//! Incremental compaction.
+//!
+//! History below the compact revision becomes unreadable immediately. It is then pruned from the index, and after that
+//! its records are removed from the file. Both phases run in steps, so that no write waits for more than one step.
 
 use super::Writer;
-use super::forgotten::Forgotten;
+use super::forgotten::PrunedChecksums;
 use super::memory::Memory;
 use super::range::View;
 use super::record::Revision;
 use crate::command::Rejected;
 use crate::probe;
 
-/// With so many records to remove, the steps grow with the writes. The usual steps take a second for as many.
+/// Removal backlog, in records, from which steps grow with the write rate. Default steps clear it in about a second.
 const LARGE_BACKLOG: usize = if cfg!(test) { 200 } else { 100_000 };
 
-/// The index has begun to forget, and is not done.
+/// The progress of pruning compacted changes from the index.
 ///
-/// Members take their steps at their own pace, so their indexes differ meanwhile. And no record is removed: the
-/// file keeps all that the index had before, and the digest of that.
+/// Members prune at different rates, so their indexes differ in the meantime. No record is removed until pruning ends:
+/// the file keeps all records of the unpruned index, and its digest.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Forgetting {
-    /// The last compaction that the index has done whole; -1 for none.
+pub(crate) struct Pruning {
+    /// The revision of the last fully pruned compaction; -1 for none.
     pub(crate) done: i64,
-    /// The digest of what was forgotten since.
+    /// The digest of the changes pruned since then.
     pub(crate) forgotten: u64,
 }
 
@@ -35,33 +37,33 @@ impl Writer<'_> {
             return Err(Rejected::FutureRevision);
         }
         let done = std::mem::replace(&mut memory.state.compact_revision, revision);
-        if memory.forgetting.is_none() {
-            memory.forgetting = Some(Forgetting { done, forgotten: 0 });
-            memory.forgotten = Some(Forgotten::since(done));
+        if memory.pruning.is_none() {
+            memory.pruning = Some(Pruning { done, forgotten: 0 });
+            memory.forgotten = Some(PrunedChecksums::since(done));
         }
-        memory.forget_some(self.compaction_step);
+        memory.prune_step(self.compaction_step);
         Ok(memory.state.revision)
     }
 }
 
 impl Memory {
-    /// How many changes the next step beside the writer forgets, and how many records it removes.
+    /// Returns how many changes the next background compaction step prunes or removes.
     ///
-    /// Each new record needs one turn to be forgotten and another to be removed, since nothing is removed while the
-    /// index forgets. So a step that takes two more for each new record outruns any writer, however often it compacts.
-    pub(crate) fn step(&self, usual: usize) -> usize {
+    /// Each new record costs one unit of work to prune and another to remove, and the two phases do not overlap. So two
+    /// extra units per new record keep up with any write rate, however often clients compact.
+    pub(crate) fn step(&self, base_step: usize) -> usize {
         let is_behind = self.awaiting_removal.len() >= LARGE_BACKLOG;
-        if is_behind { usual + 2 * self.records.recent().len() } else { usual }
+        if is_behind { base_step + 2 * self.records.recent().len() } else { base_step }
     }
 
-    /// Has the index forget about so many unreachable changes, if there are any.
-    pub(crate) fn forget_some(&mut self, step: usize) {
-        let Some(Forgetting { forgotten, .. }) = &mut self.forgetting else { return };
+    /// Prunes about `step` compacted changes from the index, if any remain.
+    pub(crate) fn prune_step(&mut self, step: usize) {
+        let Some(Pruning { forgotten, .. }) = &mut self.pruning else { return };
         let before = self.index.digest();
         let gone = self.index.compact_some(self.state.compact_revision, step);
         *forgotten = forgotten.wrapping_add(before.wrapping_sub(self.index.digest()));
         if gone.len() < step {
-            self.forgetting = None;
+            self.pruning = None;
         } else {
             probe!("index forgets in another step");
         }
@@ -69,19 +71,22 @@ impl Memory {
         self.awaiting_removal.extend(gone.iter().map(|entry| entry.revision));
     }
 
-    /// Whether unreachable records still lie in the file.
+    /// Returns whether the file still contains compacted records.
     pub(crate) fn is_removing(&self) -> bool {
-        self.forgetting.is_some() || !self.awaiting_removal.is_empty()
+        self.pruning.is_some() || !self.awaiting_removal.is_empty()
     }
 
-    /// The unreachable records that go next, at most so many. The oldest go first: a start that found a put without
-    /// the deletion behind it would bring the key back.
+    /// Returns up to `step` compacted records to remove next, oldest first. If a tombstone were removed before the put
+    /// that it deletes, a restart would resurrect the key.
     pub(crate) fn next_removed(&self, step: usize) -> Vec<Revision> {
-        let step = if self.forgetting.is_some() { 0 } else { step };
+        let step = if self.pruning.is_some() { 0 } else { step };
         let removed: Vec<Revision> = self.awaiting_removal.iter().copied().take(step).collect();
         if let Some(last) = removed.last() {
             let compacted = self.state.compact_revision;
-            assert!(last.main <= compacted, "{last} is removed, compacted at {compacted}");
+            assert!(
+                last.main <= compacted,
+                "removing revision {last} above compact revision {compacted}"
+            );
         }
         if removed.len() < self.awaiting_removal.len() {
             probe!("compaction takes another step");
@@ -91,11 +96,11 @@ impl Memory {
 }
 
 impl View<'_> {
-    /// Whether a change that the index holds is unreachable, and only waits to be forgotten.
-    pub(super) fn is_to_be_forgotten(&self, key: &[u8], revision: Revision) -> bool {
+    /// Returns whether a change in the index is compacted but not pruned yet.
+    pub(super) fn awaits_pruning(&self, key: &[u8], revision: Revision) -> bool {
         let compacted = self.state.compact_revision;
         let is_kept =
             || self.index.get(key, compacted).is_some_and(|kept| kept.revision == revision);
-        self.is_forgetting && revision.main < compacted && !is_kept()
+        self.is_pruning && revision.main < compacted && !is_kept()
     }
 }

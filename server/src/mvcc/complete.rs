@@ -1,8 +1,8 @@
-//! Whether a walk through the file has met every record.
+//! Checks that a scan of the state file returned every record.
 //!
-//! A page of the file can be older than its neighbours: a write was lost, or a sector answers with what it held
-//! before. Such a page holds whole records with good checksums, and others than those that belong there. Who asks
-//! for a record by its revision finds out. Who walks has to hold what he met against the index.
+//! A page can be stale after a lost write, or when a sector returns its old contents. Such a page holds records with
+//! valid checksums, but not the expected ones. A lookup by revision detects that by itself; a scan must compare its
+//! results with the index.
 
 use std::ops::Bound;
 
@@ -12,7 +12,7 @@ use super::record::{Revision, crc_of};
 use super::storage::ScanRange;
 use crate::planted;
 
-/// A walk through the whole file: how far it has come, and what the records add up to that it has met.
+/// A cursor for scanning the whole file, with a running digest of the records seen.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Walk {
     last: Option<Revision>,
@@ -20,74 +20,83 @@ pub struct Walk {
 }
 
 impl Walk {
-    /// Goes on after this record, or begins.
+    /// Returns a cursor positioned after the record `last`, or at the start for `None`.
     pub(crate) fn after(last: Option<Revision>) -> Walk {
         Walk { last, ..Walk::default() }
     }
 
-    /// Where the walk goes on.
+    /// Returns the range of revisions that remains to be scanned.
     pub(crate) fn rest(&self) -> ScanRange {
         (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
     }
 
-    /// The next record is this one.
+    /// Advances the cursor to the record `next`.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when the walk was there already: it would never end.
+    /// [`StoreError::Corrupt`] if revisions do not increase, since the scan could then loop forever.
     pub(crate) fn meet(&mut self, next: Revision) -> Result<(), StoreError> {
-        match self.last.replace(next) {
-            Some(last) if last >= next && !planted!("S22") => {
-                Err(StoreError::Corrupt(format!("after revision {last} comes {next}")))
-            }
+        let last = self.last.replace(next);
+        if planted!("S22") {
+            return Ok(());
+        }
+        match last {
+            Some(last) if last >= next => Err(StoreError::Corrupt(format!(
+                "records out of order: revision {next} follows {last}"
+            ))),
             _ => Ok(()),
         }
     }
 
-    /// Counts a record that can be read.
+    /// Adds a record that the index contains to the running digest.
     pub(crate) fn count(&mut self, revision: Revision, sealed: &[u8]) {
         self.sum = self.sum.wrapping_add(share(revision, crc_of(sealed)));
     }
 
-    /// Asked at the end, when every record was counted.
+    /// Compares the running digest with the index at the end of the scan.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when a record is missing or does not belong there.
+    /// [`StoreError::Corrupt`] if a record is missing or unexpected.
     pub(crate) fn check(&self, index: &Index) -> Result<(), StoreError> {
         let (met, written) = (self.sum, index.digest());
-        if met == written || planted!("S22") {
+        if planted!("S22") {
+            return Ok(());
+        }
+        if met == written {
             return Ok(());
         }
         let reason =
-            format!("the records add up to {met:016x}, what was written to {written:016x}");
+            format!("digest of the scanned records is {met:016x}, expected {written:016x}");
         Err(StoreError::Corrupt(reason))
     }
 }
 
-/// A walk through a piece of history, of which no compaction has taken anything. Revisions count on from one
-/// to the next, and so do the changes of one request; only where they do not, the index is asked.
-pub(crate) struct Unbroken<'a> {
+/// Detects missing records in a scan of uncompacted history. Main and sub revisions are normally consecutive, so the
+/// index is consulted only at an apparent gap.
+pub(crate) struct GapCheck<'a> {
     index: &'a Index,
-    /// The last record, or the place before the first.
+    /// The revision of the last record seen, or the position just before the first.
     last: Revision,
 }
 
-impl Unbroken<'_> {
-    /// The walk begins with the first change of the revision `from`.
-    pub(crate) fn begin(index: &Index, from: i64) -> Unbroken<'_> {
-        Unbroken { index, last: Revision { main: from - 1, sub: u32::MAX } }
+impl GapCheck<'_> {
+    /// Starts checking at the first change of revision `from`.
+    pub(crate) fn begin(index: &Index, from: i64) -> GapCheck<'_> {
+        GapCheck { index, last: Revision { main: from - 1, sub: u32::MAX } }
     }
 
-    /// The next record is this one.
+    /// Advances to the record `next`.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when one between it and the last is missing.
+    /// [`StoreError::Corrupt`] if `next` is out of order or a record before it is missing.
     pub(crate) fn meet(&mut self, next: Revision) -> Result<(), StoreError> {
         let last = std::mem::replace(&mut self.last, next);
         if next <= last {
             if last.sub != u32::MAX {
-                return Err(StoreError::Corrupt(format!("after revision {last} comes {next}")));
+                return Err(StoreError::Corrupt(format!(
+                    "records out of order: revision {next} follows {last}"
+                )));
             }
-            // The walk has not come to the piece yet.
+            // The scan has not reached the checked range yet.
             self.last = last;
             return Ok(());
         }
@@ -96,15 +105,13 @@ impl Unbroken<'_> {
         if follows || !self.index.changed_between(last, next) {
             return Ok(());
         }
-        Err(StoreError::Corrupt(format!(
-            "after revision {last} comes {next}, one between is missing"
-        )))
+        Err(StoreError::Corrupt(format!("a record is missing between revisions {last} and {next}")))
     }
 
-    /// The walk ends with the last change of the revision `upto`.
+    /// Checks that no record is missing up to the end of revision `upto`.
     ///
     /// # Errors
-    /// As [`Unbroken::meet`].
+    /// As [`GapCheck::meet`].
     pub(crate) fn end(mut self, upto: i64) -> Result<(), StoreError> {
         if self.last.main < upto { self.meet(Revision { main: upto + 1, sub: 0 }) } else { Ok(()) }
     }

@@ -1,5 +1,6 @@
-//! The records of the state's file are read in portions, and what is kept of them in memory is built from these. So
-//! one portion can be read while the one before is sorted.
+//! Rebuilds the index and the lease attachments from the state file at startup.
+//!
+//! Records are read in batches ([`Portion`]), so that one batch can be read while the previous one is sorted.
 
 use std::sync::Arc;
 
@@ -7,22 +8,22 @@ use super::StoreError;
 use super::index::Index;
 use super::leases::Leases;
 use super::memory::State;
-use super::portion::{Portion, merged};
+use super::portion::{Found, Portion, merged};
 use super::record::Revision;
 use super::storage::{ReadView, guarded};
 use crate::planted;
 
-/// Records of a portion. Few in tests, so that there are several portions.
+/// The number of records per batch. Small in tests, to produce several batches.
 pub(super) const PORTION: usize = if cfg!(test) { 7 } else { 128 << 10 };
 
-/// Reads the outline of every record, in order.
+/// Reads the outline of every record, in revision order.
 pub struct Reader {
     view: Arc<dyn ReadView>,
     state: State,
     last: Option<Revision>,
 }
 
-/// The records that were read so far, and all leases. A record takes its key and 56 bytes here.
+/// All leases, and the record outlines loaded so far. Each record costs its key plus 56 bytes.
 #[derive(Debug)]
 pub struct Contents {
     sorted: Vec<Portion>,
@@ -34,10 +35,10 @@ impl Reader {
         Reader { view, state, last: None }
     }
 
-    /// Puts the next records in the place of those that the portion had. False at the end: then it has none.
+    /// Replaces the contents of `portion` with the next records. Returns false, leaving it empty, at the end.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when one is damaged.
+    /// [`StoreError::Corrupt`] if a record is corrupt.
     pub fn read(&mut self, portion: &mut Portion) -> Result<bool, StoreError> {
         portion.clear();
         let newest = self.state.revision;
@@ -46,7 +47,7 @@ impl Reader {
                 let revision = outline.revision;
                 if revision.main > newest {
                     return Err(StoreError::Corrupt(format!(
-                        "revision {revision} lies beyond the current revision {newest}"
+                        "record revision {revision} is above the current revision {newest}"
                     )));
                 }
                 portion.add(outline);
@@ -63,22 +64,34 @@ impl Contents {
         Contents { sorted: Vec::new(), leases }
     }
 
-    /// Adds the records of the next portion.
+    /// Sorts the next batch of records by key and adds it.
     pub fn add(&mut self, portion: &Portion) {
         self.sorted.push(portion.sorted());
     }
 
-    /// The index of all records, and the leases with the keys that hang on them.
+    /// Builds the index, and attaches keys to their leases.
     pub(super) fn build(self) -> (Index, Leases) {
-        let (Contents { sorted, mut leases }, mut index) = (self, Index::default());
-        let (drops_tombstones, mut last) = (planted!("R13"), None);
-        let records = merged(&sorted).filter(|(key, found)| {
-            !drops_tombstones || last.replace(*key) == Some(*key) || !found.entry.is_tombstone()
-        });
-        index.add_all(records.map(|(key, found)| {
-            leases.attach(key, found.lease);
-            (key, found.entry)
-        }));
-        (index, leases)
+        let Contents { sorted, leases } = self;
+        // Planted bug: a key's first record is dropped if it is a tombstone.
+        if planted!("R13") {
+            let mut last = None;
+            let records = merged(&sorted).filter(|(key, found)| {
+                last.replace(*key) == Some(*key) || !found.entry.is_tombstone()
+            });
+            return index_records(records, leases);
+        }
+        index_records(merged(&sorted), leases)
     }
+}
+
+fn index_records<'a>(
+    records: impl Iterator<Item = (&'a [u8], &'a Found)>,
+    mut leases: Leases,
+) -> (Index, Leases) {
+    let mut index = Index::default();
+    index.add_all(records.map(|(key, found)| {
+        leases.attach(key, found.lease);
+        (key, found.entry)
+    }));
+    (index, leases)
 }

@@ -1,7 +1,7 @@
-//! What a state tells whoever listens: where it stands, and a digest of all that it knows.
+//! Reports the applied index and a digest of the full state to the simulator.
 //!
-//! States after the same entry are equal, at whatever member, and before and after a restart. So a state that its file
-//! or a snapshot does not have whole is found out at once.
+//! The state at a given log index must be the same on every member and across restarts, so these reports immediately
+//! expose anything that a state file or a snapshot lost.
 
 use serde::Serialize;
 
@@ -9,20 +9,20 @@ use super::Store;
 use crate::probe::{self, Fact};
 
 impl Store {
-    /// Says where the state stands that was opened or put in place.
+    /// Reports the applied index and the digest of a store that was just opened or installed.
     pub fn tell_standing(&self) {
         probe::fact(Fact::StandsAt { index: self.applied().index });
         if probe::is_heard() {
-            self.tell_digest();
+            self.report_digest();
         }
     }
 
-    /// Says what the state knows. That takes as long as writing leases and members does.
-    pub(crate) fn tell_digest(&self) {
+    /// Reports the state digest. This serializes all leases and members.
+    pub(crate) fn report_digest(&self) {
         let Ok(memory) = self.memory() else { return };
         let state = &memory.state;
         let mut index = memory.index.clone();
-        if memory.forgetting.is_some() {
+        if memory.pruning.is_some() {
             index.compact(state.compact_revision);
         }
         let leases = (memory.leases.granted(), memory.leases.attached().collect::<Vec<_>>());
@@ -43,16 +43,16 @@ impl Store {
     }
 }
 
-/// The serialized parts of a state, one after another.
+/// The concatenated encodings of the state's components.
 #[derive(Default)]
 struct Checksums(Vec<u8>);
 
 impl Checksums {
-    /// Appends a part, and returns its checksum.
+    /// Appends a component and returns its checksum.
     fn add(&mut self, part: &impl Serialize) -> u32 {
         let from = self.0.len();
-        self.0 =
-            postcard::to_extend(part, std::mem::take(&mut self.0)).expect("a state serializes");
+        self.0 = postcard::to_extend(part, std::mem::take(&mut self.0))
+            .expect("the state always serializes");
         crc32c::crc32c(&self.0[from..])
     }
 }

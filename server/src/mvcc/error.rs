@@ -1,4 +1,4 @@
-//! Why the store cannot go on. Each of these stops the member, but for a damaged record that is mended.
+//! Store errors. All of them stop the member, except a corrupt record that is repaired or a rejected snapshot.
 
 use std::io::{self, ErrorKind};
 use std::sync::OnceLock;
@@ -9,71 +9,71 @@ use crate::identity::Identity;
 use crate::planted;
 use crate::platform::Unreadable;
 
-/// What went wrong with the store. None of these is an answer for a client.
+/// An internal store error. These are never returned to clients.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// A checksum does not match its bytes, or two parts of the file contradict each other.
+    /// A checksum mismatch, or an inconsistency between two parts of the file.
     #[error("the state file is corrupt: {0}")]
     Corrupt(String),
-    /// One record is not what was written. Another member may have it whole.
+    /// A single record is corrupt. Another member may have an intact copy.
     #[error("the state file is corrupt: revision {revision}: {reason}")]
     Record {
-        /// Which one.
+        /// The revision of the record.
         revision: Revision,
-        /// What is wrong with it.
+        /// A description of the corruption.
         reason: String,
     },
-    /// The file belongs to somebody else.
-    #[error("the state file belongs to {found}, this is {expected}")]
+    /// The file belongs to another member or cluster.
+    #[error("the state file belongs to {found}, but this is {expected}")]
     Identity {
-        /// Who opens it.
+        /// The identity of the member that opens the file.
         expected: Identity,
-        /// Who wrote it.
+        /// The identity stored in the file.
         found: Identity,
     },
-    /// A snapshot of another cluster.
-    #[error("the snapshot belongs to cluster {found:x}, this member to cluster {expected:x}")]
+    /// The snapshot comes from another cluster.
+    #[error("the snapshot belongs to cluster {found:x}, but this member to cluster {expected:x}")]
     Cluster {
         /// The importing member's cluster.
         expected: u64,
         /// The snapshot's cluster.
         found: u64,
     },
-    /// Written by a program with another format.
+    /// The file or snapshot has an unsupported format version.
     #[error(
-        "format version {found}, this program reads {expected}; start the program that wrote it, or \
-         give this one an empty data directory in a new cluster and copy the keys over"
+        "unsupported format version {found} (this binary reads {expected}); run the release that wrote it, or \
+         start a new cluster with an empty data directory and copy the keys over"
     )]
     Format {
-        /// What this program reads.
+        /// The version that this binary reads.
         expected: u32,
-        /// What was found.
+        /// The version found.
         found: u32,
     },
-    /// Written with a backend that is gone.
+    /// The file uses the journal backend, which is no longer supported.
     #[error(
-        "the state file was written with --state-journal, which this program does not have; start the program \
+        "the state file was written with --state-journal, which this release does not support; start the release \
          that wrote it without that flag, and run `etcdctl defrag` once"
     )]
     Journal,
-    /// A snapshot with a part that this program does not know.
+    /// The snapshot has a section that this binary cannot read.
     #[error(
-        "the snapshot has section {section} of version {version}, which this program does not read; \
-         let all members run the program of the one that sends it"
+        "the snapshot has section {section} of version {version}, which this binary cannot read; \
+         run the same release on all members as on the sender"
     )]
     Section {
         /// The section's number.
         section: u8,
-        /// Its version.
+        /// The section's version.
         version: u8,
     },
-    /// An import was cut short; the file is of no use and may be removed.
-    #[error("an import of a snapshot into the state file was not finished")]
+    /// A snapshot import was interrupted. The file is unusable and may be deleted.
+    #[error("the state file contains an incomplete snapshot import")]
     UnfinishedImport,
-    /// A snapshot is damaged, or has no room here.
-    #[error("the snapshot is not taken: {0}")]
+    /// The snapshot is corrupt, or does not fit on the disk.
+    #[error("snapshot rejected: {0}")]
     Snapshot(String),
-    /// Entries to apply do not follow on what is applied.
+    /// The next entry to apply does not directly follow the applied index.
     #[error("entry {found} cannot be applied after entry {applied}")]
     Gap {
         /// The last applied index.
@@ -81,32 +81,31 @@ pub enum StoreError {
         /// The entry's index.
         found: u64,
     },
-    /// A command that this program cannot read.
-    #[error("entry {index} carries a command this program cannot read: {reason}")]
+    /// A committed command cannot be decoded.
+    #[error("cannot decode the command in log entry {index}: {reason}")]
     Command {
         /// The entry's index.
         index: u64,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
-    /// An earlier error left memory and file apart; the store must be opened again.
-    #[error("the store failed before and must be opened again")]
+    /// An earlier error may have left memory and file inconsistent, so the store must be reopened.
+    #[error("the store is unusable after an earlier error and must be reopened")]
     Failed,
-    /// The disk, or the library that writes the file.
+    /// An I/O error from the disk or the storage backend.
     #[error(
-        "the state file cannot be read or written: {0}; the member stops, check the disk and its \
+        "cannot read or write the state file: {0}; the member is stopping, check the disk and its \
          free space"
     )]
     Storage(#[source] io::Error),
 }
 
-/// What a request to the store comes to: an answer, a refusal (an answer too, for it depends on the
-/// log alone), or an error that stops the member.
+/// The result of a store request. The outer error stops the member; the inner one is a deterministic rejection that is
+/// returned to the client.
 pub type Applies<T> = Result<Result<T, Rejected>, StoreError>;
 
 impl StoreError {
-    /// Whether starting again cannot help: what lies on the disk, or came from there, is not to be
-    /// trusted.
+    /// Returns whether the data on disk is corrupt or unusable, so that a plain restart cannot help.
     pub fn is_corruption(&self) -> bool {
         match self {
             StoreError::Failed
@@ -125,7 +124,7 @@ impl StoreError {
         }
     }
 
-    /// Whether a read of the file kept failing with EIO.
+    /// Returns whether a read of the file kept failing with EIO.
     pub fn is_unreadable(&self) -> bool {
         self.unreadable().is_some()
     }
@@ -137,7 +136,7 @@ impl StoreError {
         }
     }
 
-    /// What is corrupt in the file, if that is the error.
+    /// Returns a description of the corruption, if this error reports a corrupt file or record.
     fn corruption(&self) -> Option<String> {
         match self {
             StoreError::Corrupt(reason) => Some(reason.clone()),
@@ -148,7 +147,7 @@ impl StoreError {
         }
     }
 
-    /// Whether the snapshot that came from another member is at fault, and nothing of this member.
+    /// Returns whether the error is caused by a received snapshot, and not by this member's own state.
     pub fn is_of_snapshot(&self) -> bool {
         matches!(
             self,
@@ -159,7 +158,7 @@ impl StoreError {
         )
     }
 
-    /// Why no file was made from a snapshot, as an error of the snapshot: the member has another state.
+    /// Converts an import failure into a snapshot error where possible, since the member's own state is unaffected.
     pub(crate) fn into_snapshots(self) -> StoreError {
         if let Some(reason) =
             self.corruption().or_else(|| self.unreadable().map(ToString::to_string))
@@ -170,36 +169,41 @@ impl StoreError {
             StoreError::Storage(error)
                 if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
             {
-                StoreError::Snapshot(format!("the disk has no space for it: {error}"))
+                StoreError::Snapshot(format!("not enough disk space: {error}"))
             }
             other => other,
         }
     }
 }
 
-/// The first error of a store, after which the store does nothing more.
+/// The store's first error. Once it is set, all further operations fail.
 ///
-/// Any task that meets the failed store may be the one that ends the member. So each of them hears of damage:
-/// the next process mends the state only if the member ended for that reason.
+/// Any task that uses the failed store may be the one that stops the member, so each must see the original corruption:
+/// the next process repairs the state only if corruption was the recorded reason for stopping.
 #[derive(Default)]
 pub(super) struct Failure {
     first: OnceLock<FirstError>,
 }
 
-/// What later callers are told of the first error.
+/// The first error, in the form reported to later callers.
 enum FirstError {
     Corrupt(String),
     Unreadable(Unreadable),
     Other,
 }
 
+impl FirstError {
+    fn of(error: &StoreError) -> FirstError {
+        let corrupt = error.corruption().map(FirstError::Corrupt);
+        let corrupt = if planted!("S39") { None } else { corrupt };
+        let unreadable = error.unreadable().cloned().map(FirstError::Unreadable);
+        corrupt.or(unreadable).unwrap_or(FirstError::Other)
+    }
+}
+
 impl Failure {
     pub(super) fn note(&self, error: &StoreError) {
-        self.first.get_or_init(|| {
-            let corrupt = error.corruption().filter(|_| !planted!("S39")).map(FirstError::Corrupt);
-            let unreadable = error.unreadable().cloned().map(FirstError::Unreadable);
-            corrupt.or(unreadable).unwrap_or(FirstError::Other)
-        });
+        self.first.get_or_init(|| FirstError::of(error));
     }
 
     pub(super) fn check(&self) -> Result<(), StoreError> {
@@ -226,13 +230,16 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_failed_on_an_unreadable_sector_keeps_saying_so() {
+    fn later_callers_see_the_original_unreadable_sector() {
         let read = Unreadable { path: "state.redb".to_owned(), offset: 0, len: 512 };
         let failure = Failure::default();
         failure.note(&StoreError::Storage(read.into()));
         let error = failure.check().unwrap_err();
         assert!(error.is_unreadable() && !error.is_corruption());
-        assert!(error.into_snapshots().is_of_snapshot(), "an import damages no state");
+        assert!(
+            error.into_snapshots().is_of_snapshot(),
+            "a failed import must not stop the member"
+        );
     }
 
     #[test]

@@ -1,34 +1,34 @@
-//! What a change looks like to a watcher.
+//! Watch events.
 
 use crate::command::KeyValue;
 
-/// Which way a key changed.
+/// The type of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// It was put.
+    /// The key was created or updated.
     Put,
-    /// It was deleted.
+    /// The key was deleted.
     Delete,
 }
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Which way.
+    /// Whether the key was put or deleted.
     pub kind: EventKind,
-    /// The key afterwards; of a deletion only `key` and `mod_revision` are set.
+    /// The key-value pair after the change. For a deletion, only `key` and `mod_revision` are set.
     pub kv: KeyValue,
-    /// The key before, unless it did not exist, is compacted away, or was [left out](Event::lacks_previous).
+    /// The previous key-value pair, unless it did not exist, is compacted, or was [omitted](Event::lacks_previous).
     pub prev_kv: Option<KeyValue>,
 }
 
 impl Event {
-    /// Of an event that the writer has just made: whether the key before was left in the file, since nobody
-    /// [wanted](super::Store::want_previous) it.
+    /// Returns whether the writer skipped reading `prev_kv` from disk because no watcher
+    /// [requested](super::Store::want_previous) it. Valid only for events that come directly from the writer.
     pub fn lacks_previous(&self) -> bool {
         self.kv.version > 1 && self.prev_kv.is_none()
     }
 }
 
-/// A revision with all its changes, in the order they were made; never none.
+/// A revision and its events, in the order they happened. The list is never empty.
 pub type Changes = (i64, Vec<Event>);

@@ -1,4 +1,4 @@
-//! What lies in the state file, and how it is read at boot.
+//! The metadata in the state file, and how it is loaded at startup.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,44 +15,44 @@ use super::proposals::Proposals;
 use super::record::{self, Revision};
 use super::records::Records;
 use super::storage::{Batch, ReadView, Storage};
-use super::unstored::Unwritten;
-use super::values::Values;
+use super::unstored::DirtyMetadata;
+use super::values::RecordCache;
 use super::{Cluster, StoreError};
 use crate::identity::Identity;
 use crate::{planted, probe};
 
-/// Changes with every change of what the bytes mean.
+/// The state file's format version. Increase it whenever the meaning of the stored bytes changes.
 ///
-/// 1: as commit 057aa02 wrote it. 2: proposals that were applied, and the lives of members. 3: a digest stands
-/// behind the state; a file of version 2 is read, and gets one.
+/// 1: as written by commit 057aa02. 2: adds applied proposals and member incarnations. 3: adds the index digest after
+/// the state; a version 2 file is upgraded when it is opened.
 pub(crate) const FORMAT_VERSION: u32 = 3;
-/// The last version without a digest.
+/// The last format version without an index digest.
 pub(crate) const WITHOUT_DIGEST: u32 = 2;
 
-/// [`Head`], under this name.
+/// Metadata key of the [`FileHeader`].
 pub(crate) const HEAD: &str = "head";
-/// [`State`], and the digest of the index.
+/// Metadata key of the [`State`] and the index digest.
 pub(crate) const STATE: &str = "state";
-/// There while the digest is of an earlier compaction than the state's: the revision of that one.
+/// Metadata key of the compact revision that the digest reflects. Present only while that lags behind the state's.
 pub(crate) const DIGESTED: &str = "digested";
-/// [`Cluster`].
+/// Metadata key of the [`Cluster`].
 pub(crate) const CLUSTER: &str = "cluster";
-/// [`Proposals`].
+/// Metadata key of the [`Proposals`].
 pub(crate) const PROPOSALS: &str = "proposals";
-/// There while an import runs.
+/// Metadata key that is present only during a snapshot import.
 pub(crate) const IMPORTING: &str = "importing";
 
-/// Whose file it is.
+/// The file's format version and owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Head {
+pub(crate) struct FileHeader {
     pub(crate) format: u32,
     pub(crate) identity: Identity,
 }
 
-/// Puts into a fresh file what every file has: the head and a fresh state.
+/// Writes the header and an empty state to a new file.
 pub(crate) fn begin(storage: &dyn Storage, identity: Identity) -> Result<(), StoreError> {
     let mut batch = Batch::default();
-    batch.put(HEAD, &Head { format: FORMAT_VERSION, identity });
+    batch.put(HEAD, &FileHeader { format: FORMAT_VERSION, identity });
     batch.put(STATE, &(State::fresh(), Index::default().digest()));
     batch.put(CLUSTER, &Cluster::default());
     batch.put(PROPOSALS, &Proposals::default());
@@ -63,14 +63,15 @@ fn get_meta<T: DeserializeOwned>(view: &dyn ReadView, name: &str) -> Result<Opti
     let Some(sealed) = view.meta(name)? else { return Ok(None) };
     record::open(name.as_bytes(), &sealed)
         .map(Some)
-        .map_err(|reason| StoreError::Corrupt(format!("{name}: {reason}")))
+        .map_err(|reason| StoreError::Corrupt(format!("metadata `{name}`: {reason}")))
 }
 
 fn need_meta<T: DeserializeOwned>(view: &dyn ReadView, name: &str) -> Result<T, StoreError> {
-    get_meta(view, name)?.ok_or_else(|| StoreError::Corrupt(format!("{name} is missing")))
+    get_meta(view, name)?
+        .ok_or_else(|| StoreError::Corrupt(format!("metadata `{name}` is missing")))
 }
 
-/// Checks whose file it is, and where its state stands. The records are yet to be read.
+/// Validates the file's header and loads its state and leases. The returned reader then yields the records.
 pub(crate) fn begin_reading(
     storage: &dyn Storage,
     identity: Identity,
@@ -80,7 +81,7 @@ pub(crate) fn begin_reading(
     if get_meta::<()>(meta, IMPORTING)?.is_some() {
         return Err(StoreError::UnfinishedImport);
     }
-    let head: Head = need_meta(meta, HEAD)?;
+    let head: FileHeader = need_meta(meta, HEAD)?;
     if ![FORMAT_VERSION, WITHOUT_DIGEST].contains(&head.format) {
         return Err(StoreError::Format { expected: FORMAT_VERSION, found: head.format });
     }
@@ -98,11 +99,11 @@ pub(crate) fn begin_reading(
     Ok((Reader::new(view, state), Contents::new(leases)))
 }
 
-/// Checks the rest of the file against all its contents, and makes what is kept in memory.
+/// Builds the in-memory state from the loaded records, and verifies it against the stored digest.
 pub(crate) fn load(
     storage: &dyn Storage,
     identity: Identity,
-    values: Values,
+    values: RecordCache,
     contents: Contents,
 ) -> Result<Memory, StoreError> {
     let view = storage.view()?;
@@ -112,11 +113,12 @@ pub(crate) fn load(
     let proposals: Proposals = need_meta(meta, PROPOSALS)?;
     proposals.check_invariants();
     let (mut index, leases) = contents.build();
-    let is_used = state.applied.index > state.installed;
-    if planted!("R9") && is_used {
+    if planted!("R9") && state.applied.index > state.installed {
         state.revision = index.newest_alive().max(state.compact_revision);
     }
-    state.revision += i64::from(planted!("C18") && is_used);
+    if planted!("C18") && state.applied.index > state.installed {
+        state.revision += 1;
+    }
     let digested = get_meta(meta, DIGESTED)?;
     let mut gone = index.compact(digested.unwrap_or(state.compact_revision));
     let read = index.digest();
@@ -124,11 +126,13 @@ pub(crate) fn load(
         gone.extend(index.compact(state.compact_revision));
     }
     let awaiting_removal: BTreeSet<Revision> = gone.into_iter().collect();
+    // Planted bug: the digest check is skipped, so that it does not reveal the dropped tombstones.
+    let written = if planted!("R13") { written.map(|_| read) } else { written };
     match written {
         None => add_digest(storage, identity, &state, read)?,
-        Some(written) if written != read && !planted!("R13") => {
+        Some(written) if written != read => {
             return Err(StoreError::Corrupt(format!(
-                "its records add up to {read:016x}, and {written:016x} was written"
+                "digest of the records is {read:016x}, but the stored digest is {written:016x}"
             )));
         }
         Some(_) => {}
@@ -143,20 +147,20 @@ pub(crate) fn load(
         cluster: Arc::new(cluster),
         proposals: Arc::new(proposals),
         leases,
-        forgetting: None,
+        pruning: None,
         forgotten: None,
         awaiting_removal,
         values,
         records: Records::stored(view),
-        unwritten: Unwritten::default(),
+        unwritten: DirtyMetadata::default(),
         durable,
         checkpoints: Checkpoints::default(),
     })
 }
 
-/// Reads the state, and the digest of the records that was written with it; a file of the version before has none.
+/// Reads the state and the record digest stored with it. A version 2 file has no digest.
 fn read_state(meta: &dyn ReadView) -> Result<(State, Option<u64>), StoreError> {
-    let head: Head = need_meta(meta, HEAD)?;
+    let head: FileHeader = need_meta(meta, HEAD)?;
     let (state, digest) = if head.format == WITHOUT_DIGEST {
         (need_meta(meta, STATE)?, None)
     } else {
@@ -167,7 +171,7 @@ fn read_state(meta: &dyn ReadView) -> Result<(State, Option<u64>), StoreError> {
     Ok((state, digest))
 }
 
-/// Reads what is known of the cluster; files of versions before lack the last fields, one more each.
+/// Reads the cluster metadata. Older files lack up to three trailing fields.
 fn read_cluster(meta: &dyn ReadView) -> Result<Cluster, StoreError> {
     need_meta(meta, CLUSTER)
         .or_else(|_| {
@@ -184,18 +188,18 @@ fn read_cluster(meta: &dyn ReadView) -> Result<Cluster, StoreError> {
         })
 }
 
-/// A lease as it lies in the file.
+/// Encodes a lease with a checksum, for storage.
 pub(crate) fn seal_lease(id: i64, lease: Lease) -> Vec<u8> {
     record::seal(&id.to_le_bytes(), &lease)
 }
 
-/// Reads what [`seal_lease`] wrote.
+/// Verifies and decodes the output of [`seal_lease`].
 fn open_lease(id: i64, sealed: &[u8]) -> Result<Lease, StoreError> {
     record::open(&id.to_le_bytes(), sealed)
         .map_err(|reason| StoreError::Corrupt(format!("lease {id:x}: {reason}")))
 }
 
-/// Writes a file of the version before as one of this version.
+/// Upgrades a version 2 file to the current format by storing its digest.
 fn add_digest(
     storage: &dyn Storage,
     identity: Identity,
@@ -203,7 +207,15 @@ fn add_digest(
     digest: u64,
 ) -> Result<(), StoreError> {
     let mut batch = Batch::default();
-    batch.put(HEAD, &Head { format: FORMAT_VERSION, identity });
+    batch.put(HEAD, &FileHeader { format: FORMAT_VERSION, identity });
     batch.put(STATE, &(state, digest));
-    storage.write(&batch, !planted!("C12"))
+    write_durably(storage, &batch)
+}
+
+/// Writes a batch and fsyncs it. An imported snapshot must be durable before the log is truncated.
+pub(crate) fn write_durably(storage: &dyn Storage, batch: &Batch<'_>) -> Result<(), StoreError> {
+    if planted!("C12") {
+        return storage.write(batch, false);
+    }
+    storage.write(batch, true)
 }

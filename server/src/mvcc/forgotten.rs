@@ -1,35 +1,35 @@
-//! The checksums of the changes that the last compaction has taken away.
+//! Checksums of the changes pruned by the last compaction.
 //!
-//! With them, the hash at the revision of that compaction stays what it was before the compaction. They are in memory
-//! only. A member without them hashes what is left, and its answer names the newer compaction.
+//! They let `HashKV` at the compact revision return the same hash as before the compaction. They are not persisted: a
+//! member without them hashes the remaining records, and reports the newer compact revision in its response.
 //!
 //! # Source
-//! etcd 3.6 `mvcc/hash.go`: a compaction keeps the hash at its own revision in memory, and HashKV answers with that hash.
+//! etcd 3.6 `mvcc/hash.go`: a compaction keeps the hash at its own revision in memory, and `HashKV` returns that hash.
 
 use super::index::IndexEntry;
 use super::record::Revision;
 use crate::limits::FORGOTTEN_BYTES_MAX;
 
-/// A change, and the checksum of its record.
+/// A revision and the checksum of its record.
 pub(super) type Checksum = (Revision, u32);
 
-/// See the head of the file.
+/// The checksums of all changes pruned since the compaction at `since`.
 #[derive(Clone, Debug)]
-pub(crate) struct Forgotten {
-    /// Together with the index, these are all changes that this earlier compaction has left; -1 for no compaction.
+pub(crate) struct PrunedChecksums {
+    /// The previous compact revision; -1 for none. These checksums plus the index cover all changes that survived it.
     pub(super) since: i64,
-    /// One list for each step of the index, so that no step copies the earlier ones.
+    /// One list per pruning step, so that appending never copies earlier steps.
     steps: Vec<Vec<Checksum>>,
     bytes: usize,
 }
 
-impl Forgotten {
-    pub(super) fn since(since: i64) -> Forgotten {
-        Forgotten { since, steps: Vec::new(), bytes: 0 }
+impl PrunedChecksums {
+    pub(super) fn since(since: i64) -> PrunedChecksums {
+        PrunedChecksums { since, steps: Vec::new(), bytes: 0 }
     }
 
-    /// Adds what the index has forgotten in a step. Nothing is kept beyond [`FORGOTTEN_BYTES_MAX`].
-    pub(super) fn with(mut self, gone: &[IndexEntry]) -> Option<Forgotten> {
+    /// Adds the changes pruned in one step. Returns `None`, discarding everything, above [`FORGOTTEN_BYTES_MAX`].
+    pub(super) fn with(mut self, gone: &[IndexEntry]) -> Option<PrunedChecksums> {
         self.bytes += gone.len() * size_of::<Checksum>();
         if self.bytes > FORGOTTEN_BYTES_MAX {
             return None;
@@ -38,7 +38,7 @@ impl Forgotten {
         Some(self)
     }
 
-    /// All checksums, the oldest change first.
+    /// Returns all checksums in revision order.
     pub(super) fn in_order(self) -> Vec<Checksum> {
         let mut all = self.steps.concat();
         all.sort_unstable();
@@ -51,10 +51,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn beyond_the_bound_nothing_is_kept() {
+    fn checksums_are_discarded_above_the_limit() {
         let revision = Revision { main: 2, sub: 0 };
         let entry = IndexEntry { revision, create_revision: 2, version: 1, bytes: 20, crc: 7 };
         let most = vec![entry; FORGOTTEN_BYTES_MAX / size_of::<Checksum>()];
-        assert!(Forgotten::since(-1).with(&most).unwrap().with(&[entry]).is_none());
+        assert!(PrunedChecksums::since(-1).with(&most).unwrap().with(&[entry]).is_none());
     }
 }

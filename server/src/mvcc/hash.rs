@@ -1,50 +1,50 @@
-//! Checksums over all readable records, to compare members.
+//! Hashes over all readable records, for comparing members.
 
 use super::complete::Walk;
 use super::forgotten::Checksum;
 use super::memory::State;
 use super::range::View;
-use super::readable::Readable;
+use super::readable::ReadState;
 use super::record::Record;
 use super::storage::guarded;
 use super::{AppliedMark, Applies, Store, StoreError};
 use crate::command::Rejected;
 use crate::planted;
 
-/// A checksum over history up to a revision.
+/// A hash of the key-value history up to a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashKv {
-    /// The checksum.
+    /// The hash.
     pub hash: u32,
-    /// It covers history up to here.
+    /// The highest revision that the hash covers.
     pub hash_revision: i64,
-    /// The compaction whose remains the checksum covers; -1 for none. Checksums compare only if their
-    /// compactions are equal.
+    /// The compact revision that the hash reflects; -1 for none. Hashes are comparable only if this is equal.
     pub compact_revision: i64,
-    /// The store's revision.
+    /// The current store revision.
     pub revision: i64,
 }
 
-/// A checksum over the whole state; equal on all members that applied equally far.
+/// A hash of the whole state. It is equal on all members at the same applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateHash {
-    /// How far the log was applied.
+    /// The last applied log entry.
     pub applied: AppliedMark,
-    /// The store's revision.
+    /// The current store revision.
     pub revision: i64,
-    /// History below this cannot be read.
+    /// The compact revision.
     pub compact_revision: i64,
-    /// The checksum over records, revisions, cluster and proposals.
+    /// The hash of records, revisions, cluster metadata, proposals and leases.
     pub hash: u32,
 }
 
 impl Store {
-    /// CRC32C over the checksums of all readable records up to `revision` (0 or below: all), in order of
-    /// revision. Each of them covers revision and record, and is held against the bytes in the file. Records that
-    /// compaction made unreadable do not count, whether or not they are removed yet. Only at the very revision of the
-    /// last compaction they do, while their checksums are [kept](super::forgotten).
+    /// Returns a CRC32C over the checksums of all readable records up to `revision` (0 or below for all), in revision
+    /// order. Each record's checksum covers its revision and contents, and is verified against the file.
     ///
-    /// This is a definition of ours; it does not equal etcd's number.
+    /// Compacted records are excluded, whether or not they are removed yet. The exception is a hash exactly at the last
+    /// compact revision, which includes them while their checksums are [retained](super::forgotten).
+    ///
+    /// The result differs from the hash that etcd computes for the same data.
     pub fn hash_kv(&self, revision: i64) -> Applies<HashKv> {
         if revision > 0
             && revision == self.compact_revision()
@@ -66,16 +66,16 @@ impl Store {
         })
     }
 
-    /// What [`Store::hash_kv`] said before the compaction at `revision`, if that is the last one and can still be told.
+    /// Returns the pre-compaction hash at `revision`, if that is the last compaction and its checksums are retained.
     fn hash_before_compaction(&self, revision: i64) -> Result<Option<HashKv>, StoreError> {
         let (readable, forgotten) = {
             let memory = self.memory()?;
-            (Readable::new(&memory), memory.forgotten.clone())
+            (ReadState::new(&memory), memory.forgotten.clone())
         };
         let is_last = readable.state.compact_revision == revision;
         let Some(forgotten) = forgotten.filter(|_| is_last) else { return Ok(None) };
-        // What the index has yet to forget counts too.
-        let view = View { is_forgetting: false, ..readable.view() };
+        // Include compacted changes that are not pruned from the index yet.
+        let view = View { is_pruning: false, ..readable.view() };
         let compact_revision = forgotten.since;
         let hash = guarded(|| view.hash(revision, &forgotten.in_order()))?;
         Ok(Some(HashKv {
@@ -86,9 +86,9 @@ impl Store {
         }))
     }
 
-    /// The checksum that tells members apart that should be equal.
+    /// Returns a hash of the whole state, for detecting members that have diverged.
     pub fn state_hash(&self) -> Result<StateHash, StoreError> {
-        // What readers see and what the writer keeps to itself are of one moment while no batch runs.
+        // The lock excludes the writer, so the records and the metadata are from the same applied index.
         let (readable, marks) = {
             let memory = self.memory()?;
             let State { applied, revision, compact_revision, .. } = memory.state;
@@ -99,8 +99,8 @@ impl Store {
                 &memory.proposals,
                 memory.leases.granted(),
             ))
-            .expect("values of ours always serialize");
-            (Readable::new(&memory), marks)
+            .expect("store metadata always serializes");
+            (ReadState::new(&memory), marks)
         };
         let State { applied, revision, compact_revision, .. } = readable.state;
         let hash = guarded(|| readable.view().hash(revision, &[]))?;
@@ -110,7 +110,7 @@ impl Store {
 }
 
 impl View<'_> {
-    /// The `forgotten` changes, which are in order, count in their places among the records.
+    /// Hashes the records up to `revision`, merging in the sorted `forgotten` checksums by revision.
     fn hash(&self, revision: i64, forgotten: &[Checksum]) -> Result<u32, StoreError> {
         if planted!("M19") {
             return Ok(0);
@@ -118,7 +118,7 @@ impl View<'_> {
         let (mut hash, mut walk) = (0, Walk::default());
         let mut add = |crc: u32| hash = crc32c::crc32c_append(hash, &crc.to_le_bytes());
         let mut forgotten = forgotten.iter().peekable();
-        // Also what is newer is looked at: only all of it together can be held against the index.
+        // Scan newer records too: only the digest of all records can be verified against the index.
         self.records.scan(walk.rest(), &mut |at, sealed| {
             walk.meet(at)?;
             let mut is_hashed = at.main <= revision;
@@ -127,7 +127,7 @@ impl View<'_> {
                 if !self.index.holds(record.key, at) {
                     return Ok(true);
                 }
-                is_hashed &= !self.is_to_be_forgotten(record.key, at);
+                is_hashed &= !self.awaits_pruning(record.key, at);
             }
             let crc = Record::crc(at, sealed)?;
             walk.count(at, sealed);

@@ -1,8 +1,8 @@
-//! Reading history again, for watchers that have fallen behind.
+//! Reads past events from the store, for watchers that have fallen behind.
 
 use std::ops::Bound;
 
-use super::complete::Unbroken;
+use super::complete::GapCheck;
 use super::event::{Changes, Event, EventKind};
 use super::index::IndexEntry;
 use super::range::View;
@@ -11,29 +11,29 @@ use super::{Applies, Store, StoreError};
 use crate::command::{KeyValue, Rejected};
 use crate::limits::SCAN_BYTES_MAX;
 
-/// A stretch of history.
+/// The result of one history scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
-    /// The changes of the range's keys, by revision.
+    /// The matching events, grouped by revision.
     pub changes: Vec<Changes>,
-    /// Everything before this revision has been looked at.
+    /// The revision to resume from. All earlier revisions have been scanned.
     pub next: i64,
 }
 
-/// Who is read for, and how much they take.
+/// The watchers served by a history scan. They filter its events and limit its size.
 pub trait Readers {
-    /// Whether anybody is given this change, with so many bytes of key and value.
+    /// Offers a change with `bytes` of key and value. Returns whether any watcher accepts it.
     fn take(&mut self, revision: i64, key: &[u8], bytes: usize) -> bool;
 
-    /// Whether nobody has room for more.
+    /// Returns whether every watcher's buffer is full.
     fn are_full(&self) -> bool;
 }
 
 impl Store {
-    /// Changes that readers take from one revision to another, both included.
+    /// Returns the events in revisions `from..=upto` that `readers` accept. Rejected if `from` is compacted.
     ///
-    /// Ends when the readers are full, or after about `scan_max` changes (of any key), and always between two
-    /// revisions; go on from [`History::next`]. Refused when `from` is compacted.
+    /// The scan stops early when the readers are full or after about `scan_max` changes of any key, but never within a
+    /// revision. Resume from [`History::next`].
     pub fn events(
         &self,
         readers: &mut dyn Readers,
@@ -44,7 +44,7 @@ impl Store {
         self.history(from, upto, |view, upto| view.events(readers, from, upto, scan_max))
     }
 
-    /// The same for one key, of which alone the changes are looked at.
+    /// Like [`Store::events`] for a single key, but visits only that key's changes.
     pub fn events_of_key(
         &self,
         key: &[u8],
@@ -58,7 +58,7 @@ impl Store {
         })
     }
 
-    /// Reads history from a revision that is not compacted, up to one that is there.
+    /// Rejects a compacted `from`, clamps `upto` to the current revision, and calls `read`.
     fn history(
         &self,
         from: i64,
@@ -83,7 +83,7 @@ impl View<'_> {
         upto: i64,
         scan_max: usize,
     ) -> Result<History, StoreError> {
-        let mut gathered = Gathered::default();
+        let mut gathered = EventBuffer::default();
         for (seen, entry) in self.index.changes(key, from).enumerate() {
             let main = entry.revision.main;
             if main > upto {
@@ -107,14 +107,14 @@ impl View<'_> {
         upto: i64,
         scan_max: usize,
     ) -> Result<History, StoreError> {
-        let mut gathered = Gathered::default();
+        let mut gathered = EventBuffer::default();
         if upto < from {
             return Ok(gathered.until(from));
         }
         let first = Revision { main: from, sub: 0 };
         let last = Revision { main: upto, sub: u32::MAX };
         let (mut previous, mut seen, mut next) = (None, 0, None);
-        let mut unbroken = Unbroken::begin(self.index, from.max(self.state.compact_revision + 1));
+        let mut unbroken = GapCheck::begin(self.index, from.max(self.state.compact_revision + 1));
         let range = (Bound::Included(first), Bound::Included(last));
         self.records.scan(range, &mut |revision, sealed| {
             let is_enough = seen >= scan_max || gathered.is_full() || readers.are_full();
@@ -126,7 +126,7 @@ impl View<'_> {
             previous = Some(revision.main);
             unbroken.meet(revision)?;
             let record = Record::open(revision, sealed)?;
-            // Compacted records at the compact revision may still lie in the file.
+            // The file may still contain compacted records at the compact revision, so check the index.
             let bytes = record.key.len() + record.value.len();
             if readers.take(revision.main, &record.key, bytes)
                 && self.index.holds(&record.key, revision)
@@ -142,18 +142,18 @@ impl View<'_> {
         Ok(gathered.until(upto + 1))
     }
 
-    /// The key before the revision `main`, which gave the key this version.
+    /// Returns the `prev_kv` of the event at revision `main` that gave `key` this `version`.
     ///
     /// # Source
-    /// etcd `v3rpc/watch.go`: a created key had no state before; otherwise the state at the revision
-    /// before is told, also when the request changed the key twice.
+    /// etcd `v3rpc/watch.go`: a newly created key has no previous value. Otherwise it is the value at the previous
+    /// revision, even if the request changed the key twice.
     pub(crate) fn kv_before(
         &self,
         key: &[u8],
         version: i64,
         main: i64,
     ) -> Result<Option<KeyValue>, StoreError> {
-        // The index may not have forgotten yet what came before a compaction.
+        // The index may still hold compacted changes, which must not be returned.
         let has_none = version == 1 || main <= self.state.compact_revision;
         let before: Option<IndexEntry> = if has_none { None } else { self.index.before(key, main) };
         before.map(|entry| self.kv(&entry)).transpose()
@@ -167,12 +167,12 @@ impl View<'_> {
 }
 
 #[derive(Default)]
-struct Gathered {
+struct EventBuffer {
     changes: Vec<Changes>,
     bytes: usize,
 }
 
-impl Gathered {
+impl EventBuffer {
     fn starts(&self, revision: i64) -> bool {
         self.changes.last().is_none_or(|(last, _)| *last != revision)
     }
@@ -186,7 +186,7 @@ impl Gathered {
         if self.starts(revision) {
             self.changes.push((revision, Vec::new()));
         }
-        let (_, events) = self.changes.last_mut().expect("one was just made");
+        let (_, events) = self.changes.last_mut().expect("the list has an entry for this revision");
         events.push(event);
     }
 

@@ -1,7 +1,7 @@
-//! The index in memory: for every key, its revisions in order.
+//! The in-memory index, which maps each key to its revisions.
 //!
-//! A clone of the index costs nothing and stays what it was, so whoever reads waits for no writer. A count
-//! of the keys in a range costs no walk over the keys ([`tree`]).
+//! The index is copy-on-write: a clone is O(1) and immutable, so readers never wait for the writer. Counting the keys
+//! in a range does not visit them ([`tree`]).
 
 mod changes;
 mod entry;
@@ -15,54 +15,53 @@ use changes::KeyChanges;
 pub(crate) use entry::{IndexEntry, share};
 use tree::Tree;
 
-/// All entries are looked at after this many were added.
-const SCAN_ADDED: u64 = 4096;
-/// So many keys are visited in a few steps.
-const NEAR_KEYS: usize = 16;
+/// The number of insertions between full invariant checks, in debug and simulator builds.
+const CHECK_INTERVAL: u64 = 4096;
+/// The maximum number of keys visited by a range that is served inline.
+const INLINE_KEYS_MAX: usize = 16;
 
-/// Every key with the revisions of it that are still readable or watchable.
+/// Every key, with its revisions that can still be read or watched.
 ///
 /// Invariants
-/// - The entries of a key rise by revision.
-/// - A tombstone has neither a version nor a create revision, and follows a change that is none.
-/// - A key begins with version 1 at its create revision, and counts on from there.
-/// - `bytes` is the size of all records in the index, `digest` the sum of their shares.
+/// - A key's entries are in ascending revision order.
+/// - A tombstone has neither a version nor a create revision, and never follows another tombstone.
+/// - A key has version 1 at its create revision, and each put increments the version.
+/// - `bytes` is the total size of all indexed records, and `digest` is the sum of their hashes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: Tree,
     bytes: u64,
     digest: u64,
-    /// Entries ever added.
+    /// The number of entries ever added.
     added: u64,
 }
 
 impl Index {
-    /// Adds a change, newer than all others of its key.
+    /// Adds a change, which must be the newest of its key.
     pub(crate) fn add(&mut self, key: &[u8], entry: IndexEntry) {
         self.add_all(std::iter::once((key, entry)));
     }
 
-    /// Adds changes in the order of their keys, each newer than all others of its key. That takes less time than one
-    /// after another.
+    /// Adds changes sorted by key, each the newest of its key. This is faster than adding them one by one.
     pub(crate) fn add_all<'a>(&mut self, changes: impl Iterator<Item = (&'a [u8], IndexEntry)>) {
         let Index { keys, bytes, digest, added } = self;
-        let scans = *added / SCAN_ADDED;
+        let scans = *added / CHECK_INTERVAL;
         keys.add(changes.inspect(|(_, entry)| {
             *bytes += u64::from(entry.bytes);
             *digest = digest.wrapping_add(entry.share());
             *added += 1;
         }));
-        if cfg!(any(debug_assertions, madsim)) && self.added / SCAN_ADDED > scans {
+        if cfg!(any(debug_assertions, madsim)) && self.added / CHECK_INTERVAL > scans {
             self.check_invariants();
         }
     }
 
-    /// The key as of `revision`, when it exists then.
+    /// Returns the key's entry as of `revision`, if the key exists at that revision.
     pub(crate) fn get(&self, key: &[u8], revision: i64) -> Option<IndexEntry> {
         self.keys.get(key)?.alive_at(revision)
     }
 
-    /// Keys of a range that exist at `revision`, in order.
+    /// Returns the entries of the keys in `range` that exist at `revision`, in key order.
     pub(crate) fn range<'a>(
         &'a self,
         range: &'a KeyRange,
@@ -75,7 +74,7 @@ impl Index {
         single.into_iter().chain(walked.filter_map(move |changes| changes.alive_at(revision)))
     }
 
-    /// How many keys of a range exist at `revision`.
+    /// Counts the keys in `range` that exist at `revision`.
     pub(crate) fn count(&self, range: &KeyRange, revision: i64) -> u64 {
         if range.is_single() {
             return u64::from(self.get(&range.key, revision).is_some());
@@ -83,40 +82,40 @@ impl Index {
         self.keys.count(&range.key, range.end(), revision)
     }
 
-    /// Whether the first so many keys of a range at `revision` and the range's count take a few steps: no key has
-    /// appeared or gone since, and few that are gone lie between the first ones.
-    pub(crate) fn finds_at_once(&self, range: &KeyRange, revision: i64, first: usize) -> bool {
-        if self.keys.turned() > revision || range.is_empty() {
+    /// Returns whether it is cheap to count `range` at `revision` and find its `first` keys: no key was created or
+    /// deleted since that revision, and few deleted keys precede the first live ones.
+    pub(crate) fn is_range_cheap(&self, range: &KeyRange, revision: i64, first: usize) -> bool {
+        if self.keys.last_create_or_delete() > revision || range.is_empty() {
             return false;
         }
-        let near: Vec<_> = self.keys.walk(&range.key, range.end()).take(NEAR_KEYS).collect();
+        let near: Vec<_> = self.keys.walk(&range.key, range.end()).take(INLINE_KEYS_MAX).collect();
         let alive = near.iter().filter(|changes| changes.alive_at(revision).is_some());
-        near.len() < NEAR_KEYS || alive.count() >= first
+        near.len() < INLINE_KEYS_MAX || alive.count() >= first
     }
 
-    /// How many keys exist now.
+    /// Returns the number of keys that currently exist.
     pub(crate) fn alive(&self) -> u64 {
         self.keys.alive()
     }
 
-    /// All changes of one key from `revision` on, in order.
+    /// Returns the changes of `key` from `revision` on, oldest first.
     pub(crate) fn changes(&self, key: &[u8], revision: i64) -> impl Iterator<Item = &IndexEntry> {
         self.keys.get(key).into_iter().flat_map(move |changes| changes.from(revision))
     }
 
-    /// The key as it was before the revision `main`, when it existed then and is not gone.
+    /// Returns the key's entry just before revision `main`, if the key existed then and the entry is not pruned.
     pub(crate) fn before(&self, key: &[u8], main: i64) -> Option<IndexEntry> {
         self.keys.get(key)?.alive_at(main - 1)
     }
 
-    /// Whether a change of a key is still in the index.
+    /// Returns whether the index still contains the change of `key` at `revision`.
     pub(crate) fn holds(&self, key: &[u8], revision: Revision) -> bool {
         let mut of_request =
             self.changes(key, revision.main).take_while(|entry| entry.revision <= revision);
         of_request.any(|entry| entry.revision == revision)
     }
 
-    /// Whether a key changed after one place in history and before another. Visits every key.
+    /// Returns whether any key changed strictly between two revisions. Visits every key.
     pub(crate) fn changed_between(&self, after: Revision, before: Revision) -> bool {
         self.all().any(|changes| {
             let mut changes = changes.from(after.main);
@@ -124,34 +123,34 @@ impl Index {
         })
     }
 
-    /// The newest revision at which a key was put that is still there (planted bug R9).
+    /// Returns the highest mod revision of any live key. Used only by planted bug R9.
     pub(crate) fn newest_alive(&self) -> i64 {
         let newest = self.all().filter_map(|changes| changes.alive_at(i64::MAX));
         newest.map(|entry| entry.revision.main).max().unwrap_or(1)
     }
 
-    /// Bytes of all records in the index, each with its revision.
+    /// Returns the total size of all indexed records in bytes, including their revisions.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// How many changes were ever added.
+    /// Returns the number of changes ever added.
     pub(crate) fn added(&self) -> u64 {
         self.added
     }
 
-    /// A digest over all changes in the index, whatever their order.
+    /// Returns an order-independent digest of all changes in the index.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Forgets what compaction at `revision` makes unreachable and returns it in order. Only keys that
-    /// have something to forget are visited.
+    /// Prunes the changes that compaction at `revision` makes unreachable, and returns their revisions in order. Visits
+    /// only keys that have something to prune.
     pub(crate) fn compact(&mut self, revision: i64) -> Vec<Revision> {
         self.compact_some(revision, usize::MAX).iter().map(|entry| entry.revision).collect()
     }
 
-    /// The same, but stops soon after it has forgotten `enough` changes. With fewer, nothing is left to forget.
+    /// Like [`Index::compact`], but stops soon after `enough` changes. A shorter result means that pruning is complete.
     pub(crate) fn compact_some(&mut self, revision: i64, enough: usize) -> Vec<IndexEntry> {
         let mut gone = self.keys.compact(revision, enough);
         self.bytes -= gone.iter().map(|entry| u64::from(entry.bytes)).sum::<u64>();
@@ -167,7 +166,7 @@ impl Index {
         self.keys.walk(&[], None)
     }
 
-    /// Asserts the invariants, entry by entry.
+    /// Asserts the invariants for every entry.
     pub(crate) fn check_invariants(&self) {
         let (mut bytes, mut digest) = (0, 0u64);
         for changes in self.all() {
@@ -179,8 +178,8 @@ impl Index {
                 before = Some(entry);
             }
         }
-        assert_eq!(self.bytes, bytes, "bytes counted and bytes of the entries");
-        assert_eq!(self.digest, digest, "digest kept and digest of the entries");
+        assert_eq!(self.bytes, bytes, "cached index size differs from the sum of its entries");
+        assert_eq!(self.digest, digest, "cached index digest differs from that of its entries");
         self.keys.check_invariants();
     }
 }

@@ -1,7 +1,6 @@
-//! Leases: for how long each was granted, and the keys that hang on each.
+//! The replicated lease table: each lease's TTL and attached keys.
 //!
-//! What a lease has left is no part of the state: whoever leads keeps that time (`node/lessor`), and has the
-//! log end the lease.
+//! Expiry deadlines are not replicated. The leader tracks them (`node/lessor`) and proposes an expiry through the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,43 +10,43 @@ use serde::{Deserialize, Serialize};
 use super::mix::mixed;
 use crate::command::LeaseMark;
 
-/// A lease as all members know it.
+/// The replicated state of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// For how long it was granted (s).
+    /// The granted TTL in seconds.
     pub ttl: i64,
-    /// What it had left when that was last noted (s); 0 when it was renewed since.
+    /// The remaining TTL at the last checkpoint, in seconds; 0 if the lease was renewed since.
     pub remaining: i64,
-    /// The entry that granted it: an id may come again.
+    /// The log index of the grant. It distinguishes leases that reuse an id.
     pub granted: u64,
-    /// The entry that noted last what it has left, or that it was renewed; 0 for none.
+    /// The log index of the last checkpoint of `remaining`; 0 for none.
     pub noted: u64,
 }
 
 impl Lease {
-    /// Which grant and which note it is of.
+    /// Returns the lease's version: the log indexes of its grant and its last checkpoint.
     pub fn mark(&self) -> LeaseMark {
         LeaseMark { granted: self.granted, noted: self.noted }
     }
 
-    /// Its share of the digest over all leases: a sum, so that a lease can be taken out of it again.
+    /// Returns this lease's hash. The table's digest is the sum of these, so it can be updated incrementally.
     fn share(self, id: i64) -> u64 {
         let Lease { ttl, remaining, granted, noted } = self;
         mixed([id as u64, ttl as u64, remaining as u64, granted, noted])
     }
 }
 
-/// See the head of the file.
+/// All leases and their attached keys.
 ///
-/// Invariant: `keys` and `of_key` say the same, and name no lease that is over. `digest` is the sum of the shares
-/// of `granted`.
+/// Invariants: `keys` and `of_key` are inverse maps, and refer to no revoked lease. `digest` is the sum of the hashes
+/// of the leases in `granted`.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     granted: BTreeMap<i64, Lease>,
     digest: u64,
     keys: BTreeMap<i64, BTreeSet<Bytes>>,
     of_key: BTreeMap<Bytes, i64>,
-    /// Leases that came, changed or went since somebody asked for these.
+    /// Leases granted, updated or revoked since the last call of `take_changed`.
     changed: BTreeSet<i64>,
 }
 
@@ -60,42 +59,42 @@ impl Leases {
         &self.granted
     }
 
-    /// A digest over all leases, whatever their order. The records say which keys hang on them.
+    /// Returns an order-independent digest of all leases. Key attachments are covered by the records' digest.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// What came of leases since this was asked last: nothing is left of those that went.
+    /// Returns the leases that changed since the last call, with `None` for revoked ones.
     pub(crate) fn take_changed(&mut self) -> impl Iterator<Item = (i64, Option<Lease>)> {
         std::mem::take(&mut self.changed).into_iter().map(|id| (id, self.get(id)))
     }
 
-    /// Every key that hangs on a lease, with the lease.
+    /// Returns every attached key with its lease id.
     pub(crate) fn attached(&self) -> impl Iterator<Item = (&[u8], i64)> {
         self.of_key.iter().map(|(key, id)| (&key[..], *id))
     }
 
-    /// The keys that hang on a lease, in order.
+    /// Returns the keys attached to a lease, in order.
     pub(crate) fn keys(&self, id: i64) -> Vec<Bytes> {
         self.keys.get(&id).into_iter().flatten().cloned().collect()
     }
 
-    /// Notes a lease, new or changed.
+    /// Inserts or updates a lease.
     pub(crate) fn put(&mut self, id: i64, lease: Lease) {
         let before = self.granted.insert(id, lease).map_or(0, |before| before.share(id));
         self.digest = self.digest.wrapping_sub(before).wrapping_add(lease.share(id));
         self.changed.insert(id);
     }
 
-    /// Forgets a lease on which no key hangs any more.
+    /// Removes a lease, which must have no attached keys.
     pub(crate) fn remove(&mut self, id: i64) {
-        assert!(!self.keys.contains_key(&id), "lease {id:x} ends with keys");
+        assert!(!self.keys.contains_key(&id), "lease {id:x} is removed while keys are attached");
         let before = self.granted.remove(&id).map_or(0, |before| before.share(id));
         self.digest = self.digest.wrapping_sub(before);
         self.changed.insert(id);
     }
 
-    /// A key was put with a lease, or without one (0), or deleted (0).
+    /// Attaches `key` to lease `id` and detaches it from its previous lease. Id 0 only detaches it.
     pub(crate) fn attach(&mut self, key: &[u8], id: i64) {
         let before = if id == 0 {
             self.of_key.remove(key)
@@ -119,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_hangs_on_the_lease_that_it_was_put_with_last() {
+    fn a_key_is_attached_to_the_lease_of_its_last_put() {
         let mut leases = Leases::default();
         let [a, b] = ["a", "b"].map(Bytes::from);
         for (key, id) in [(&a, 7), (&b, 7), (&a, 8), (&a, 8), (&b, 0)] {

@@ -1,8 +1,8 @@
-//! Who belongs to the cluster, by the log: what may change, and what a change does.
+//! Validates and applies membership changes to the replicated member list.
 //!
 //! # Source
 //! etcd `api/membership/cluster.go`: `ValidateConfigurationChange`, `IsReadyToAddVotingMember`,
-//! `IsReadyToRemoveVotingMember`. `server/COMPATIBILITY.md` says where this server differs.
+//! `IsReadyToRemoveVotingMember`. `docs/compatibility.md` lists the differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +13,17 @@ use crate::command::{MemberChange, MemberChangeKind, MemberRecord, Rejected};
 use crate::consensus::MembershipChange;
 use crate::planted;
 
-/// The members, once one has changed.
+/// The replicated member list, which is populated by the first membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// By id; none while the cluster is as it was declared.
+    /// Current members by id; empty while the cluster still has its initial membership.
     pub known: BTreeMap<u64, MemberRecord>,
-    /// Members that were removed. None of them comes back.
+    /// The ids of removed members. They can never be reused.
     pub removed: BTreeSet<u64>,
 }
 
 impl Members {
-    /// The members, which are the founders until one changes.
+    /// Returns the current members, or the initial members `founders` if the membership has never changed.
     fn or(&self, founders: &[MemberRecord]) -> BTreeMap<u64, MemberRecord> {
         if self.known.is_empty() {
             return founders.iter().map(|member| (member.id, member.clone())).collect();
@@ -33,21 +33,21 @@ impl Members {
 }
 
 impl Cluster {
-    /// Whether a change fits to the members as they are, and what it means for consensus; nothing if a member
-    /// only moves.
+    /// Validates a change against the current members. Returns the Raft configuration change that it implies, or `None`
+    /// if it only updates peer URLs.
     pub fn check_change(
         &self,
         change: &MemberChange,
     ) -> Result<Option<MembershipChange>, Rejected> {
         let members = self.members.or(&change.founders);
         if members.is_empty() {
-            // Whoever proposed it does not know the cluster, and one of the new member alone would remain.
+            // The proposer did not know the initial members, so the new member would end up as the only one.
             return Err(Rejected::Unhealthy);
         }
         let known = |id: u64| members.get(&id).ok_or(Rejected::MemberNotFound);
         match &change.kind {
             MemberChangeKind::Add(added) => {
-                // etcd does not find an id that was removed, whatever the change is.
+                // etcd reports a removed id as not found, for every kind of change.
                 if self.members.removed.contains(&added.id) {
                     return Err(Rejected::MemberNotFound);
                 }
@@ -85,7 +85,7 @@ impl Cluster {
         }
     }
 
-    /// Whether enough voters have begun for a voter to come or to go, whatever else there is against the change.
+    /// Checks only that enough voters have started to add or remove a voter safely.
     pub fn check_begun(&self, change: &MemberChange) -> Result<(), Rejected> {
         let members = self.members.or(&change.founders);
         let is_learner = |id: &u64| members.get(id).is_some_and(|member| member.is_learner);
@@ -100,8 +100,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the voters that have begun are a quorum after the change. A member has begun once it has
-    /// published itself, and a learner that is in step has begun.
+    /// Checks that the started voters form a quorum after the change. A member counts as started once it has published
+    /// its attributes, and so does a learner that is being promoted.
     ///
     /// # Source
     /// etcd `api/membership/cluster.go`, `IsReadyToPromoteMember`: the learner counts as started.
@@ -115,10 +115,11 @@ impl Cluster {
         let before =
             members.values().filter(|member| !member.is_learner && Some(member.id) != goes);
         let before: Vec<u64> = before.map(|member| member.id).collect();
-        let has_started = |id: &&u64| self.published.contains_key(id) || planted!("M68");
+        let has_started = |id: &&u64| self.published.contains_key(id);
         let started = before.iter().filter(has_started).count();
+        let started = if planted!("M68") { before.len() } else { started };
         let voters = before.len() + usize::from(comes.is_some());
-        // A cluster of one grows, though the two of then are no quorum without the new one.
+        // A single-member cluster may grow, although it has no quorum until the new member starts.
         let grows_from_one = comes.is_some() && before.len() == 1 && started == 1;
         let learner = usize::from(comes.is_some_and(|id| members.contains_key(&id)));
         if voters > 0 && (!is_strict || grows_from_one || started + learner > voters / 2) {
@@ -127,7 +128,7 @@ impl Cluster {
         Err(Rejected::NotEnoughStarted)
     }
 
-    /// The members after changes that may be applied already; none if there never was a change.
+    /// Returns the members after `changes`, some of which may be applied already. Empty if there never was a change.
     pub fn members_after(&self, changes: &[MemberChange]) -> Vec<MemberRecord> {
         let mut after = self.clone();
         for change in changes {
@@ -136,13 +137,13 @@ impl Cluster {
         after.members.known.into_values().collect()
     }
 
-    /// Changes the members. The change was checked.
+    /// Applies a change that has already been validated.
     pub(super) fn change_members(&mut self, change: &MemberChange) {
         self.members.known = self.members.or(&change.founders);
         let known = &mut self.members.known;
         match &change.kind {
             MemberChangeKind::Add(added) => drop(known.insert(added.id, added.clone())),
-            MemberChangeKind::Remove(id) => self.let_go(*id),
+            MemberChangeKind::Remove(id) => self.remove_member(*id),
             MemberChangeKind::Promote(id) => {
                 known.entry(*id).and_modify(|member| member.is_learner = false);
             }
@@ -150,23 +151,23 @@ impl Cluster {
                 known.entry(*id).and_modify(|member| {
                     member.peer_urls.clone_from(peer_urls);
                     member.peer_addr = *peer_addr;
-                    if planted!("X24") {
-                        member.is_learner = false;
-                    }
                 });
+                if planted!("X24") {
+                    known.entry(*id).and_modify(|member| member.is_learner = false);
+                }
             }
             MemberChangeKind::Alone(own) => {
                 let others: Vec<u64> = known.keys().copied().filter(|id| *id != own.id).collect();
                 known.insert(own.id, own.clone());
                 for id in others {
-                    self.let_go(id);
+                    self.remove_member(id);
                 }
             }
         }
     }
 
-    /// A member is none any more, and never will be again.
-    fn let_go(&mut self, id: u64) {
+    /// Removes a member permanently, with its attributes and alarms.
+    fn remove_member(&mut self, id: u64) {
         self.members.known.remove(&id);
         self.members.removed.insert(id);
         self.published.remove(&id);
@@ -175,7 +176,7 @@ impl Cluster {
     }
 }
 
-/// No two members have a peer URL in common.
+/// Checks that no member other than `own` uses any of `urls`.
 fn check_urls(
     members: &BTreeMap<u64, MemberRecord>,
     own: u64,
@@ -202,7 +203,7 @@ mod tests {
         MemberChange { kind, founders, is_strict: true, learners_max: 1 }
     }
 
-    /// Three members, of which so many have begun.
+    /// Returns a three-member cluster in which `started` members have started.
     fn cluster(started: u64) -> Cluster {
         let said = |member| (member, Attributes { member, ..Attributes::default() });
         Cluster { published: (1..=started).map(said).collect(), ..Cluster::default() }
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_comes_once_and_goes_for_good() {
+    fn a_member_is_added_once_and_removed_permanently() {
         let mut cluster = cluster(3);
         changed(&mut cluster, MemberChangeKind::Add(record(4, false))).unwrap();
         assert_eq!(cluster.members.known.len(), 4);
@@ -231,31 +232,31 @@ mod tests {
     }
 
     #[test]
-    fn a_change_leaves_a_quorum_of_members_that_have_begun() {
+    fn a_change_leaves_a_quorum_of_started_members() {
         let add = || MemberChangeKind::Add(record(4, false));
         assert_eq!(changed(&mut cluster(2), add()), Err(Rejected::NotEnoughStarted));
         assert_eq!(changed(&mut cluster(3), add()), Ok(()));
-        // Of two that are left, one has not begun.
+        // One of the two remaining members has not started.
         let remove = changed(&mut cluster(2), MemberChangeKind::Remove(1));
         assert_eq!(remove, Err(Rejected::NotEnoughStarted));
         assert_eq!(changed(&mut cluster(2), MemberChangeKind::Remove(3)), Ok(()));
         let mut with_learner = cluster(2);
         changed(&mut with_learner, MemberChangeKind::Add(record(4, true))).unwrap();
         assert_eq!(changed(&mut with_learner, MemberChangeKind::Promote(4)), Ok(()));
-        // That comes first, even for a member that cannot come at all.
+        // The started-voters check also fails for a change that is invalid for another reason.
         let twin = change(MemberChangeKind::Add(record(1, false)));
         assert_eq!(cluster(1).check_begun(&twin), Err(Rejected::NotEnoughStarted));
         assert_eq!(cluster(1).check_change(&twin), Err(Rejected::MemberExists));
     }
 
     #[test]
-    fn whoever_stands_alone_is_the_whole_cluster() {
+    fn force_new_cluster_removes_all_other_members() {
         let mut cluster = cluster(3);
         changed(&mut cluster, MemberChangeKind::Alone(record(2, false))).unwrap();
         assert!(cluster.members.known.keys().eq([&2]));
         assert!(cluster.published.keys().eq([&2]));
         let back = changed(&mut cluster, MemberChangeKind::Add(record(3, false)));
-        assert_eq!(back, Err(Rejected::MemberNotFound), "others come back as new members");
+        assert_eq!(back, Err(Rejected::MemberNotFound), "removed members need a new id");
         changed(&mut cluster, MemberChangeKind::Add(record(4, false))).unwrap();
     }
 
@@ -269,7 +270,7 @@ mod tests {
         assert_eq!(second, Err(Rejected::TooManyLearners));
         let MemberRecord { peer_urls, peer_addr, .. } = record(5, true);
         changed(&mut cluster, MemberChangeKind::Update { id: 4, peer_urls, peer_addr }).unwrap();
-        assert!(cluster.members.known[&4].is_learner, "a learner that moves gets no vote");
+        assert!(cluster.members.known[&4].is_learner, "an update must not promote a learner");
         changed(&mut cluster, MemberChangeKind::Promote(4)).unwrap();
         assert!(!cluster.members.known[&4].is_learner);
     }

@@ -1,4 +1,4 @@
-//! What the store keeps in memory: the state of the file, the index, and what is still to be removed.
+//! The store's in-memory state: revisions, index, leases, caches and compaction progress.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,59 +7,62 @@ use serde::{Deserialize, Serialize};
 
 use super::Cluster;
 use super::checkpoints::Checkpoints;
-use super::compact::Forgetting;
-use super::forgotten::Forgotten;
+use super::compact::Pruning;
+use super::forgotten::PrunedChecksums;
 use super::index::Index;
 use super::leases::Leases;
 use super::proposals::Proposals;
 use super::range::View;
 use super::record::Revision;
 use super::records::Records;
-use super::unstored::Unwritten;
-use super::values::Values;
+use super::unstored::DirtyMetadata;
+use super::values::RecordCache;
 
-/// How far the log is applied.
+/// The index and term of the last applied log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AppliedMark {
-    /// The last applied entry's place; 0 for none.
+    /// The applied index; 0 for none.
     pub index: u64,
-    /// Its term.
+    /// The term of that entry.
     pub term: u64,
 }
 
-/// What changes together with the records.
+/// The counters that are persisted atomically with the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) applied: AppliedMark,
-    /// Stored, never derived from the records: the newest may be compacted away.
+    /// The current revision. It cannot be derived from the records, because the newest one may be compacted.
     pub(crate) revision: i64,
-    /// History below this cannot be read; -1 while nothing was compacted, as in etcd.
+    /// The compact revision; -1 before the first compaction, as in etcd.
     pub(crate) compact_revision: i64,
-    /// The index at which this state came as a snapshot; 0 when it grew from nothing.
+    /// The log index at which this state was installed from a snapshot; 0 if it never was.
     pub(crate) installed: u64,
 }
 
 impl State {
-    /// Asserts what holds of every state that lies in a file, and of every one to be written.
+    /// Asserts the invariants of a state that is read from or written to the file.
     pub(crate) fn check(&self) {
         let State { applied, revision, compact_revision, installed } = *self;
-        assert!(revision >= 1, "revision {revision}, a fresh store stands at 1");
-        assert!(compact_revision <= revision, "compacted at {compact_revision} of {revision}");
-        assert!(compact_revision >= -1, "compact revision {compact_revision}");
+        assert!(revision >= 1, "revision {revision} is below the initial revision 1");
+        assert!(
+            compact_revision <= revision,
+            "compact revision {compact_revision} exceeds revision {revision}"
+        );
+        assert!(compact_revision >= -1, "invalid compact revision {compact_revision}");
         let index = applied.index;
-        assert!(installed <= index, "installed at {installed}, but applied up to {index}");
+        assert!(installed <= index, "snapshot index {installed} exceeds applied index {index}");
     }
 
-    /// Asserts that `next` may be written after this state: nothing goes back.
+    /// Asserts that `next` is a valid successor of this state: no counter decreases.
     pub(crate) fn check_next(&self, next: &State) {
         next.check();
         let (before, after) = (self.applied.index, next.applied.index);
-        assert!(before <= after, "applied {after} after {before}");
+        assert!(before <= after, "applied index decreased from {before} to {after}");
         let (before, after) = (self.revision, next.revision);
-        assert!(before <= after, "revision {after} after {before}");
+        assert!(before <= after, "revision decreased from {before} to {after}");
         let (before, after) = (self.compact_revision, next.compact_revision);
-        assert!(before <= after, "compacted at {after} after {before}");
-        assert_eq!(self.installed, next.installed, "a state is installed once");
+        assert!(before <= after, "compact revision decreased from {before} to {after}");
+        assert_eq!(self.installed, next.installed, "the installed snapshot index must not change");
     }
 
     pub(crate) fn fresh() -> State {
@@ -67,7 +70,7 @@ impl State {
     }
 }
 
-/// What is kept in memory beside the file.
+/// The writer's mutable in-memory state.
 #[derive(Debug)]
 pub(crate) struct Memory {
     pub(crate) index: Index,
@@ -75,27 +78,27 @@ pub(crate) struct Memory {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) leases: Leases,
-    /// There while the index holds unreachable changes.
-    pub(crate) forgetting: Option<Forgetting>,
-    /// There if this process has made the last compaction, and that was not too large.
-    pub(crate) forgotten: Option<Forgotten>,
-    /// Unreachable records still in the file.
+    /// Set while the index still holds compacted changes.
+    pub(crate) pruning: Option<Pruning>,
+    /// Checksums pruned by the last compaction. `None` after a restart, or if they exceeded their memory limit.
+    pub(crate) forgotten: Option<PrunedChecksums>,
+    /// Compacted records that are still in the file.
     pub(crate) awaiting_removal: BTreeSet<Revision>,
-    /// Records written or read of late.
-    pub(crate) values: Values,
+    /// Cache of recently written or read records.
+    pub(crate) values: RecordCache,
     pub(crate) records: Records,
-    pub(crate) unwritten: Unwritten,
-    /// How far the storage would have the state after a power loss.
+    pub(crate) unwritten: DirtyMetadata,
+    /// The last applied entry whose effects are durable in the state file.
     pub(crate) durable: AppliedMark,
     pub(crate) checkpoints: Checkpoints,
 }
 
 impl Memory {
-    /// What can be read up to a revision.
+    /// Returns a read view up to `revision`.
     pub(crate) fn view(&self, revision: i64) -> View<'_> {
-        let Memory { index, state, values, records, forgetting, .. } = self;
-        let (is_removing, is_forgetting) = (self.is_removing(), forgetting.is_some());
-        View { index, state, values, records, is_removing, is_forgetting, revision }
+        let Memory { index, state, values, records, pruning, .. } = self;
+        let (is_removing, is_pruning) = (self.is_removing(), pruning.is_some());
+        View { index, state, values, records, is_removing, is_pruning, revision }
     }
 }
 
@@ -112,26 +115,26 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "revision 4 after 5")]
+    #[should_panic(expected = "revision decreased from 5 to 4")]
     fn a_revision_never_goes_back() {
         broken(|next| next.revision = 4);
     }
 
     #[test]
-    #[should_panic(expected = "compacted at 2 after 3")]
+    #[should_panic(expected = "compact revision decreased from 3 to 2")]
     fn compaction_never_goes_back() {
         broken(|next| next.compact_revision = 2);
     }
 
     #[test]
-    #[should_panic(expected = "compacted at 6 of 5")]
-    fn nothing_to_come_is_compacted() {
+    #[should_panic(expected = "compact revision 6 exceeds revision 5")]
+    fn the_compact_revision_cannot_exceed_the_revision() {
         broken(|next| next.compact_revision = 6);
     }
 
     #[test]
-    #[should_panic(expected = "installed at 1, but applied up to 0")]
-    fn a_state_is_installed_where_it_stands() {
+    #[should_panic(expected = "snapshot index 1 exceeds applied index 0")]
+    fn the_snapshot_index_cannot_exceed_the_applied_index() {
         broken(|next| next.installed = 1);
     }
 }

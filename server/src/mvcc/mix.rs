@@ -1,6 +1,6 @@
-//! Mixes numbers for digests and hash tables. Files and logs hold digests, so the way never changes.
+//! Integer hashing for digests and hash tables. Digests are persisted, so the algorithm must never change.
 
-/// One number that depends on all of these, and on their order. The constants are splitmix64's.
+/// Returns an order-dependent hash of `numbers`, using the splitmix64 constants.
 pub(super) fn mixed<const N: usize>(numbers: [u64; N]) -> u64 {
     numbers.into_iter().fold(0, |before: u64, number| {
         let mut mixed = (before ^ number).wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -10,7 +10,7 @@ pub(super) fn mixed<const N: usize>(numbers: [u64; N]) -> u64 {
     })
 }
 
-/// Hashes numbers that no client chooses, such as revisions, in a fraction of the time of SipHash.
+/// A hasher that is much faster than `SipHash`, for integers that clients cannot choose, such as revisions.
 #[derive(Default)]
 pub(super) struct Mixer(u64);
 

@@ -1,33 +1,31 @@
-//! The multi-version store: every change of every key, by revision.
+//! The multi-version (MVCC) key-value store.
 //!
 //! # How it works
 //!
-//! A *revision* `{main, sub}` names one change: `main` counts the requests that changed something
-//! (a fresh store stands at 1, the first change makes 2), `sub` the changes inside one request.
+//! A *revision* `{main, sub}` identifies one change: `main` counts the requests that changed something (a new store is
+//! at 1, so the first change is 2), and `sub` counts the changes within one request.
 //!
-//! The file ([`storage`]) maps each revision to a *record*: the key, the value, and
-//! what etcd says of them (create revision, version, lease), or a tombstone. Records are never
-//! changed, only added, and removed by compaction. Every record carries a CRC32C over itself and
-//! its revision, checked at each read: storage is not trusted, and a member stops on
-//! what it cannot trust ([`StoreError::Corrupt`]) or mend ([`StoreError::Record`]). Beside the records lie the leases, who the file belongs to, and
-//! the *state*: applied index, current revision, compaction. State and records change in one
-//! batch, so an applied index never speaks for effects that are not there.
+//! The state file ([`storage`]) maps each revision to a *record*: a key with its value, create revision, version and
+//! lease, or a tombstone. Records are immutable, and only compaction removes them. Storage is not trusted: each record
+//! is *sealed* with a CRC32C over its contents and its revision, which every read verifies. On corruption the member
+//! repairs the record from a peer ([`StoreError::Record`]) or stops ([`StoreError::Corrupt`]). The file also holds the
+//! leases, the owner's identity, and the *state*: applied index, current revision and compact revision. State and
+//! records are written in one atomic batch, so the applied index is never ahead of its effects.
 //!
-//! What is applied stays in memory first ([`records`]), and the log makes it durable.
-//! [`Store::flush`] makes the file durable from time to time; after a crash the store falls
-//! back to that moment and the log is applied again from there.
+//! Applied changes are first buffered in memory ([`records`]), and only the WAL makes them durable. [`Store::flush`]
+//! periodically makes the file durable; after a crash the log is replayed from the last flush.
 //!
-//! The *index* is in memory: for every key its revisions in order, rebuilt at boot from their outlines. It answers
-//! which record is wanted and how many there are; only wanted records are read, from memory when they
-//! were written or read of late ([`values`]), else from the file.
+//! The in-memory *index* lists the revisions of every key. It is rebuilt at startup from the record *outlines* (all
+//! fields but the value). The index alone selects and counts records. The selected ones are then read from the cache
+//! ([`values`]) or from the file.
 //!
-//! While somebody reads, the writer shows a [`readable::Readable`] after each batch: index, state and records of
-//! one moment. Who reads holds it, and neither waits for the writer nor makes the writer wait.
+//! While reads are active, the writer publishes an immutable [`readable::ReadState`] after each batch: a consistent
+//! view of index, state and records. Readers that hold one neither block the writer nor wait for it.
 //!
-//! *Compaction* at C makes history below C unreadable at once and for good: for each key the newest
-//! revision at or below C is kept, and a tombstone only when it stands at exactly C, which can
-//! still be watched. The index forgets the others in bounded steps, and then their records are removed in
-//! such steps ([`compact`]); boot finds what is left by reading the file against the compact revision.
+//! *Compaction* at revision C makes history below C unreadable immediately. Each key keeps its newest revision at or
+//! below C; a tombstone is kept only if it is exactly at C, where a watch may still start. The other revisions are
+//! pruned from the index in bounded steps, and then their records are removed in bounded steps ([`compact`]). At
+//! startup, the store compares the file with the compact revision to resume unfinished work.
 
 mod at_hand;
 mod checkpoints;

@@ -1,16 +1,16 @@
-//! A state file that is open and checked by its backend, before its records are read.
+//! Opens a store in two phases, so that the caller can schedule the reading of records in between.
 
 use super::contents::{Contents, Reader};
 use super::file::{begin, begin_reading, load};
 use super::portion::Portion;
 use super::storage::{Storage, guarded, open};
-use super::values::Values;
+use super::values::RecordCache;
 use super::{Store, StoreError};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 
-/// See the head of the file.
+/// A state file that its backend has opened and validated, but whose records are not loaded yet.
 pub struct Opened {
     storage: Box<dyn Storage>,
     identity: Identity,
@@ -18,7 +18,7 @@ pub struct Opened {
 }
 
 impl Opened {
-    /// Opens the file, or makes a fresh one. What the reader reads is to be added to the contents, all of it.
+    /// Opens or creates the file. The caller must add everything from the reader to the contents, then call `finish`.
     pub fn open(
         file: Box<dyn StateFile>,
         identity: Identity,
@@ -33,7 +33,7 @@ impl Opened {
         })
     }
 
-    /// The same for a file that is open.
+    /// Like [`Opened::open`], for a backend that is already open.
     pub(super) fn of(
         storage: Box<dyn Storage>,
         identity: Identity,
@@ -43,7 +43,7 @@ impl Opened {
         Ok((Opened { storage, identity, limits }, reader, contents))
     }
 
-    /// Reads the records, one portion after another, and makes the store.
+    /// Loads all records on the current thread and builds the store.
     pub(super) fn read(
         self,
         mut reader: Reader,
@@ -57,14 +57,14 @@ impl Opened {
         self.finish(contents)
     }
 
-    /// Makes the store of all contents.
+    /// Builds the store from the fully loaded contents.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] when they are not what was written.
+    /// [`StoreError::Corrupt`] if the records do not match the stored digest.
     pub fn finish(self, contents: Contents) -> Result<Store, StoreError> {
         let Opened { storage, identity, limits } = self;
         guarded(|| {
-            let values = Values::new(limits.values_bytes);
+            let values = RecordCache::new(limits.values_bytes);
             let memory = load(&*storage, identity, values, contents)?;
             Ok(Store::new(storage, identity, limits, memory))
         })

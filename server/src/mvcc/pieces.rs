@@ -1,40 +1,40 @@
-//! A range in pieces, in the order of keys, so that nobody has to hold all of it.
+//! Paginated range reads in key order, so that a large range is never held in memory at once.
 //!
-//! Each piece is read when it is wanted: from the store as it is by then, where a compaction may have overtaken
-//! whoever reads, or from the store of one [`Moment`], which stays what it was.
+//! Pages are read on demand: either from the current store, where a compaction may overtake the reader, or from an
+//! immutable point-in-time view ([`Moment`]).
 
 use std::sync::Arc;
 
 use bytes::BytesMut;
 
 use super::range::View;
-use super::readable::Readable;
+use super::readable::ReadState;
 use super::storage::guarded;
 use super::{Applies, Store, StoreError};
 use crate::command::{RangeRequest, RangeResponse};
 
-/// What is still to be read of a range.
+/// A cursor over the unread remainder of a range.
 #[derive(Clone, Debug)]
 pub struct Rest {
     request: RangeRequest,
-    /// Keys that are still wanted.
+    /// The number of keys that the request's limit still allows.
     left: i64,
 }
 
-/// A piece of a range, and what comes behind it. The count is that of the keys from the piece on.
+/// One page of a range, and the cursor for the next. The response's `count` covers this page and all later keys.
 pub type Piece = (RangeResponse, Option<Rest>);
 
-/// The store as it was. As long as somebody has one, the writer copies what it changes of the index, and the file
-/// keeps the room of what is removed.
+/// An immutable point-in-time view of the store. While it is held, the writer copies the index nodes that it changes,
+/// and the file cannot reclaim the space of removed records.
 #[derive(Clone)]
 pub struct Moment {
-    readable: Arc<Readable>,
-    /// It stays open.
+    readable: Arc<ReadState>,
+    /// Keeps the state file open.
     store: Arc<Store>,
 }
 
 impl From<RangeRequest> for Rest {
-    /// All of a range, which is read in the order of keys, whatever order the request names.
+    /// Returns a cursor at the start of the range. Pages come in key order; the request's sort option is ignored.
     fn from(request: RangeRequest) -> Rest {
         let left = if request.limit > 0 { request.limit } else { i64::MAX };
         Rest { request: RangeRequest { sort: None, ..request }, left }
@@ -42,21 +42,21 @@ impl From<RangeRequest> for Rest {
 }
 
 impl Store {
-    /// The next piece of a range, of about so many bytes, from what is applied here.
+    /// Reads the next page of a range, of about `bytes` bytes, from the locally applied state.
     pub fn piece(&self, rest: Rest, bytes: u64) -> Applies<Piece> {
         self.read(|view| view.piece(rest, bytes))
     }
 
-    /// The store as it is now.
+    /// Returns an immutable view of the current state.
     pub fn moment(self: Arc<Self>) -> Result<Moment, StoreError> {
         Ok(Moment { readable: self.readable()?, store: self })
     }
 }
 
 impl Moment {
-    /// As [`Store::piece`].
+    /// Like [`Store::piece`], but reads from this view.
     pub fn piece(&self, rest: Rest, bytes: u64) -> Applies<Piece> {
-        self.store.check_whole()?;
+        self.store.check_not_failed()?;
         guarded(|| self.readable.view().piece(rest, bytes))
     }
 }
@@ -82,12 +82,11 @@ impl View<'_> {
         Ok(Ok((found, rest)))
     }
 
-    /// How many keys of a range, from its begin on, have no more than so many bytes together; the last one may go
-    /// beyond.
+    /// Returns how many leading keys of the range fill `bytes`. The last key may exceed that budget.
     fn keys_within(&self, request: &RangeRequest, bytes: u64) -> i64 {
         let mut left = bytes;
         let fitting =
-            self.index.range(&request.range, self.asked_revision(request)).take_while(|entry| {
+            self.index.range(&request.range, self.read_revision(request)).take_while(|entry| {
                 let fits = left > 0;
                 left = left.saturating_sub(entry.bytes.into());
                 fits
@@ -104,7 +103,7 @@ mod tests {
     use crate::mvcc::tests::disk::Disk;
     use crate::mvcc::tests::{IDENTITY, all, apply_one, put};
 
-    /// A store with ten keys, one of them large.
+    /// Returns a store with ten keys, one of which has a large value.
     fn store() -> Arc<Store> {
         let store = Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap();
         for number in 0..10 {
@@ -114,7 +113,7 @@ mod tests {
         Arc::new(store)
     }
 
-    /// All pieces, put together, and how many there were.
+    /// Asserts that the concatenated pages equal the unpaginated range, and returns the number of pages.
     fn whole(request: &RangeRequest, bytes: u64, piece: impl Fn(Rest) -> Piece) -> usize {
         let store = store();
         let expected = store.range(request).unwrap().unwrap();
@@ -128,12 +127,16 @@ mod tests {
             (rest, more, pieces) = (behind, found.more, pieces + 1);
             kvs.extend(found.kvs);
         }
-        assert_eq!((kvs, more), (expected.kvs, expected.more), "{request:?} by {bytes} bytes");
+        assert_eq!(
+            (kvs, more),
+            (expected.kvs, expected.more),
+            "{request:?} in pages of {bytes} bytes"
+        );
         pieces
     }
 
     #[test]
-    fn the_pieces_of_a_range_are_the_range() {
+    fn pages_concatenate_to_the_full_range() {
         let store = store();
         let everything = RangeRequest { range: all(), ..RangeRequest::default() };
         let limited = RangeRequest { limit: 7, ..everything.clone() };
@@ -147,12 +150,12 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_stays_what_it_was() {
+    fn a_point_in_time_view_is_immutable() {
         let store = store();
         let moment = Arc::clone(&store).moment().unwrap();
         let everything = RangeRequest { range: all(), ..RangeRequest::default() };
         let piece = |rest| {
-            // Each time another key goes, and history with it.
+            // Before each page, overwrite another key and compact its history.
             let last = store.revision();
             let gone = Body::Put(put(&format!("k{}", last % 10), "later"));
             apply_one(&store, gone).unwrap();

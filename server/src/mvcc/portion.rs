@@ -1,5 +1,6 @@
-//! A *portion* is some records as a start needs them: key, lease, and the entry for the index. Each portion is sorted
-//! by itself, and all of them are merged: keys in order fill the index fast and without gaps.
+//! Sorts record outlines by key, for building the index at startup.
+//!
+//! Each batch is sorted separately, then all are merged. Inserting keys in order is fast and fills the tree's nodes.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -8,30 +9,30 @@ use std::collections::binary_heap::PeekMut;
 use super::index::IndexEntry;
 use super::record::{Outline, Revision};
 
-/// So many bytes of a key are sorted by at a time.
+/// The number of key bytes compared in each sorting pass.
 const HEAD_BYTES: usize = 7;
-/// Stands for the length of a key that has more.
+/// The length marker for a key that is longer than `HEAD_BYTES`.
 const MORE: u8 = 8;
 
-/// See the head of the file.
+/// A batch of records, reduced to key, lease and index entry.
 #[derive(Debug, Default)]
 pub struct Portion {
-    /// The keys, one behind another.
+    /// All keys, concatenated.
     keys: Vec<u8>,
     records: Vec<Found>,
 }
 
-/// A record but for its key.
+/// One record of a batch, without its key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Found {
-    /// Where its key ends.
+    /// The end offset of its key in `keys`.
     end: usize,
     pub(super) lease: i64,
     pub(super) entry: IndexEntry,
 }
 
 impl Portion {
-    /// Takes all records out. The memory stays.
+    /// Removes all records, keeping the allocations.
     pub(super) fn clear(&mut self) {
         self.keys.clear();
         self.records.clear();
@@ -47,7 +48,7 @@ impl Portion {
         self.records.push(Found { end: self.keys.len(), ..found });
     }
 
-    /// The revision of the record that was added last.
+    /// Returns the revision of the last record added.
     pub(super) fn last(&self) -> Option<Revision> {
         self.records.last().map(|found| found.entry.revision)
     }
@@ -57,10 +58,10 @@ impl Portion {
         &self.keys[begin..self.records[number].end]
     }
 
-    /// The same records in the order of their keys; those of one key in their own order.
+    /// Returns a copy that is stably sorted by key.
     ///
-    /// They are sorted by the first bytes of the keys, those that are alike in these by the next ones, and so on. So
-    /// numbers are compared, and a comparison looks at no key.
+    /// Records are sorted by the first bytes of their keys, ties by the next bytes, and so on. Each comparison is then
+    /// between two integers and does not dereference a key.
     pub(super) fn sorted(&self) -> Portion {
         let mut order: Vec<(u64, usize)> = (0..self.records.len()).map(|at| (0, at)).collect();
         let mut unsorted = vec![(0..order.len(), 0)];
@@ -86,7 +87,7 @@ impl Portion {
     }
 }
 
-/// The first bytes of a key and its length, as a number that orders as keys do.
+/// Packs a key's first bytes and its length into an integer that sorts like the key.
 fn head_of(key: &[u8]) -> u64 {
     if let Some(first) = key.first_chunk() {
         return u64::from_be_bytes(*first) & !0xff | u64::from(MORE);
@@ -97,10 +98,10 @@ fn head_of(key: &[u8]) -> u64 {
     u64::from_be_bytes(head)
 }
 
-/// The records of sorted portions in the order of their keys; those of one key in the order of the portions.
+/// Merges sorted batches by key. Records with equal keys keep the order of their batches.
 pub(super) fn merged(portions: &[Portion]) -> impl Iterator<Item = (&[u8], &Found)> {
     let filled = portions.iter().enumerate().filter(|(_, portion)| !portion.records.is_empty());
-    // Of each portion the next key, the portion's number, and the record's.
+    // A min-heap with one item per batch: its next key, the batch number and the record number.
     let mut next: BinaryHeap<_> = filled.map(|(at, one)| Reverse((one.key(0), at, 0))).collect();
     std::iter::from_fn(move || {
         let mut first = next.peek_mut()?;

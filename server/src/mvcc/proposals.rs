@@ -1,17 +1,15 @@
-//! Which proposals were applied: one whose copy comes too is applied once.
+//! Deduplicates proposals, so that a retried proposal is applied at most once.
 //!
-//! A member passes a proposal on again when it cannot know whether the first copy arrived. Both may
-//! become entries. What decides is part of the state, so all members agree, and a member that got
-//! the state as a snapshot agrees too.
+//! A member forwards a proposal again when it cannot know whether the first copy arrived, so both copies may end up in
+//! the log. The deduplication table is part of the replicated state and of snapshots, so all members agree.
 //!
-//! A member counts its starts, and its proposals from a random number at each start. For each member the
-//! state keeps the start that proposed last and the proposals of that start that were applied:
-//! everything up to `low`, and ranges above it. What a start before proposed is refused, since its
-//! process is gone and nobody waits. What falls [`WINDOW`] behind the newest is refused too: the
-//! member that proposes never lets a proposal wait so long.
+//! A proposal id has the member's boot count and a sequence number, which starts at a random value on each boot. For
+//! each member, the table keeps the latest boot and its applied sequence numbers: everything up to `low`, plus ranges
+//! above it. Proposals from an earlier boot are dropped, since that process is gone and no client is waiting. So are
+//! proposals [`WINDOW`] or more behind the newest: a proposer never keeps one pending for that long.
 //!
 //! # Invariants
-//! - Ranges rise, do not touch each other, and begin above `low + 1`.
+//! - Ranges are ascending and non-adjacent, and begin above `low + 1`.
 //! - The last range ends at most [`WINDOW`] above `low`.
 
 use std::collections::BTreeMap;
@@ -21,24 +19,24 @@ use serde::{Deserialize, Serialize};
 use crate::command::ProposalId;
 use crate::{planted, probe};
 
-/// How far proposals of one start may overtake each other.
+/// The size of the deduplication window: how far proposals of one boot may be reordered, in sequence numbers.
 pub const WINDOW: u64 = 1 << 16;
 
-/// What was applied of each member's proposals.
+/// The applied proposals of each member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Proposals(BTreeMap<u64, Window>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Window {
     boot: u64,
-    /// Everything up to here was applied, or is refused from now on.
+    /// All sequence numbers up to this one were applied or have expired.
     low: u64,
-    /// First to last of each range of applied proposals above `low`.
+    /// Inclusive ranges of applied sequence numbers above `low`, as first to last.
     ranges: BTreeMap<u64, u64>,
 }
 
 impl Proposals {
-    /// The result of applying the proposals from sequence 1 up to `last`, and no others.
+    /// Returns the table that results from applying exactly the proposals from sequence 1 up to `last`.
     pub(crate) fn up_to(last: ProposalId) -> Proposals {
         let mut windows = BTreeMap::new();
         if last.sequence > 0 {
@@ -48,7 +46,7 @@ impl Proposals {
         Proposals(windows)
     }
 
-    /// Notes a proposal as applied; false when it must not be applied (again).
+    /// Marks a proposal as applied. Returns false if it is a duplicate or has expired, and so must be skipped.
     pub(crate) fn admit(&mut self, id: ProposalId) -> bool {
         let window = self.0.entry(id.member).or_default();
         if id.boot < window.boot {
@@ -63,16 +61,19 @@ impl Proposals {
             probe!("proposal came twice");
         }
         window.check_invariants();
-        is_new || planted!("S1")
+        if planted!("S1") {
+            return true;
+        }
+        is_new
     }
 
-    /// Whether a proposal was applied, or is refused from now on.
+    /// Returns whether a proposal was applied or has expired.
     pub(crate) fn is_past(&self, id: ProposalId) -> bool {
         let Some(window) = self.0.get(&id.member) else { return false };
         id.boot < window.boot || id.boot == window.boot && window.has(id.sequence)
     }
 
-    /// The latest proposal of each member.
+    /// Returns the latest applied proposal of each member.
     pub(crate) fn latest(&self) -> impl Iterator<Item = ProposalId> {
         self.0.iter().map(|(&member, window)| {
             let sequence = window.ranges.last_key_value().map_or(window.low, |(_, last)| *last);
@@ -80,7 +81,7 @@ impl Proposals {
         })
     }
 
-    /// Asserts the invariants of what was read from a file.
+    /// Asserts the invariants of a table that was loaded from a file.
     pub(crate) fn check_invariants(&self) {
         self.0.values().for_each(Window::check_invariants);
     }
@@ -112,7 +113,7 @@ impl Window {
         true
     }
 
-    /// Forgets the gaps up to `low`, and whatever joins what lies below.
+    /// Raises the low-water mark to at least `low`, and absorbs the ranges that then touch it.
     fn raise(&mut self, low: u64) {
         self.low = self.low.max(low);
         while let Some((&first, &last)) = self.ranges.first_key_value()
@@ -126,11 +127,18 @@ impl Window {
     fn check_invariants(&self) {
         let mut before = self.low;
         for (&first, &last) in &self.ranges {
-            assert!(before + 1 < first, "range {first} to {last} touches what ends at {before}");
-            assert!(first <= last, "range {first} to {last}");
+            assert!(
+                before + 1 < first,
+                "sequence range {first}..={last} is not merged with {before}"
+            );
+            assert!(first <= last, "sequence range {first}..={last} is inverted");
             before = last;
         }
-        assert!(before - self.low <= WINDOW, "{before} lies beyond the window above {}", self.low);
+        assert!(
+            before - self.low <= WINDOW,
+            "sequence {before} is outside the window above {}",
+            self.low
+        );
     }
 }
 
@@ -148,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_refused_in_whatever_order_it_comes() {
+    fn duplicates_are_dropped_in_any_order() {
         let mut proposals = Proposals::default();
         for sequence in [1, 3, 2, 5] {
             assert!(!proposals.is_past(id(1, sequence)));
@@ -163,18 +171,18 @@ mod tests {
     }
 
     #[test]
-    fn a_later_start_ends_the_one_before() {
+    fn a_later_boot_expires_earlier_proposals() {
         let mut proposals = Proposals::default();
         assert!(proposals.admit(id(1, 1)));
         assert!(proposals.admit(id(2, 1)));
-        assert!(!proposals.admit(id(1, 2)), "its process is gone");
+        assert!(!proposals.admit(id(1, 2)), "a proposal of an earlier boot must be dropped");
         assert!(proposals.admit(id(2, 2)));
         let other = ProposalId { member: 8, ..id(1, 2) };
         assert!(proposals.admit(other), "members do not share a window");
     }
 
     #[test]
-    fn what_falls_behind_the_window_is_refused() {
+    fn proposals_behind_the_window_are_dropped() {
         let mut proposals = Proposals::default();
         assert!(proposals.admit(id(1, WINDOW + 2)));
         assert!(!proposals.admit(id(1, 2)));
@@ -182,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "range 4 to 5 touches what ends at 3")]
+    #[should_panic(expected = "sequence range 4..=5 is not merged with 3")]
     fn ranges_that_touch_are_noticed() {
         let ranges = BTreeMap::from([(4, 5)]);
         Window { boot: 1, low: 3, ranges }.check_invariants();
@@ -191,9 +199,9 @@ mod tests {
     proptest! {
         #![proptest_config(cases(200))]
 
-        /// As a set of all that was applied would do it, within the window.
+        /// Within the window, the table behaves like a set of all applied sequence numbers.
         #[test]
-        fn it_is_a_set(sequences in prop::collection::vec(1..60u64, 1..200)) {
+        fn the_window_behaves_like_a_set(sequences in prop::collection::vec(1..60u64, 1..200)) {
             let (mut proposals, mut set) = (Proposals::default(), BTreeSet::new());
             for sequence in sequences {
                 prop_assert_eq!(proposals.admit(id(1, sequence)), set.insert(sequence));

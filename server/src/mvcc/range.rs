@@ -1,4 +1,4 @@
-//! Reading: one view of the store at one revision, with etcd's meaning of every option.
+//! Range reads and comparisons on a view of the store, with etcd's semantics for every option.
 
 use std::cmp::Ordering;
 
@@ -9,7 +9,7 @@ use super::index::IndexEntry;
 use super::memory::State;
 use super::record::{Record, Revision};
 use super::records::Records;
-use super::values::Values;
+use super::values::RecordCache;
 use super::{Applies, StoreError};
 use crate::command::{
     Compare, CompareResult, CompareTarget, KeyValue, RangeRequest, RangeResponse, Rejected,
@@ -17,22 +17,22 @@ use crate::command::{
 };
 use crate::planted;
 
-/// What can be read at a moment: outside of a request, or inside with what it has changed so far.
+/// A read view of the store. Inside a write request, it includes that request's earlier changes.
 pub(crate) struct View<'a> {
     pub(crate) index: &'a Index,
     pub(crate) state: &'a State,
-    pub(crate) values: &'a Values,
+    pub(crate) values: &'a RecordCache,
     pub(crate) records: &'a Records,
-    /// Unreachable records may lie in the file.
+    /// Whether the file may still contain compacted records.
     pub(crate) is_removing: bool,
-    /// The index may hold unreachable changes.
-    pub(crate) is_forgetting: bool,
-    /// The newest revision to be seen.
+    /// Whether the index may still contain compacted changes.
+    pub(crate) is_pruning: bool,
+    /// The newest visible revision.
     pub(crate) revision: i64,
 }
 
 impl View<'_> {
-    /// Reads the record of a place in the index.
+    /// Reads the record of an index entry.
     pub(crate) fn record(&self, entry: &IndexEntry) -> Result<Record, StoreError> {
         if let Some(record) = self.values.get(entry.revision) {
             return Ok(record);
@@ -40,18 +40,18 @@ impl View<'_> {
         Ok(self.records.get_all(&[entry.revision], entry.bytes as usize)?.remove(0))
     }
 
-    /// Reads a key value.
+    /// Reads the key-value pair of an index entry.
     pub(crate) fn kv(&self, entry: &IndexEntry) -> Result<KeyValue, StoreError> {
         Ok(self.record(entry)?.into_kv(entry.revision.main))
     }
 
-    /// Answers a Range.
+    /// Serves a Range request.
     ///
     /// # Source
-    /// etcd `txn/range.go`: bounds on mod and create revision come first, then the order, then
-    /// the limit; `count` counts the keys of the range whatever the bounds and the limit.
+    /// etcd `txn/range.go`: the mod and create revision filters apply first, then the sort, then the limit. `count` is
+    /// the number of keys in the range, regardless of filters and limit.
     pub(crate) fn range(&self, request: &RangeRequest) -> Applies<RangeResponse> {
-        let revision = self.asked_revision(request);
+        let revision = self.read_revision(request);
         if revision > self.revision {
             return Ok(Err(Rejected::FutureRevision));
         }
@@ -96,22 +96,22 @@ impl View<'_> {
         Ok(Ok(response))
     }
 
-    /// Bytes of the records that a range reads, or of more where an order decides which those are.
+    /// Returns the bytes of records that a range would read. For a sorted range this is an upper bound.
     pub(crate) fn weigh(&self, request: &RangeRequest) -> u64 {
         if request.count_only {
             return 0;
         }
-        let found = self.index.range(&request.range, self.asked_revision(request));
+        let found = self.index.range(&request.range, self.read_revision(request));
         let wanted = found.filter(|entry| within_bounds(request, entry)).take(wanted(request));
         wanted.map(|entry| u64::from(entry.bytes)).sum()
     }
 
-    /// The revision that a range is of.
-    pub(super) fn asked_revision(&self, request: &RangeRequest) -> i64 {
+    /// Returns the revision at which `request` reads.
+    pub(super) fn read_revision(&self, request: &RangeRequest) -> i64 {
         if request.revision <= 0 { self.revision } else { request.revision }
     }
 
-    /// Keeps what was read in memory: it may be wanted again.
+    /// Adds the records just read to the cache.
     fn keep(&self, entries: &[IndexEntry], kvs: &[KeyValue]) {
         for (entry, kv) in entries.iter().zip(kvs) {
             if !self.values.holds(entry.revision) {
@@ -120,7 +120,7 @@ impl View<'_> {
         }
     }
 
-    /// Reads key values. What is not in memory is read in the order in which it lies in the file.
+    /// Reads the key-value pairs of `entries`. Cache misses are read in revision order, which is the file's order.
     fn kvs(&self, entries: &[IndexEntry]) -> Result<Vec<KeyValue>, StoreError> {
         let mut records: Vec<Option<Record>> =
             entries.iter().map(|entry| self.values.get(entry.revision)).collect();
@@ -134,15 +134,15 @@ impl View<'_> {
         {
             records[place] = Some(record);
         }
-        let found = records.into_iter().map(|record| record.expect("all that was missing is read"));
+        let found = records.into_iter().map(|record| record.expect("every cache miss was read"));
         Ok(found.zip(entries).map(|(record, entry)| record.into_kv(entry.revision.main)).collect())
     }
 
-    /// Whether a comparison holds.
+    /// Evaluates a transaction's comparison.
     ///
     /// # Source
-    /// etcd `txn/txn.go`: over a range it must hold for every key; where there is no key, the value
-    /// never compares, and everything else is 0.
+    /// etcd `txn/txn.go`: the comparison must hold for every key in the range. If there is no key, a value comparison
+    /// fails and all other fields are 0.
     pub(crate) fn holds(&self, compare: &Compare) -> Result<bool, StoreError> {
         let mut any = false;
         for entry in self.index.range(&compare.range, self.revision) {
@@ -154,9 +154,12 @@ impl View<'_> {
                 CompareTarget::Value(value) => self.record(&entry)?.value.cmp(value),
                 CompareTarget::Lease(lease) => self.record(&entry)?.lease.cmp(lease),
             };
-            let is_satisfied = satisfies(compare.result, order);
-            if !is_satisfied || planted!("M13") {
-                return Ok(is_satisfied);
+            if !satisfies(compare.result, order) {
+                return Ok(false);
+            }
+            // Planted bug: only the first key of the range is compared.
+            if planted!("M13") {
+                return Ok(true);
             }
         }
         Ok(any
@@ -169,7 +172,7 @@ impl View<'_> {
             })
     }
 
-    /// The key now, when it exists.
+    /// Returns the key's current entry, if the key exists.
     pub(crate) fn current(&self, key: &[u8]) -> Option<IndexEntry> {
         self.index.get(key, self.revision)
     }
@@ -184,13 +187,14 @@ fn satisfies(result: CompareResult, order: Ordering) -> bool {
     }
 }
 
-/// How many keys are looked at. Without an order, those beyond the limit and one more need not be.
+/// Returns how many keys the range must collect: `limit + 1` if the limit applies before sorting, otherwise all.
 fn wanted(request: &RangeRequest) -> usize {
     let cuts_first = match request.sort {
         None => true,
-        Some(_) if planted!("S9") => false,
-        Some((_, order)) => order == SortOrder::None && !has_bounds(request) || planted!("M14"),
+        Some((_, order)) => order == SortOrder::None && !has_bounds(request),
     };
+    let cuts_first = if planted!("M14") { true } else { cuts_first };
+    let cuts_first = if planted!("S9") { request.sort.is_none() } else { cuts_first };
     match usize::try_from(request.limit) {
         Ok(limit) if limit > 0 && cuts_first => limit.saturating_add(1),
         _ => usize::MAX,
@@ -211,21 +215,21 @@ fn within_bounds(request: &RangeRequest, entry: &IndexEntry) -> bool {
     let within = |min: i64, max: i64, revision: i64| {
         (min == 0 || revision >= min) && (max == 0 || revision <= max)
     };
-    let modified = entry.revision.main;
-    let created = if planted!("M20") { modified } else { entry.create_revision };
+    let (modified, created) = (entry.revision.main, entry.create_revision);
+    let created = if planted!("M20") { modified } else { created };
     within(request.min_mod_revision, request.max_mod_revision, modified)
         && within(request.min_create_revision, request.max_create_revision, created)
 }
 
-/// Visiting so many keys in the index takes about as long as reading one record.
-const KEYS_A_RECORD: u64 = 16;
+/// The number of index keys whose traversal costs about as much as reading one record.
+const KEYS_PER_RECORD: u64 = 16;
 
-/// Reports the work of having visited so many keys.
+/// Reports the cost of visiting `keys` index keys to the simulator.
 fn worked(keys: u64) {
-    crate::probe::worked(keys / KEYS_A_RECORD);
+    crate::probe::worked(keys / KEYS_PER_RECORD);
 }
 
-/// Sorts what came in the order of keys; equal ones stay in that order.
+/// Stably sorts entries that are in key order.
 fn sort(entries: &mut [IndexEntry], sort: Option<(SortTarget, SortOrder)>) {
     let Some((target, order)) = sort else { return };
     match target {
@@ -248,7 +252,7 @@ fn ordered(order: SortOrder, ordering: Ordering) -> Ordering {
     }
 }
 
-/// Cuts at the limit; whether something was cut off.
+/// Truncates `found` to `limit`, and returns whether anything was dropped.
 fn cut<T>(found: &mut Vec<T>, limit: Option<usize>) -> bool {
     let more = limit.is_some_and(|limit| found.len() > limit);
     if let Some(limit) = limit {

@@ -1,8 +1,8 @@
-//! What can be read beside the writer: the state after some batch, which never changes.
+//! Immutable views of the store, which the writer publishes to concurrent readers.
 //!
-//! The writer pays for whoever holds a state: it copies the nodes of the index that it changes. So it shows all of a
-//! batch only while somebody reads, and else the [`Facts`] alone. The first to read after a while takes the state
-//! from the writer, between two batches.
+//! A published view forces the writer to copy the index nodes that it changes. So the writer publishes a full view only
+//! while reads are active, and otherwise just a summary ([`Summary`]). The first reader after an idle period builds the
+//! view itself, between two batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,61 +14,61 @@ use super::memory::{Memory, State};
 use super::proposals::Proposals;
 use super::range::View;
 use super::records::Records;
-use super::values::Values;
+use super::values::RecordCache;
 use super::{Cluster, Lease};
 
-/// The state after a batch. Whoever reads holds one and waits for nobody; the next batch makes another.
-pub(crate) struct Readable {
+/// An immutable view of the store after one batch. Readers use it without blocking the writer.
+pub(crate) struct ReadState {
     pub(crate) index: Index,
     pub(crate) state: State,
-    /// Unreachable records still lie in the file.
+    /// Whether the file still contains compacted records.
     pub(crate) is_removing: bool,
-    /// The index still holds unreachable changes.
-    is_forgetting: bool,
+    /// Whether the index still contains compacted changes.
+    is_pruning: bool,
     pub(crate) records: Records,
-    pub(crate) values: Values,
+    pub(crate) values: RecordCache,
 }
 
-impl Readable {
-    /// The state as the writer left it.
-    pub(crate) fn new(memory: &Memory) -> Readable {
-        Readable {
+impl ReadState {
+    /// Captures the writer's current state.
+    pub(crate) fn new(memory: &Memory) -> ReadState {
+        ReadState {
             index: memory.index.clone(),
             state: memory.state,
             is_removing: memory.is_removing(),
-            is_forgetting: memory.forgetting.is_some(),
+            is_pruning: memory.pruning.is_some(),
             records: memory.records.clone(),
             values: memory.values.clone(),
         }
     }
 
-    /// All of it, up to its revision.
+    /// Returns a read view at the captured revision.
     pub(crate) fn view(&self) -> View<'_> {
-        let Readable { index, state, values, records, .. } = self;
-        let (is_removing, is_forgetting) = (self.is_removing, self.is_forgetting);
-        View { index, state, values, records, is_removing, is_forgetting, revision: state.revision }
+        let ReadState { index, state, values, records, .. } = self;
+        let (is_removing, is_pruning) = (self.is_removing, self.is_pruning);
+        View { index, state, values, records, is_removing, is_pruning, revision: state.revision }
     }
 }
 
-/// What is known after a batch without looking at a key.
-pub(crate) struct Facts {
+/// Metadata and statistics after a batch, which are available without the index.
+pub(crate) struct Summary {
     pub(crate) state: State,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) proposals: Arc<Proposals>,
-    /// Bytes of all readable records.
+    /// The total size of all readable records, in bytes.
     pub(crate) bytes: u64,
-    /// How many keys there are.
+    /// The number of live keys.
     pub(crate) keys: u64,
-    /// Unreachable records still lie in the file.
+    /// Whether the file still contains compacted records.
     pub(crate) is_removing: bool,
-    /// Bytes of records that the storage is yet to take.
+    /// Bytes of records not yet written to the backend.
     pub(crate) unstored_bytes: usize,
 }
 
-impl Facts {
-    fn of(memory: &Memory) -> Facts {
-        Facts {
+impl Summary {
+    fn of(memory: &Memory) -> Summary {
+        Summary {
             state: memory.state,
             cluster: Arc::clone(&memory.cluster),
             checkpoints: memory.checkpoints.clone(),
@@ -81,51 +81,51 @@ impl Facts {
     }
 }
 
-/// What the writer shows.
-pub(super) struct Shown {
-    /// Of the last batch, both.
-    now: RwLock<(Facts, Option<Arc<Readable>>)>,
-    /// All leases, at least as new as the facts.
+/// The state that the writer has published to readers.
+pub(super) struct Published {
+    /// The summary and, while reads are active, the full view. Both are from the last batch.
+    now: RwLock<(Summary, Option<Arc<ReadState>>)>,
+    /// All leases; at least as recent as `now`.
     leases: RwLock<BTreeMap<i64, Lease>>,
-    /// Those that came, changed or went, until somebody takes this.
+    /// Leases granted, updated or revoked since the last call of `take_changed_leases`.
     changed_leases: Mutex<BTreeSet<i64>>,
-    /// Somebody read since the last batch.
+    /// Whether a read has happened since the last batch.
     is_read: AtomicBool,
 }
 
-impl Shown {
-    pub(super) fn new(memory: &mut Memory) -> Shown {
-        let now = (Facts::of(memory), Some(Arc::new(Readable::new(memory))));
+impl Published {
+    pub(super) fn new(memory: &mut Memory) -> Published {
+        let now = (Summary::of(memory), Some(Arc::new(ReadState::new(memory))));
         let (now, is_read) = (RwLock::new(now), AtomicBool::new(false));
         let shown =
-            Shown { now, leases: RwLock::default(), changed_leases: Mutex::default(), is_read };
-        shown.show_leases(memory);
+            Published { now, leases: RwLock::default(), changed_leases: Mutex::default(), is_read };
+        shown.publish_leases(memory);
         shown
     }
 
-    /// A batch is done.
+    /// Publishes the state after a batch.
     pub(super) fn show(&self, memory: &mut Memory) {
-        self.show_leases(memory);
+        self.publish_leases(memory);
         let is_read = self.is_read.swap(false, Ordering::Relaxed);
-        let readable = is_read.then(|| Arc::new(Readable::new(memory)));
-        let before = std::mem::replace(&mut *self.change(), (Facts::of(memory), readable));
-        // It may be the last holder of much.
+        let readable = is_read.then(|| Arc::new(ReadState::new(memory)));
+        let before = std::mem::replace(&mut *self.change(), (Summary::of(memory), readable));
+        // Dropped after the lock is released: this may be the last reference to a large index.
         drop(before);
     }
 
-    /// The same before work that takes long: nobody who reads meanwhile has to wait for it.
-    pub(super) fn show_all(&self, memory: &mut Memory) {
+    /// Publishes a full view even if no reads are active, so that readers do not block during slow work.
+    pub(super) fn publish_view(&self, memory: &mut Memory) {
         self.is_read.store(true, Ordering::Relaxed);
         self.show(memory);
     }
 
-    fn show_leases(&self, memory: &mut Memory) {
+    fn publish_leases(&self, memory: &mut Memory) {
         let mut changed = memory.leases.take_changed().peekable();
         if changed.peek().is_none() {
             return;
         }
-        let mut leases = self.leases.write().expect("nobody panics here");
-        let mut news = self.changed_leases.lock().expect("nobody panics here");
+        let mut leases = self.leases.write().expect("lock poisoned");
+        let mut news = self.changed_leases.lock().expect("lock poisoned");
         for (id, lease) in changed {
             news.insert(id);
             match lease {
@@ -135,32 +135,32 @@ impl Shown {
         }
     }
 
-    /// All leases as of the last batch, by id.
+    /// Returns all leases as of the last batch, by id.
     pub(super) fn leases(&self) -> RwLockReadGuard<'_, BTreeMap<i64, Lease>> {
-        self.leases.read().expect("nobody panics here")
+        self.leases.read().expect("lock poisoned")
     }
 
     pub(super) fn take_changed_leases(&self) -> BTreeSet<i64> {
-        std::mem::take(&mut self.changed_leases.lock().expect("nobody panics here"))
+        std::mem::take(&mut self.changed_leases.lock().expect("lock poisoned"))
     }
 
-    pub(super) fn fact<T>(&self, of: impl FnOnce(&Facts) -> T) -> T {
-        of(&self.now.read().expect("nobody panics here").0)
+    pub(super) fn fact<T>(&self, of: impl FnOnce(&Summary) -> T) -> T {
+        of(&self.now.read().expect("lock poisoned").0)
     }
 
-    /// Everything as of the last batch, if it is shown.
-    pub(super) fn readable(&self) -> Option<Arc<Readable>> {
+    /// Returns the full view of the last batch, if one is published, and marks reads as active.
+    pub(super) fn readable(&self) -> Option<Arc<ReadState>> {
         self.is_read.store(true, Ordering::Relaxed);
-        self.now.read().expect("nobody panics here").1.clone()
+        self.now.read().expect("lock poisoned").1.clone()
     }
 
-    /// The same from the writer's memory, which nobody changes meanwhile.
-    pub(super) fn take(&self, memory: &Memory) -> Arc<Readable> {
+    /// Returns the full view, building it from `memory` if needed. The caller holds the lock on `memory`.
+    pub(super) fn take(&self, memory: &Memory) -> Arc<ReadState> {
         let mut now = self.change();
-        Arc::clone(now.1.get_or_insert_with(|| Arc::new(Readable::new(memory))))
+        Arc::clone(now.1.get_or_insert_with(|| Arc::new(ReadState::new(memory))))
     }
 
-    fn change(&self) -> RwLockWriteGuard<'_, (Facts, Option<Arc<Readable>>)> {
-        self.now.write().expect("nobody panics here")
+    fn change(&self) -> RwLockWriteGuard<'_, (Summary, Option<Arc<ReadState>>)> {
+        self.now.write().expect("lock poisoned")
     }
 }

@@ -1,4 +1,4 @@
-//! One change as it lies in the file, guarded by its own checksum.
+//! The on-disk record of one change, and the checksummed ("sealed") encoding of all stored values.
 
 use std::fmt;
 
@@ -9,17 +9,17 @@ use super::StoreError;
 use crate::command::KeyValue;
 use crate::{encoding, planted};
 
-/// Names one change: the request's revision, and the change's place inside the request.
+/// Identifies one change by the revision of its request and its position within that request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Revision {
     /// The request's revision.
     pub main: i64,
-    /// From 0.
+    /// The position within the request, starting at 0.
     pub sub: u32,
 }
 
 impl Revision {
-    /// The highest revision below this one. No change need have it.
+    /// Returns the highest possible revision below this one. There may be no change at that revision.
     pub(crate) fn before(self) -> Revision {
         match self.sub.checked_sub(1) {
             Some(sub) => Revision { sub, ..self },
@@ -34,8 +34,8 @@ impl fmt::Display for Revision {
     }
 }
 
-/// What a revision did to a key. A tombstone has version 0 and no value. Key and value are the record's own, or lie
-/// where it was read ([`Record::look`]).
+/// One change of one key. A tombstone has version 0 and no value. Key and value are either owned or borrowed from a
+/// read buffer ([`Record::look`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record<B = Bytes> {
     pub(crate) key: B,
@@ -50,7 +50,7 @@ impl Record {
         Record { key, value: Bytes::new(), create_revision: 0, version: 0, lease: 0 }
     }
 
-    /// The record of a key that exists.
+    /// Returns the record of a live key-value pair.
     pub(crate) fn of(kv: &KeyValue) -> Record {
         let KeyValue { key, value, create_revision, version, lease, .. } = kv.clone();
         Record { key, value, create_revision, version, lease }
@@ -67,29 +67,29 @@ impl Record {
         }
     }
 
-    /// The bytes for the file: a checksum over revision and record, then the record.
+    /// Encodes the record for storage, prefixed with a checksum over the revision and the record.
     pub(crate) fn seal(&self, revision: Revision) -> Vec<u8> {
         seal(&salt(revision), self)
     }
 
-    /// The outline of this record. `sealed` is what [`Record::seal`] wrote for the same revision.
+    /// Returns this record's outline. `sealed` must be the output of [`Record::seal`] for the same revision.
     pub(crate) fn outline(&self, revision: Revision, sealed: &[u8]) -> Outline<'_> {
         let Record { create_revision, version, lease, .. } = *self;
         let (key, value) = (&self.key[..], &self.value[..]);
         Outline::with(revision, sealed, &Record { key, value, create_revision, version, lease })
     }
 
-    /// Reads back what [`Record::seal`] wrote for the same revision.
+    /// Verifies and decodes the output of [`Record::seal`] for the same revision.
     pub(crate) fn open(revision: Revision, sealed: &[u8]) -> Result<Record, StoreError> {
         open(&salt(revision), sealed).map_err(|reason| damaged(revision, &reason))
     }
 
-    /// The same without a copy of key and value.
+    /// Like [`Record::open`], but borrows key and value from `sealed`.
     pub(crate) fn look(revision: Revision, sealed: &[u8]) -> Result<Record<&[u8]>, StoreError> {
         open(&salt(revision), sealed).map_err(|reason| damaged(revision, &reason))
     }
 
-    /// The checksum over revision and record, which is held against the bytes.
+    /// Verifies a sealed record and returns its checksum.
     pub(crate) fn crc(revision: Revision, sealed: &[u8]) -> Result<u32, StoreError> {
         let checked = checked(&salt(revision), sealed).map_err(|reason| damaged(revision, &reason));
         checked.map(|_| crc_of(sealed))
@@ -97,7 +97,7 @@ impl Record {
 }
 
 impl Record<&[u8]> {
-    /// The same with a share of the memory that it lies in.
+    /// Converts to an owned record without copying. Key and value must be slices of `memory`.
     pub(crate) fn within(self, memory: &Bytes) -> Record {
         let Record { key, value, create_revision, version, lease } = self;
         let (key, value) = (memory.slice_ref(key), memory.slice_ref(value));
@@ -111,7 +111,7 @@ impl<B> Record<B> {
     }
 }
 
-/// A record without its value: all that a start needs to know of it.
+/// A record's metadata without its value, which is enough to rebuild the index at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outline<'a> {
     pub(crate) revision: Revision,
@@ -120,19 +120,19 @@ pub(crate) struct Outline<'a> {
     pub(crate) create_revision: i64,
     pub(crate) version: i64,
     pub(crate) lease: i64,
-    /// Bytes of the sealed record.
+    /// The size of the sealed record in bytes.
     pub(crate) len: u32,
     /// The sealed record's checksum.
     pub(crate) crc: u32,
 }
 
 impl<'a> Outline<'a> {
-    /// Of what [`Record::seal`] wrote for the same revision. The record is checked.
+    /// Verifies a sealed record and returns its outline.
     pub(crate) fn of(revision: Revision, sealed: &'a [u8]) -> Result<Outline<'a>, StoreError> {
         Record::look(revision, sealed).map(|record| Outline::with(revision, sealed, &record))
     }
 
-    /// The same without the check, for a record that has not left memory since it was sealed or checked.
+    /// Like [`Outline::of`] without verification, for a record that has stayed in memory since it was checksummed.
     pub(crate) fn of_new(revision: Revision, sealed: &'a [u8]) -> Result<Outline<'a>, StoreError> {
         let record: Record<&[u8]> = postcard::from_bytes(sealed.get(4..).unwrap_or_default())
             .map_err(|error| damaged(revision, &error.to_string()))?;
@@ -150,7 +150,7 @@ fn damaged(revision: Revision, reason: &str) -> StoreError {
     StoreError::Record { revision, reason: reason.to_owned() }
 }
 
-/// The checksum covers the revision too, so that a record in another's place is found out.
+/// Returns the checksum salt of a revision. Salting detects a valid record that is stored at the wrong revision.
 fn salt(revision: Revision) -> [u8; 12] {
     let mut salt = [0; 12];
     salt[..8].copy_from_slice(&revision.main.to_le_bytes());
@@ -158,7 +158,7 @@ fn salt(revision: Revision) -> [u8; 12] {
     salt
 }
 
-/// Writes a value with a CRC32C over the value and `salt`, which names its place.
+/// Encodes `value`, prefixed with a CRC32C over `salt` and the encoding. The salt identifies where the value belongs.
 pub(crate) fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
     let mut sealed = encoding::behind(4, value);
     let crc = crc32c::crc32c_append(crc32c::crc32c(salt), &sealed[4..]);
@@ -166,24 +166,25 @@ pub(crate) fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
     sealed
 }
 
-/// The checksum of what [`seal`] wrote.
+/// Returns the checksum stored by [`seal`], without verifying it.
 pub(crate) fn crc_of(sealed: &[u8]) -> u32 {
     sealed.first_chunk::<4>().map_or(0, |crc| u32::from_le_bytes(*crc))
 }
 
-/// Reads what [`seal`] wrote.
+/// Verifies and decodes the output of [`seal`].
 pub(crate) fn open<'a, T: Deserialize<'a>>(salt: &[u8], sealed: &'a [u8]) -> Result<T, String> {
     postcard::from_bytes(checked(salt, sealed)?).map_err(|error| error.to_string())
 }
 
-/// What [`seal`] wrote behind the checksum.
+/// Verifies the output of [`seal`] and returns the payload after the checksum.
 fn checked<'a>(salt: &[u8], sealed: &'a [u8]) -> Result<&'a [u8], String> {
     crate::probe::worked(1);
-    let (crc, body) = sealed.split_first_chunk::<4>().ok_or("shorter than its checksum")?;
+    let (crc, body) = sealed.split_first_chunk::<4>().ok_or("too short to hold a checksum")?;
     let (stored, computed) =
         (u32::from_le_bytes(*crc), crc32c::crc32c_append(crc32c::crc32c(salt), body));
-    if stored != computed && !planted!("M30") {
-        return Err(format!("checksum {computed:08x}, stored {stored:08x}"));
+    let stored = if planted!("M30") { computed } else { stored };
+    if stored != computed {
+        return Err(format!("checksum mismatch: computed {computed:08x}, stored {stored:08x}"));
     }
     Ok(body)
 }

@@ -1,11 +1,9 @@
-//! The records of one moment: those that the storage has, and behind them the *recent* ones, which it is yet
-//! to take.
+//! A point-in-time view of all records: those in the backend, followed by the *recent* ones in the write buffer.
 //!
-//! A change is applied by putting it here. The storage takes recent records many at a time, beside the writer: when
-//! they hold enough bytes, when a compaction has something to remove, and when the state is to be durable. The writer
-//! waits for the storage only when they hold too much
-//! ([`StoreLimits::unstored_bytes`](crate::limits::StoreLimits::unstored_bytes)). Until the storage has them only the
-//! log has them on the disk, which is all that a crash needs.
+//! Applying a change appends it to the write buffer. The buffer is written to the backend in the background: when it is
+//! large enough, when compaction has records to remove, and on a flush. The writer waits for the backend only when the
+//! buffer exceeds [`StoreLimits::unstored_bytes`](crate::limits::StoreLimits::unstored_bytes). Until then, the WAL is
+//! enough to recover the buffered changes after a crash.
 
 use std::fmt;
 use std::ops::{Bound, RangeBounds};
@@ -17,62 +15,65 @@ use super::StoreError;
 use super::record::{Record, Revision};
 use super::storage::{ReadView, ScanRange, Scanned, Visit};
 
-/// Recent records that a walk takes at a time: the writer waits no longer.
-const PIECE: usize = 64;
+/// The number of buffered records that a scan copies per lock acquisition. This limits how long the writer waits.
+const SCAN_BATCH: usize = 64;
 
-/// A record that the index names is gone.
+/// Returns the error for a record that is in the index but not in the file.
 fn missing(revision: Revision) -> StoreError {
-    StoreError::Corrupt(format!("revision {revision} is missing"))
+    StoreError::Corrupt(format!("the record of revision {revision} is missing"))
 }
 
-/// See the head of the file. Clones are other moments of the same records: whoever adds one sees it alone.
+/// Stored and buffered records at one point in time. A record added to one clone is not visible to the others.
 #[derive(Clone)]
 pub(crate) struct Records {
     stored: Arc<dyn ReadView>,
-    /// Only ever added to. All of them are newer than those that are stored.
+    /// The append-only write buffer, shared between clones. Its records are newer than all stored ones.
     recent: Arc<RwLock<Vec<(Revision, Bytes)>>>,
-    /// So many of the recent ones belong to this moment.
+    /// The length of the prefix of `recent` that this view can see.
     count: usize,
-    /// What these hold, revisions left out.
+    /// The size of that prefix in bytes, excluding revisions.
     bytes: usize,
 }
 
 impl Records {
-    /// What the storage has, and nothing more.
+    /// Returns a view of `stored` with an empty write buffer.
     pub(crate) fn stored(stored: Arc<dyn ReadView>) -> Records {
         Records { stored, recent: Arc::default(), count: 0, bytes: 0 }
     }
 
-    /// The newest moment after the storage has taken the first `taken` recent records, and shows `stored`.
+    /// Returns the view after the first `taken` buffered records were written. `stored` is the backend's new view.
     pub(crate) fn after(&self, taken: usize, stored: Arc<dyn ReadView>) -> Records {
         let recent = self.recent()[taken..].to_vec();
         let bytes = recent.iter().map(|(_, sealed)| sealed.len()).sum();
         Records { stored, count: recent.len(), bytes, recent: Arc::new(RwLock::new(recent)) }
     }
 
-    /// Adds a record, newer than all others.
+    /// Appends a record, which must be newer than all others.
     pub(crate) fn add(&mut self, revision: Revision, sealed: Vec<u8>) {
-        let mut recent = self.recent.write().expect("nobody panics here");
-        assert_eq!(recent.len(), self.count, "records are added to the newest moment only");
+        let mut recent = self.recent.write().expect("lock poisoned");
+        assert_eq!(recent.len(), self.count, "only the newest view may add records");
         let last = recent.last().map(|(last, _)| *last);
-        assert!(last.is_none_or(|last| last < revision), "{revision} follows {last:?}");
+        assert!(
+            last.is_none_or(|last| last < revision),
+            "revision {revision} is not above {last:?}"
+        );
         self.bytes += sealed.len();
         self.count += 1;
         recent.push((revision, sealed.into()));
     }
 
-    /// Those that the storage is yet to take.
+    /// Returns the records not yet written to the backend.
     pub(crate) fn recent(&self) -> RwLockReadGuard<'_, Vec<(Revision, Bytes)>> {
-        self.recent.read().expect("nobody panics here")
+        self.recent.read().expect("lock poisoned")
     }
 
-    /// Bytes of those.
+    /// Returns the size of the buffered records in bytes.
     pub(crate) fn recent_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Records by their revisions, which rise; all of them are there. They share one piece of memory, for which
-    /// about so many bytes are needed.
+    /// Reads the records at `revisions`, which must be ascending and must all exist. The results share one buffer, for
+    /// which `bytes` is a capacity hint.
     pub(crate) fn get_all(
         &self,
         revisions: &[Revision],
@@ -102,12 +103,12 @@ impl Records {
         Ok(records)
     }
 
-    /// Whether a record that the storage has would be read in next to no time.
+    /// Returns whether a stored record is small and can be read without disk I/O.
     pub(crate) fn is_cached(&self, revision: Revision) -> bool {
         self.stored.is_cached(revision)
     }
 
-    /// Whether a record is in memory.
+    /// Returns whether a record is in the write buffer.
     pub(crate) fn is_recent(&self, revision: Revision) -> bool {
         self.get_recent(revision).is_some()
     }
@@ -118,7 +119,7 @@ impl Records {
         Some(recent[place].1.clone())
     }
 
-    /// Shows the records of a range, in order, until `visit` says that it has enough.
+    /// Visits the records in `range` in revision order, until `visit` returns false.
     pub(crate) fn scan(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned {
         if !self.stored.records(range, visit)? {
             return Ok(false);
@@ -129,7 +130,7 @@ impl Records {
             Bound::Excluded(from) => self.recent().partition_point(|(at, _)| *at <= from),
         };
         while place < self.count {
-            let piece = self.recent()[place..self.count.min(place + PIECE)].to_vec();
+            let piece = self.recent()[place..self.count.min(place + SCAN_BATCH)].to_vec();
             place += piece.len();
             for (revision, sealed) in &piece {
                 if !range.contains(revision) {
@@ -146,6 +147,6 @@ impl Records {
 
 impl fmt::Debug for Records {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} records are yet to be stored, {} bytes", self.count, self.bytes)
+        write!(f, "{} buffered records, {} bytes", self.count, self.bytes)
     }
 }

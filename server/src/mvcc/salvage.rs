@@ -11,66 +11,66 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::file::{FORMAT_VERSION, HEAD, Head, WITHOUT_DIGEST};
+use super::file::{FORMAT_VERSION, FileHeader, HEAD, WITHOUT_DIGEST};
 use super::record::{self, Outline, Record, Revision, crc_of};
-use super::storage::{self, Batch, Found, Remains, Storage, guarded};
+use super::storage::{self, Batch, DamagedFile, Found, Storage, guarded};
 use super::{Opened, Store, StoreError, Walk};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 use overlay::Overlay;
 
-/// Bytes of records that are read or copied at a time.
+/// Bytes of records read or copied per step.
 const STEP_BYTES: usize = 1 << 20;
 
-/// What a salvaged store lacks.
+/// The data that could not be salvaged.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
     /// The newest placeholder of each key that has one.
     pub(crate) placeholders: BTreeMap<Bytes, Revision>,
     /// Whether leases or changes of unknown keys are missing. Applying the log could then give wrong results.
     pub(crate) has_gaps: bool,
-    /// Empty if the file is intact.
+    /// Descriptions of the damage, for the operator; empty if the file is intact.
     pub(crate) warnings: Vec<String>,
 }
 
-/// The identity in the file's head, if that can be read.
+/// Returns the identity in the file's header, if it is readable.
 pub(crate) fn owner(file: &Arc<dyn StateFile>, limits: StoreLimits) -> Option<Identity> {
     let sealed = guarded(|| {
-        if let Ok(remains) = Remains::open(overlay(file)?) {
+        if let Ok(remains) = DamagedFile::open(overlay(file)?) {
             return Ok(remains.meta().get(HEAD).map(|sealed| sealed.to_vec()));
         }
         let (storage, _) = storage::open(overlay(file)?, limits)?;
         let view = storage.view()?;
         view.meta(HEAD)
     });
-    let head: Head = record::open(HEAD.as_bytes(), &sealed.ok()??).ok()?;
+    let head: FileHeader = record::open(HEAD.as_bytes(), &sealed.ok()??).ok()?;
     Some(head.identity)
 }
 
-/// An empty store in memory.
+/// Returns an empty in-memory store.
 pub(crate) fn empty(identity: Identity, limits: StoreLimits) -> Result<Store, StoreError> {
     Store::open(Box::new(Overlay::default()), identity, in_segments(limits))
 }
 
-/// A store with the intact contents of a file.
+/// Returns a store with the intact contents of `file`, and a report of what was lost.
 pub(crate) fn open(
     file: &Arc<dyn StateFile>,
     identity: Identity,
     limits: StoreLimits,
 ) -> Result<(Store, Losses), StoreError> {
     if file.size().map_err(StoreError::Storage)? == 0 {
-        return Err(StoreError::Corrupt("it is empty".to_owned()));
+        return Err(StoreError::Corrupt("the file is empty".to_owned()));
     }
     let limits = in_segments(limits);
     let error = match open_intact(file, identity, limits) {
         Ok(store) => return Ok((store, Losses::default())),
         Err(error) => error,
     };
-    // Only the segment backend can be read past damage.
-    let Ok(remains) = Remains::open(overlay(file)?) else { return Err(error) };
+    // Only the segment backend supports reading a damaged file.
+    let Ok(remains) = DamagedFile::open(overlay(file)?) else { return Err(error) };
     let sealed = remains.meta().get(HEAD);
-    let head = sealed.and_then(|sealed| record::open::<Head>(HEAD.as_bytes(), sealed).ok());
+    let head = sealed.and_then(|sealed| record::open::<FileHeader>(HEAD.as_bytes(), sealed).ok());
     if !head.is_some_and(|head| [FORMAT_VERSION, WITHOUT_DIGEST].contains(&head.format)) {
         return Err(error);
     }
@@ -79,7 +79,7 @@ pub(crate) fn open(
     Ok((store, losses))
 }
 
-/// Whether a revision is the current value of a key.
+/// Returns whether `revision` holds the current value of `key`.
 pub(crate) fn is_current(
     store: &Store,
     key: &[u8],
@@ -90,7 +90,7 @@ pub(crate) fn is_current(
     Ok(current.is_some_and(|entry| entry.revision == revision))
 }
 
-/// With `is_redb`, a file of zeros would open as a new store.
+/// Selects the segment backend. With `is_redb`, a file of zeros would open as a new store.
 fn in_segments(limits: StoreLimits) -> StoreLimits {
     StoreLimits { is_redb: false, ..limits }
 }
@@ -112,9 +112,9 @@ fn open_intact(
     Ok(store)
 }
 
-/// Copies the remains into a new store in memory.
+/// Copies the salvageable contents into a new in-memory store.
 fn copy(
-    remains: &Remains,
+    remains: &DamagedFile,
     identity: Identity,
     limits: StoreLimits,
     losses: &mut Losses,
@@ -125,13 +125,14 @@ fn copy(
     let mut batch = Batch::default();
     let meta = remains.meta().iter();
     batch.meta.extend(meta.map(|(name, sealed)| (name.as_str(), Some(sealed.to_vec()))));
-    // The stored digest covers the damaged records. This format has the store compute a new one.
-    batch.put(HEAD, &Head { format: WITHOUT_DIGEST, identity });
+    // The stored digest includes the damaged records. Format version 2 makes the store compute a new one.
+    batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
     if let Ok(leases) = remains.leases() {
         batch.leases.extend(leases.into_iter().map(|(id, sealed)| (id, Some(sealed.to_vec()))));
     } else {
         losses.has_gaps = true;
-        let warning = "the leases are damaged and left out: keys that had a lease will not expire";
+        let warning =
+            "the lease table is damaged and was skipped: keys that had a lease will not expire";
         losses.warnings.push(warning.to_owned());
     }
     storage.write(&batch, true)?;
@@ -139,10 +140,10 @@ fn copy(
     opened.read(reader, contents)
 }
 
-/// Notes the losses. Returns the revision from which a key's history is unbroken, for the keys that lack a change:
+/// Records the losses. For each key with a gap in its history, returns the first revision after the last gap, because
 /// the index requires consecutive versions.
 fn survey(
-    remains: &Remains,
+    remains: &DamagedFile,
     losses: &mut Losses,
 ) -> Result<BTreeMap<Vec<u8>, Revision>, StoreError> {
     let mut versions: BTreeMap<Vec<u8>, (i64, i64)> = BTreeMap::new();
@@ -151,7 +152,7 @@ fn survey(
         let outline = match found {
             Found::Intact(revision, sealed) => Outline::of_new(revision, sealed)?,
             Found::Damaged(outline) => {
-                // The outline alone reproduces a deletion or an empty value.
+                // A tombstone or an empty value can be reconstructed exactly from its outline.
                 if crc_of(&placeholder(&outline)) != outline.crc {
                     losses.placeholders.insert(Bytes::copy_from_slice(outline.key), outline.revision);
                 }
@@ -160,8 +161,8 @@ fn survey(
             Found::Lost { first, last } => {
                 losses.has_gaps = true;
                 losses.warnings.push(format!(
-                    "changes of unknown keys in revisions {} to {} are left out, with the earlier history of keys \
-                     that changed again: any key may be missing, be outdated, or have been deleted",
+                    "skipped unreadable changes to unknown keys in revisions {} to {}, and the earlier history of \
+                     those keys that changed again: any key may be missing or stale, or may reappear after its deletion",
                     first.main, last.main
                 ));
                 return Ok(());
@@ -184,7 +185,7 @@ fn survey(
 }
 
 fn copy_records(
-    remains: &Remains,
+    remains: &DamagedFile,
     starts: &BTreeMap<Vec<u8>, Revision>,
     storage: &dyn Storage,
 ) -> Result<(), StoreError> {
@@ -210,7 +211,7 @@ fn copy_records(
     storage.write(&Batch { records: &records, ..Batch::default() }, false)
 }
 
-/// The sealed record of an outline, with an empty value.
+/// Builds a sealed record with an empty value from an outline.
 fn placeholder(outline: &Outline<'_>) -> Vec<u8> {
     let Outline { revision, key, create_revision, version, lease, .. } = *outline;
     let key = Bytes::copy_from_slice(key);

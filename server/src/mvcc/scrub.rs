@@ -1,4 +1,4 @@
-//! Looks at records that nobody has asked for in a while: what has rotted is found before it is wanted.
+//! Scrubbing: verifies stored data in the background, to find corruption before a client reads it.
 
 use std::ops::Bound;
 
@@ -6,27 +6,28 @@ use super::record::{Record, Revision};
 use super::{Store, StoreError, Walk};
 
 impl Store {
-    /// Whether the file has what only a start reads of the records after `last` and `upto` one; `upto` none is the
-    /// end, and all else in the file. If not, the next [`Store::flush`] writes it anew.
+    /// Verifies the outlines of the records in `(last, upto]`, which only startup reads otherwise. Without `upto`,
+    /// verifies to the end, and the file's metadata too. Returns false on corruption, which the next [`Store::flush`]
+    /// repairs.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// If the file cannot be read.
     pub fn is_file_whole(
         &self,
         last: Option<Revision>,
         upto: Option<Revision>,
     ) -> Result<bool, StoreError> {
-        self.check_whole()?;
+        self.check_not_failed()?;
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
         let range = (from, upto.map_or(Bound::Unbounded, Bound::Included));
         self.storage().parts().map_or(Ok(true), |parts| parts.is_whole(range))
     }
 
-    /// Reads about so many bytes of records after `last`, in order of revision. Returns the last one that was
-    /// read; none at the end. The records come from the medium, if the backend knows where they lie.
+    /// Verifies about `bytes_max` bytes of records after `last`, in revision order. Returns the last revision verified,
+    /// or `None` at the end. Bypasses the page cache if the backend supports that.
     ///
     /// # Errors
-    /// [`StoreError::Record`] when a record is not what was written.
+    /// [`StoreError::Record`] if a record is corrupt.
     pub fn scrub(
         &self,
         last: Option<Revision>,

@@ -1,16 +1,15 @@
-//! What a snapshot looks like: the whole state on its way to another member.
+//! The snapshot format, which transfers the whole state to another member.
 //!
-//! [`Export`] reads it chunk by chunk from one moment of the store, [`Import`] writes each chunk as it
-//! comes into a fresh file; neither holds more than a few chunks in memory.
+//! [`Export`] streams chunks from a point-in-time view of the store, and [`Import`] writes them to a new file as they
+//! arrive. Neither holds more than a few chunks in memory.
 //!
-//! A snapshot is a stream of frames (a length, then bytes) cut into chunks of at most
-//! [`StoreLimits::snapshot_chunk_bytes`]. Each chunk carries a CRC32C over itself and its number, and says whether
-//! it is the last, so a damaged, missing or misplaced chunk is found out before the file counts.
+//! A snapshot is a stream of length-prefixed frames, split into chunks of at most
+//! [`StoreLimits::snapshot_chunk_bytes`]. Each chunk has a last-chunk flag and a CRC32C over its contents and its
+//! number, so a corrupt, missing or reordered chunk is detected before the file is used.
 //!
-//! The first frame is the [`SnapshotHead`]; later versions keep its two numbers. Every other frame
-//! begins with the number of a section and the section's version (a byte each): first the state, then
-//! the cluster, the proposals, the leases, then the records with their revisions, in order. A snapshot
-//! with a section or a version that the receiver does not know is refused, never read in part.
+//! The first frame is the [`SnapshotHeader`], whose two fields later versions must keep. Every other frame begins with
+//! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases, and
+//! then the records by revision. A snapshot with an unknown section or version is rejected as a whole.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,19 +27,19 @@ pub use build::Build;
 pub use export::Export;
 pub use import::Import;
 
-/// What the snapshot is of. Names the cluster and no member: any member of the cluster may take it.
+/// The snapshot header. It has no member id, because any member of the cluster may import the snapshot.
 #[derive(Debug, Serialize, Deserialize)]
-struct SnapshotHead {
+struct SnapshotHeader {
     format: u32,
     cluster_id: u64,
 }
 
-/// Version of the snapshot's head and of the order of its sections.
+/// The version of the snapshot header and of the section order.
 ///
-/// 1: as commit 057aa02 sent it, without sections.
+/// Version 1 (commit 057aa02) had no sections.
 const SNAPSHOT_VERSION: u32 = 2;
 
-/// What a frame carries. The numbers stand in snapshots: they are never used again.
+/// The type of a frame's payload. The numbers are part of the format and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Section {
     State = 1,
@@ -50,14 +49,14 @@ enum Section {
     Lease = 5,
 }
 
-/// The version in which this program writes every section, and reads it.
+/// The only section version that this binary reads and writes.
 const SECTION_VERSION: u8 = 1;
 
 impl Section {
-    /// The section of a frame, and what the frame carries.
+    /// Splits a frame into its section and its payload.
     fn of(frame: &[u8]) -> Result<(Section, &[u8]), StoreError> {
         let [section, version, body @ ..] = frame else {
-            return Err(StoreError::Snapshot("a frame has no section".to_owned()));
+            return Err(StoreError::Snapshot("a frame has no section header".to_owned()));
         };
         let (section, version) = (*section, *version);
         let all =
@@ -85,7 +84,7 @@ struct Frame<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::export::Cutter;
+    use super::export::ChunkWriter;
     use super::*;
     use crate::limits::StoreLimits;
     use crate::mvcc::memory::State;
@@ -94,19 +93,19 @@ mod tests {
     use crate::mvcc::tests::disk::Disk;
     use crate::mvcc::{Cluster, Store};
 
-    /// As a program sends it that does not look at what it reads from its disk.
+    /// Simulates a sender that does not verify the records that it reads from disk.
     #[test]
-    fn a_snapshot_with_a_rotten_record_is_refused_and_stops_nobody() {
-        let mut cutter = Cutter::new(1000);
+    fn a_snapshot_with_a_corrupt_record_is_a_snapshot_error() {
+        let mut writer = ChunkWriter::new(1000);
         let cluster_id = IDENTITY.cluster_id;
-        cutter.head(&SnapshotHead { format: SNAPSHOT_VERSION, cluster_id });
-        cutter.frame(Section::State, &State::fresh());
-        cutter.frame(Section::Cluster, &Cluster::default());
-        cutter.frame(Section::Proposals, &Proposals::default());
+        writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
+        writer.frame(Section::State, &State::fresh());
+        writer.frame(Section::Cluster, &Cluster::default());
+        writer.frame(Section::Proposals, &Proposals::default());
         let revision = Revision { main: 1, sub: 0 };
-        cutter.frame(Section::Record, &Frame { revision, sealed: &[0x5a; 40] });
+        writer.frame(Section::Record, &Frame { revision, sealed: &[0x5a; 40] });
         let error =
-            Store::import(Disk::default().file(), IDENTITY, StoreLimits::default(), [cutter.end()])
+            Store::import(Disk::default().file(), IDENTITY, StoreLimits::default(), [writer.end()])
                 .unwrap_err();
         assert!(error.is_of_snapshot(), "{error}");
     }

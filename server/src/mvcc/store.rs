@@ -1,4 +1,4 @@
-//! The store itself: opening, reading, and the one writer.
+//! The [`Store`] type: opening, read access and the single-writer entry point.
 
 mod mending;
 mod shrinking;
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
-use super::readable::{Readable, Shown};
+use super::readable::{Published, ReadState};
 use super::storage::{Storage, guarded};
 use super::{Applies, Cluster, Lease, Opened, StoreError, Writer};
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
@@ -26,21 +26,21 @@ use crate::probe;
 pub(crate) use mending::Damage;
 pub(crate) use shrinking::Shrinking;
 
-/// The multi-version store of one member. One writer at a time; readers see whole batches.
+/// One member's multi-version store. It has one writer at a time, and readers see only complete batches.
 pub struct Store {
     identity: Identity,
     limits: StoreLimits,
-    /// A batch that fails leaves half of itself here. It notes `failure` before it lets go.
+    /// A failed batch may leave this half-updated. The writer then sets `failure` before it releases the lock.
     memory: RwLock<Memory>,
-    /// What is read, as of the last batch.
-    shown: Shown,
-    /// An error left memory and file apart.
+    /// The state published to readers, as of the last batch.
+    shown: Published,
+    /// Set after an error that may have left memory and file inconsistent.
     failure: Failure,
     /// See [`Store::want_previous`].
     wants_previous: AtomicBool,
-    /// Held by whoever writes to the storage, and taken before `memory`.
+    /// Serializes writes to the backend. Lock it before `memory`.
     storing: Mutex<()>,
-    /// Closed after all that reads it.
+    /// Declared last, so that it is dropped after all views of it.
     storage: Box<dyn Storage>,
 }
 
@@ -51,7 +51,7 @@ impl std::fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the state file, or makes a fresh one, and checks all of it that a start reads.
+    /// Opens or creates the state file, and verifies everything that is read to build the index.
     pub fn open(
         file: Box<dyn StateFile>,
         identity: Identity,
@@ -61,7 +61,7 @@ impl Store {
         opened.read(reader, contents)
     }
 
-    /// The store of a file, with what is kept of it in memory.
+    /// Assembles a store from an open backend and its loaded in-memory state.
     pub(super) fn new(
         storage: Box<dyn Storage>,
         identity: Identity,
@@ -71,7 +71,7 @@ impl Store {
         Store {
             identity,
             limits,
-            shown: Shown::new(&mut memory),
+            shown: Published::new(&mut memory),
             memory: RwLock::new(memory),
             failure: Failure::default(),
             wants_previous: AtomicBool::new(true),
@@ -84,18 +84,18 @@ impl Store {
         &*self.storage
     }
 
-    /// Whether the file lies in [parts](super::storage::Parts). The limits speak of a new state only.
+    /// Returns whether the file's backend supports [`Parts`](super::storage::Parts), whatever `limits` selects.
     pub(crate) fn has_parts(&self) -> bool {
         self.storage.parts().is_some()
     }
 
-    /// How much the store does at a time.
+    /// Returns the store's limits.
     pub(crate) fn limits(&self) -> StoreLimits {
         self.limits
     }
 
-    /// Says whether the events of the next batches are to tell the key before a put even if the file has to be read
-    /// for it, as they do at first. If not, a put of a key that only the file has waits for no disk.
+    /// Sets whether put events must include `prev_kv` even if that needs a disk read; initially true. If false,
+    /// overwriting an uncached key does not wait for the disk.
     pub fn want_previous(&self, is_wanted: bool) {
         self.wants_previous.store(is_wanted, Ordering::Relaxed);
     }
@@ -104,123 +104,123 @@ impl Store {
         self.wants_previous.load(Ordering::Relaxed)
     }
 
-    /// Whose store it is.
+    /// Returns the cluster and member ids of the store's owner.
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// How far the log is applied, in memory.
+    /// Returns the last applied log entry. Its effects may not be flushed yet.
     pub fn applied(&self) -> AppliedMark {
         self.shown.fact(|facts| facts.state.applied)
     }
 
-    /// How far the log is applied on the disk.
+    /// Returns the last applied log entry whose effects are durable in the state file.
     pub fn durable_applied(&self) -> AppliedMark {
         self.memory_even_if_failed().durable
     }
 
-    /// The index at which this state came as a snapshot; 0 when it grew from nothing.
+    /// Returns the log index at which this state was installed from a snapshot, or 0 if it never was.
     pub fn installed(&self) -> u64 {
         self.shown.fact(|facts| facts.state.installed)
     }
 
-    /// The current revision.
+    /// Returns the current revision.
     pub fn revision(&self) -> i64 {
         self.shown.fact(|facts| facts.state.revision)
     }
 
-    /// History below this cannot be read; -1 while nothing was compacted, as in etcd.
+    /// Returns the compact revision, or -1 before the first compaction, as in etcd.
     pub fn compact_revision(&self) -> i64 {
         self.shown.fact(|facts| facts.state.compact_revision)
     }
 
-    /// What the log has said of the cluster so far.
+    /// Returns the cluster metadata as of the applied index.
     pub fn cluster(&self) -> Arc<Cluster> {
         self.shown.fact(|facts| Arc::clone(&facts.cluster))
     }
 
-    /// Whether a proposal was applied, or will never be from now on.
+    /// Returns whether a proposal was applied, or has expired and never will be.
     pub fn is_past(&self, id: ProposalId) -> bool {
         self.shown.fact(|facts| facts.proposals.is_past(id))
     }
 
-    /// The latest proposal of each member that was applied.
+    /// Returns the latest applied proposal of each member.
     pub fn latest_proposals(&self) -> Vec<ProposalId> {
         self.shown.fact(|facts| facts.proposals.latest().collect())
     }
 
-    /// A lease, if it is there.
+    /// Returns the lease `id`, if it exists.
     pub fn lease(&self, id: i64) -> Option<Lease> {
         self.shown.leases().get(&id).copied()
     }
 
-    /// The keys that hang on a lease, in order. Waits for a batch that is being applied.
+    /// Returns the keys attached to a lease, in order. Blocks while a batch is being applied.
     pub fn lease_keys(&self, id: i64) -> Result<Vec<Bytes>, StoreError> {
         Ok(self.memory()?.leases.keys(id))
     }
 
-    /// All leases by id.
+    /// Returns all leases by id.
     pub fn leases(&self) -> BTreeMap<i64, Lease> {
         self.shown.leases().clone()
     }
 
-    /// The leases that came, changed or went since the last call; at the first call, all leases. For the lessor alone.
+    /// Returns the ids of leases changed since the last call; all leases on the first call. Only the lessor calls this.
     pub(crate) fn take_changed_leases(&self) -> BTreeSet<i64> {
         self.shown.take_changed_leases()
     }
 
-    /// What the state added up to after an entry, if that is remembered. Equal on all members.
+    /// Returns the state digest after log entry `index`, if it is still retained. It is equal on all members.
     pub fn digest_after(&self, index: u64) -> Option<u64> {
         self.shown.fact(|facts| facts.checkpoints.after(index))
     }
 
-    /// The last entry after which the state's digest is remembered, and that digest.
+    /// Returns the most recent log index that has a state digest, and that digest.
     pub fn newest_digest(&self) -> Option<(u64, u64)> {
         self.shown.fact(|facts| facts.checkpoints.newest())
     }
 
-    /// Bytes the file takes, or would take if it had all that is applied. Differs between members.
+    /// Returns the file size in bytes, or the size of all readable records if that is larger. Differs between members.
     pub fn size(&self) -> u64 {
         self.storage.size().max(self.size_in_use())
     }
 
-    /// Bytes of all readable records. Depends on the applied log alone, once the index has done a compaction.
+    /// Returns the size of all readable records in bytes. Equal on all members once the index is fully compacted.
     pub fn size_in_use(&self) -> u64 {
         self.shown.fact(|facts| facts.bytes)
     }
 
-    /// How many keys there are.
+    /// Returns the number of live keys.
     pub fn keys(&self) -> u64 {
         self.shown.fact(|facts| facts.keys)
     }
 
-    /// Bytes of the records that a range reads, or of more where an order decides which those are.
+    /// Returns the bytes of records that a range would read. For a sorted range this is an upper bound.
     pub fn weigh(&self, request: &RangeRequest) -> Result<u64, StoreError> {
         Ok(self.readable()?.view().weigh(request))
     }
 
-    /// The same for all ranges of a transaction, in the heavier of its branches.
+    /// Returns the bytes of records that a transaction's ranges would read, in the costlier branch.
     pub fn weigh_txn(&self, request: &TxnRequest) -> Result<u64, StoreError> {
         Ok(self.readable()?.view().weigh_txn(request))
     }
 
-    /// Reads a range from what is applied here.
+    /// Reads a range from the locally applied state.
     pub fn range(&self, request: &RangeRequest) -> Applies<RangeResponse> {
         self.read(|view| view.range(request))
     }
 
-    /// Runs a transaction that only reads ([`TxnRequest::is_read_only`]) on what is applied here.
+    /// Runs a [read-only](TxnRequest::is_read_only) transaction on the locally applied state.
     pub fn read_txn(&self, request: &TxnRequest) -> Applies<TxnResponse> {
         self.read(|view| view.read_txn(request))
     }
 
-    /// Shows everything to readers before work that takes long: none of them has to wait for it.
-    pub(crate) fn show_all(&self) -> Result<(), StoreError> {
-        self.memory_mut().map(|mut memory| self.shown.show_all(&mut memory))
+    /// Publishes a full view before slow work, so that readers do not block on it.
+    pub(crate) fn publish_view(&self) -> Result<(), StoreError> {
+        self.memory_mut().map(|mut memory| self.shown.publish_view(&mut memory))
     }
 
-    /// Runs `work`, which applies a batch of entries. An error leaves the store failed. A brief batch leaves the
-    /// storage alone; another one waits for it when too much is not stored yet.
+    /// Runs `work`, which applies a batch of entries. An error marks the store as failed. If the write buffer is then
+    /// over its limit, this blocks to write it to the backend, unless `is_brief` is set.
     pub(crate) fn write<T>(
         &self,
         is_brief: bool,
@@ -244,16 +244,16 @@ impl Store {
         Ok(value)
     }
 
-    /// An error leaves the store failed: memory and file may be apart.
+    /// Marks the store as failed if `done` is an error, since memory and file may now be inconsistent.
     fn or_fail<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
         done.inspect_err(|error| self.failure.note(error))
     }
 
-    pub(super) fn check_whole(&self) -> Result<(), StoreError> {
+    pub(super) fn check_not_failed(&self) -> Result<(), StoreError> {
         self.failure.check()
     }
 
-    /// Runs `work` on what is applied.
+    /// Runs `work` on a view of the applied state.
     pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&View<'_>) -> Result<T, StoreError>,
@@ -262,34 +262,34 @@ impl Store {
         guarded(|| work(&readable.view()))
     }
 
-    /// Everything as of the last batch. Whoever is the first to ask after a while waits for a batch to end.
-    pub(super) fn readable(&self) -> Result<Arc<Readable>, StoreError> {
-        self.check_whole()?;
+    /// Returns the view of the last batch. The first call after an idle period waits for any running batch.
+    pub(super) fn readable(&self) -> Result<Arc<ReadState>, StoreError> {
+        self.check_not_failed()?;
         match self.shown.readable() {
             Some(readable) => Ok(readable),
             None => self.memory().map(|memory| self.shown.take(&memory)),
         }
     }
 
-    /// The same, if nobody has to wait for it.
-    pub(super) fn readable_at_once(&self) -> Option<Arc<Readable>> {
+    /// Returns the view of the last batch, if it is available without blocking.
+    pub(super) fn try_readable(&self) -> Option<Arc<ReadState>> {
         self.shown.readable()
     }
 
-    /// Memory between two batches. The check follows the lock: the batch that this waited for may have failed.
+    /// Locks the in-memory state for reading. Checks for failure after locking, since a running batch may fail.
     pub(crate) fn memory(&self) -> Result<RwLockReadGuard<'_, Memory>, StoreError> {
         let memory = self.memory_even_if_failed();
-        self.check_whole().map(|()| memory)
+        self.check_not_failed().map(|()| memory)
     }
 
-    /// It may hold half a batch. Nothing of that may be shown or stored.
+    /// Locks the in-memory state without checking for failure. A half-applied batch must never be published or stored.
     pub(super) fn memory_even_if_failed(&self) -> RwLockReadGuard<'_, Memory> {
-        self.memory.read().expect("no writer panics")
+        self.memory.read().expect("lock poisoned")
     }
 
-    /// As [`Store::memory`], to change it.
+    /// Like [`Store::memory`], but locks for writing.
     fn memory_mut(&self) -> Result<RwLockWriteGuard<'_, Memory>, StoreError> {
-        let memory = self.memory.write().expect("no writer panics");
-        self.check_whole().map(|()| memory)
+        let memory = self.memory.write().expect("lock poisoned");
+        self.check_not_failed().map(|()| memory)
     }
 }

@@ -1,4 +1,4 @@
-//! Stories, a naive model, crashes, and damage.
+//! Store tests and their shared helpers: golden scripts, a reference model, crashes and corruption.
 
 mod beside;
 pub(crate) mod checkpoints;
@@ -31,28 +31,28 @@ use crate::limits::StoreLimits;
 
 pub(crate) const IDENTITY: Identity = Identity { cluster_id: 0xc1, member_id: 0xa };
 
-/// A store that keeps nothing in memory that it can read from its file, and no record from its file.
+/// Limits that disable all caching and write buffering, so that every read goes to the file.
 pub(crate) const UNCACHED: StoreLimits =
     StoreLimits { values_bytes: 0, unstored_bytes: 0, cache_bytes: 0, ..StoreLimits::USUAL };
 
-/// The usual limits, for each backend.
+/// Returns the default limits for each backend.
 pub(crate) fn backends() -> [StoreLimits; 2] {
     [false, true].map(|is_redb| StoreLimits { is_redb, ..StoreLimits::default() })
 }
 
-/// How often a property is tried.
+/// Returns a proptest configuration that runs `count` cases.
 pub(crate) fn cases(count: u32) -> ProptestConfig {
     ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(count) }
 }
 
-/// An entry that carries a command.
+/// Returns a log entry that carries `body`.
 pub(crate) fn entry(index: u64, body: Body) -> Entry {
     let id = ProposalId { member: IDENTITY.member_id, boot: 1, sequence: index };
     let command = Command { header: Header::of(id), body };
     Entry { term: 1, index, payload: Payload::Command(command.encode()) }
 }
 
-/// An entry that adds a member to the founders, which are these; the cluster is `membership` then.
+/// Returns an entry that adds a member to the initial members `founders`, and the resulting configuration.
 pub(crate) fn entry_that_adds(index: u64, founders: &[u64], added: u64) -> (Entry, Membership) {
     let record = |id: u64| MemberRecord {
         id,
@@ -70,13 +70,13 @@ pub(crate) fn entry_that_adds(index: u64, founders: &[u64], added: u64) -> (Entr
     let voters = founders.iter().copied().chain([added]).collect();
     let membership = Membership { voters, ..Membership::default() };
     let Payload::Command(command) = entry(index, Body::Member(change)).payload else {
-        unreachable!("it was just made of a command")
+        unreachable!("entry() returns a command payload")
     };
     let payload = Payload::Membership { membership: Box::new(membership.clone()), command };
     (Entry { term: 3, index, payload }, membership)
 }
 
-/// Applies one command after all others.
+/// Applies one command at the next log index.
 pub(crate) fn apply_one(store: &Store, body: Body) -> Result<Applied, Rejected> {
     let entry = entry(store.applied().index + 1, body);
     let mut outcome = apply::apply_batch(store, &[entry]).unwrap();
@@ -102,7 +102,7 @@ pub(crate) fn range(key: &str, end: &str) -> KeyRange {
     }
 }
 
-/// The whole snapshot of a store, and how far it is.
+/// Exports a complete snapshot, and returns its log position and its chunks.
 pub(crate) fn exported(store: &Store) -> Result<(SnapshotMark, Vec<Bytes>), StoreError> {
     let (mark, mut export) = store.export()?;
     let mut chunks = Vec::new();
@@ -112,7 +112,7 @@ pub(crate) fn exported(store: &Store) -> Result<(SnapshotMark, Vec<Bytes>), Stor
     Ok((mark, chunks))
 }
 
-/// Takes every change of these keys.
+/// A watcher with an unlimited buffer, which accepts every change whose key matches the predicate.
 pub(crate) struct Greedy<F>(pub(crate) F);
 
 impl<F: Fn(&[u8]) -> bool> Readers for Greedy<F> {
@@ -125,7 +125,7 @@ impl<F: Fn(&[u8]) -> bool> Readers for Greedy<F> {
     }
 }
 
-/// History of a range from a revision on.
+/// Returns the events in `range` from revision `from` on.
 pub(crate) fn events_in(
     store: &Store,
     range: &KeyRange,
@@ -139,7 +139,7 @@ pub(crate) fn events_in(
     store.events(readers, from, i64::MAX - 1, scan_max)
 }
 
-/// Every key.
+/// Returns the range of all keys.
 pub(crate) fn all() -> KeyRange {
     range("\0", "\0")
 }

@@ -1,9 +1,8 @@
-//! Transactions: decide all comparisons, check what was decided, then do it.
+//! Transactions, in three phases: evaluate all comparisons, validate the chosen operations, then execute them.
 //!
 //! # Source
-//! etcd `txn/txn.go`. Every comparison, also those of transactions inside, is decided on the state
-//! before the first operation; so are the checks that can refuse the whole. An operation sees the
-//! changes of earlier operations of the same transaction.
+//! etcd `txn/txn.go`. All comparisons, including nested ones, and all validation use the state before the first
+//! operation. An operation sees the changes of earlier operations in the same transaction.
 
 use super::range::View;
 use super::write::check_lease;
@@ -13,14 +12,14 @@ use crate::command::{
 };
 use crate::planted;
 
-/// The branch that runs, and the branch of every transaction nested in it.
+/// The branch chosen for a transaction and for each of its nested transactions.
 pub(crate) struct Decision {
     succeeded: bool,
     inside: Vec<Decision>,
 }
 
 impl TxnRequest {
-    /// Whether no branch, here or inside, can change anything.
+    /// Returns whether no branch contains a write, including nested transactions.
     pub fn is_read_only(&self) -> bool {
         self.success.iter().chain(&self.failure).all(|op| match op {
             RequestOp::Range(_) => true,
@@ -50,7 +49,7 @@ impl View<'_> {
         Ok(decision)
     }
 
-    /// Whether every operation that was decided on can happen: of all puts first, then of all reads.
+    /// Validates the chosen operations: first all puts, then all ranges.
     pub(crate) fn check(
         &self,
         request: &TxnRequest,
@@ -58,7 +57,9 @@ impl View<'_> {
         has_lease: &dyn Fn(i64) -> bool,
     ) -> Result<(), Rejected> {
         check_ops(request, decision, &|op| match op {
-            RequestOp::Put(put) => self.check_kept(put).and_then(|()| check_lease(put, has_lease)),
+            RequestOp::Put(put) => {
+                self.check_key_exists(put).and_then(|()| check_lease(put, has_lease))
+            }
             _ => Ok(()),
         })?;
         check_ops(request, decision, &|op| match op {
@@ -79,7 +80,7 @@ impl View<'_> {
         }
     }
 
-    /// Bytes of the records that the ranges of a transaction read, in the heavier of its branches.
+    /// Returns the bytes of records that a transaction's ranges would read, in the costlier branch.
     pub(crate) fn weigh_txn(&self, request: &TxnRequest) -> u64 {
         let weigh = |op: &RequestOp| match op {
             RequestOp::Range(range) => self.weigh(range),
@@ -91,9 +92,9 @@ impl View<'_> {
         success.max(failure)
     }
 
-    /// Runs a transaction that only reads.
+    /// Runs a read-only transaction.
     pub(crate) fn read_txn(&self, request: &TxnRequest) -> Applies<TxnResponse> {
-        assert!(request.is_read_only(), "only transactions that read are run beside the log");
+        assert!(request.is_read_only(), "only read-only transactions may bypass the log");
         let decision = self.decide(request)?;
         if let Err(rejected) = self.check(request, &decision, &|_| false) {
             return Ok(Err(rejected));
@@ -132,12 +133,17 @@ impl View<'_> {
 }
 
 impl Writer<'_> {
-    /// Runs a transaction. A transaction inside answers with revision 0, as in etcd.
+    /// Runs a transaction. Nested transactions report revision 0, as in etcd.
     pub(crate) fn txn(&mut self, request: &TxnRequest) -> Applies<TxnResponse> {
         let decision = self.view().decide(request)?;
-        if let Err(rejected) = self.view().check(request, &decision, &|id| self.has_lease(id))
-            && !(planted!("R12") && rejected == Rejected::Compacted && !self.is_own)
-        {
+        let rejected = self.view().check(request, &decision, &|id| self.has_lease(id)).err();
+        // Planted bug: only the proposing member rejects a read of a compacted revision.
+        let rejected = if planted!("R12") {
+            rejected.filter(|rejected| *rejected != Rejected::Compacted || self.is_own)
+        } else {
+            rejected
+        };
+        if let Some(rejected) = rejected {
             return Ok(Err(rejected));
         }
         let mut response = self.run_ops(request, &decision)?;
@@ -182,5 +188,5 @@ fn check_ops(
 }
 
 fn next<'d>(inside: &mut impl Iterator<Item = &'d Decision>) -> &'d Decision {
-    inside.next().expect("one decision for each transaction inside")
+    inside.next().expect("each nested transaction has a decision")
 }

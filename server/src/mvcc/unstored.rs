@@ -1,4 +1,4 @@
-//! What the storage does not have yet. Whoever applies entries goes on while the storage takes it.
+//! Collects the changes not yet written to the backend, so that they can be written while apply continues.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use super::record::Revision;
 use super::storage::{Batch, ReadView};
 use super::{Cluster, Lease};
 
-/// What changed since the storage took the state, but for the records.
+/// The metadata that has changed since the last write to the backend.
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten {
+pub(crate) struct DirtyMetadata {
     pub(crate) leases: BTreeSet<i64>,
     pub(crate) cluster: bool,
     pub(crate) proposals: bool,
 }
 
-/// All that the storage does not have, as of one moment.
+/// A point-in-time copy of all changes not yet written to the backend.
 pub(crate) struct Unstored {
     pub(crate) state: State,
-    /// What the records of the state add up to.
+    /// The digest of the records.
     digest: u64,
-    /// The compaction that the digest is of, if that is not the state's.
+    /// The compact revision that `digest` reflects, if it lags behind the one in `state`.
     digested: Option<i64>,
     records: Vec<(Revision, Bytes)>,
-    /// Compacted records that go.
+    /// Compacted records to remove.
     removed: Vec<Revision>,
     cluster: Option<Arc<Cluster>>,
     proposals: Option<Arc<Proposals>>,
@@ -36,7 +36,7 @@ pub(crate) struct Unstored {
 }
 
 impl Unstored {
-    /// The same for the storage.
+    /// Converts the changes to a backend write batch.
     pub(crate) fn batch(&self) -> Batch<'_> {
         let Unstored { records, removed, .. } = self;
         let mut batch = Batch { records, removed, ..Batch::default() };
@@ -59,19 +59,19 @@ impl Unstored {
 }
 
 impl Memory {
-    /// All that the storage does not have, and one [step](Memory::step) of compacted records that it is to remove.
-    /// Whatever changes from now on is for the next time.
-    pub(crate) fn take_unstored(&mut self, usual_step: usize) -> Unstored {
+    /// Collects all unwritten changes, and one [step](Memory::step) of compacted records to remove. Later changes go
+    /// into the next write.
+    pub(crate) fn take_unstored(&mut self, base_step: usize) -> Unstored {
         let (durable, applied) = (self.durable.index, self.state.applied.index);
-        assert!(durable <= applied, "durable up to {durable}, but applied up to {applied}");
-        let Unwritten { leases, cluster, proposals } = std::mem::take(&mut self.unwritten);
-        let step = self.step(usual_step);
-        self.forget_some(step);
-        let forgotten = self.forgetting.map_or(0, |forgetting| forgetting.forgotten);
+        assert!(durable <= applied, "durable index {durable} exceeds applied index {applied}");
+        let DirtyMetadata { leases, cluster, proposals } = std::mem::take(&mut self.unwritten);
+        let step = self.step(base_step);
+        self.prune_step(step);
+        let forgotten = self.pruning.map_or(0, |pruning| pruning.forgotten);
         Unstored {
             state: self.state,
             digest: self.index.digest().wrapping_add(forgotten),
-            digested: self.forgetting.map(|forgetting| forgetting.done),
+            digested: self.pruning.map(|pruning| pruning.done),
             records: self.records.recent().clone(),
             removed: self.next_removed(step),
             cluster: cluster.then(|| Arc::clone(&self.cluster)),
@@ -80,7 +80,7 @@ impl Memory {
         }
     }
 
-    /// The storage has taken it, and shows it in `view`.
+    /// Records that `stored` was written to the backend, and switches reads to the backend's new `view`.
     pub(crate) fn is_stored(&mut self, stored: &Unstored, view: Arc<dyn ReadView>) {
         for revision in &stored.removed {
             self.awaiting_removal.remove(revision);

@@ -1,7 +1,7 @@
-//! Records kept in memory, so that what was written or read of late needs no file.
+//! A cache of recently written or read records.
 //!
-//! A revision names one record for ever, so nothing here can be out of date. The bytes are bounded
-//! ([`StoreLimits::values_bytes`](crate::limits::StoreLimits::values_bytes)); what is wanted again stays.
+//! The record at a revision never changes, so entries need no invalidation. The size is limited by
+//! [`StoreLimits::values_bytes`](crate::limits::StoreLimits::values_bytes), and frequently used records are kept.
 
 use std::hash::BuildHasherDefault;
 use std::sync::Arc;
@@ -12,38 +12,38 @@ use quick_cache::{OptionsBuilder, Weighter};
 use super::mix::Mixer;
 use super::record::{Record, Revision};
 
-/// What a record costs beside its key and its value.
-const RECORD_BYTES: usize = 200;
-/// The least that the budget is divided by to guess how many records there will be.
-const USUAL_BYTES: usize = 1 << 10;
+/// The overhead of a cached record beyond its key and value, in bytes.
+const RECORD_OVERHEAD_BYTES: usize = 200;
+/// The assumed average record size in bytes, used to estimate the number of cache entries.
+const TYPICAL_RECORD_BYTES: usize = 1 << 10;
 
-/// The same places in every process: which record goes first must not depend on chance.
+/// An unseeded hasher, so that eviction order is deterministic.
 type Hasher = BuildHasherDefault<Mixer>;
 
-/// Clones share what is kept.
+/// The record cache. Clones share their contents.
 #[derive(Clone)]
-pub(crate) struct Values(Arc<Cache<Revision, Record, Weight, Hasher>>);
+pub(crate) struct RecordCache(Arc<Cache<Revision, Record, Weight, Hasher>>);
 
 #[derive(Clone)]
 struct Weight;
 
 impl Weighter<Revision, Record> for Weight {
     fn weight(&self, _: &Revision, record: &Record) -> u64 {
-        (RECORD_BYTES + record.key.len() + record.value.len()) as u64
+        (RECORD_OVERHEAD_BYTES + record.key.len() + record.value.len()) as u64
     }
 }
 
-impl Values {
-    /// Keeps at most so many bytes.
-    pub(crate) fn new(bytes_max: usize) -> Values {
+impl RecordCache {
+    /// Returns a cache that holds at most `bytes_max` bytes.
+    pub(crate) fn new(bytes_max: usize) -> RecordCache {
         let options = OptionsBuilder::new()
             .shards(1)
-            .estimated_items_capacity(bytes_max / USUAL_BYTES)
+            .estimated_items_capacity(bytes_max / TYPICAL_RECORD_BYTES)
             .weight_capacity(bytes_max as u64)
             .build()
-            .expect("every option is set");
+            .expect("all required cache options are set");
         let lifecycle = DefaultLifecycle::default();
-        Values(Arc::new(Cache::with_options(options, Weight, Hasher::default(), lifecycle)))
+        RecordCache(Arc::new(Cache::with_options(options, Weight, Hasher::default(), lifecycle)))
     }
 
     pub(crate) fn get(&self, revision: Revision) -> Option<Record> {
@@ -59,7 +59,7 @@ impl Values {
     }
 }
 
-impl std::fmt::Debug for Values {
+impl std::fmt::Debug for RecordCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} records in {} bytes", self.0.len(), self.0.weight())
     }
@@ -77,20 +77,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_bounded_in_bytes() {
-        let values = Values::new(100_000);
+    fn the_cache_respects_its_size_limit() {
+        let values = RecordCache::new(100_000);
         for main in 0..1000 {
             values.keep(Revision { main, sub: 0 }, record(1000));
         }
         assert!(values.0.weight() <= 100_000, "{values:?}");
         assert!(values.0.len() > 40, "{values:?}");
         values.keep(Revision { main: 1000, sub: 0 }, record(200_000));
-        assert!(!values.holds(Revision { main: 1000, sub: 0 }), "larger than all together");
+        assert!(
+            !values.holds(Revision { main: 1000, sub: 0 }),
+            "the record exceeds the cache size"
+        );
     }
 
     #[test]
     fn without_a_budget_nothing_is_kept() {
-        let values = Values::new(0);
+        let values = RecordCache::new(0);
         values.keep(Revision { main: 1, sub: 0 }, record(1));
         assert!(!values.holds(Revision { main: 1, sub: 0 }));
     }

@@ -1,63 +1,63 @@
-//! The whole store of one moment, for whoever copies it: its changes in the order of revisions, and its leases.
+//! A point-in-time view of the whole store, for backups: all changes in revision order, and all leases.
 
 use std::collections::BTreeMap;
 
 use super::complete::Walk;
 use super::memory::State;
-use super::readable::Readable;
+use super::readable::ReadState;
 use super::record::{Record, Revision};
 use super::storage::guarded;
 use super::{AppliedMark, Lease, Store, StoreError};
 use crate::command::KeyValue;
 
-/// See the head of the file. The store has to stay open as long.
+/// An immutable view of all records and leases. The store must stay open while it is in use.
 pub struct Whole {
-    readable: Readable,
+    readable: ReadState,
     leases: BTreeMap<i64, Lease>,
 }
 
-/// Where a store stands.
+/// A store's position: its applied log entry and its revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// How far the log is applied.
+    /// The last applied log entry.
     pub applied: AppliedMark,
-    /// The newest revision.
+    /// The current revision.
     pub revision: i64,
-    /// History below this cannot be read; -1 for all of it.
+    /// The compact revision; -1 before the first compaction.
     pub compact_revision: i64,
 }
 
 impl Store {
-    /// The store as it is now; later changes are not seen.
+    /// Returns an immutable view of the current records and leases.
     pub fn whole(&self) -> Result<Whole, StoreError> {
-        // Leases and records are of one moment while no batch runs.
+        // The lock excludes the writer, so the leases and the records are from the same applied index.
         let memory = self.memory()?;
-        Ok(Whole { readable: Readable::new(&memory), leases: memory.leases.granted().clone() })
+        Ok(Whole { readable: ReadState::new(&memory), leases: memory.leases.granted().clone() })
     }
 }
 
 impl Whole {
-    /// Where the store stands.
+    /// Returns the applied log entry and the revisions of this view.
     pub fn standing(&self) -> Standing {
         let State { applied, revision, compact_revision, .. } = self.readable.state;
         Standing { applied, revision, compact_revision }
     }
 
-    /// All leases, by id.
+    /// Returns all leases by id.
     pub fn leases(&self) -> &BTreeMap<i64, Lease> {
         &self.leases
     }
 
-    /// The next changes of a walk, until they hold so many bytes; none at the end. A deletion has version 0.
+    /// Returns about `bytes_max` bytes of changes at the cursor `walk`; none at the end. A deletion has version 0.
     ///
     /// # Errors
-    /// [`StoreError::Record`] when a record is damaged. [`StoreError::Corrupt`] at the end, when one is missing.
+    /// [`StoreError::Record`] if a record is corrupt. [`StoreError::Corrupt`], at the end, if a record is missing.
     pub fn changes(
         &self,
         walk: &mut Walk,
         bytes_max: usize,
     ) -> Result<Vec<(Revision, KeyValue)>, StoreError> {
-        let Readable { records, index, is_removing, .. } = &self.readable;
+        let ReadState { records, index, is_removing, .. } = &self.readable;
         guarded(|| {
             let (mut changes, mut bytes) = (Vec::new(), 0);
             records.scan(walk.rest(), &mut |revision, sealed| {
@@ -67,7 +67,7 @@ impl Whole {
                     return Ok(true);
                 }
                 walk.count(revision, sealed);
-                if self.readable.view().is_to_be_forgotten(&record.key, revision) {
+                if self.readable.view().awaits_pruning(&record.key, revision) {
                     return Ok(true);
                 }
                 bytes += sealed.len();

@@ -1,4 +1,4 @@
-//! Writing: the puts and deletes of one request, all at the next revision.
+//! The write path: applies puts, deletes, and lease and cluster changes to the in-memory state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use crate::consensus::types::Membership;
 use crate::mvcc::AppliedMark;
 use crate::{planted, probe};
 
-/// The one writer, while one batch of entries is applied.
+/// Exclusive write access to the store while one batch of entries is applied.
 ///
-/// A request's changes are collected until [`Writer::end_request`]; only then does the revision
-/// move. A request is checked before its first change, so it happens wholly or not at all.
+/// All changes of a request share the next revision, which becomes current at [`Writer::end_request`]. A request is
+/// validated before its first change, so it is atomic.
 pub(crate) struct Writer<'m> {
     pub(crate) memory: &'m mut Memory,
     member: u64,
-    /// Changes that the index forgets in the first step of a compaction.
+    /// The number of changes that the first step of a compaction prunes from the index.
     pub(super) compaction_step: usize,
-    /// Whether events are to tell the value before a put even if the file has to be read for it.
+    /// Whether put events must include `prev_kv` even if that needs a disk read.
     wants_previous: bool,
-    /// The proposal admitted last is of this member (planted bug R12).
+    /// Whether this member proposed the current command. Used only by planted bug R12.
     pub(crate) is_own: bool,
-    /// Of the request that is going on.
+    /// The events of the current request.
     events: Vec<Event>,
 }
 
@@ -50,18 +50,18 @@ impl Writer<'_> {
         }
     }
 
-    /// How far the log is applied.
+    /// Returns the last applied log entry.
     pub(crate) fn applied(&self) -> AppliedMark {
         self.memory.state.applied
     }
 
-    /// Notes an entry as applied.
+    /// Advances the applied index.
     pub(crate) fn set_applied(&mut self, mark: AppliedMark) {
         self.memory.state.applied = mark;
         self.memory.note_checkpoint();
     }
 
-    /// Notes a proposal as applied; false when it must not be applied (again).
+    /// Marks a proposal as applied. Returns false if it is a duplicate or has expired, and so must be skipped.
     pub(crate) fn admit(&mut self, id: ProposalId) -> bool {
         self.is_own = id.member == self.member;
         let is_new = Arc::make_mut(&mut self.memory.proposals).admit(id);
@@ -69,17 +69,17 @@ impl Writer<'_> {
         is_new
     }
 
-    /// Notes the membership.
+    /// Stores the Raft configuration.
     pub(crate) fn set_membership(&mut self, membership: Membership) {
         self.cluster_mut().membership = membership;
     }
 
-    /// Changes who belongs to the cluster, if the change is one.
+    /// Applies a validated change to the member list.
     pub(crate) fn change_members(&mut self, change: &MemberChange) {
         self.cluster_mut().change_members(change);
     }
 
-    /// What is known of the cluster.
+    /// Returns the cluster metadata.
     pub(crate) fn cluster(&self) -> &Cluster {
         &self.memory.cluster
     }
@@ -89,17 +89,17 @@ impl Writer<'_> {
         Arc::make_mut(&mut self.memory.cluster)
     }
 
-    /// Notes what a member says of itself.
+    /// Stores a member's published attributes.
     pub(crate) fn publish(&mut self, attributes: &Attributes) {
         self.cluster_mut().publish(attributes);
     }
 
-    /// Notes an alarm; answers whether it is news.
+    /// Raises or clears a NOSPACE alarm, and returns whether that changed anything.
     pub(crate) fn alarm(&mut self, Alarm { member, is_raised }: Alarm) -> bool {
         self.raise(|cluster| &mut cluster.alarms, member, is_raised)
     }
 
-    /// Notes an alarm about a damaged state; answers whether it is news.
+    /// Raises or clears a CORRUPT alarm, and returns whether that changed anything.
     pub(crate) fn corruption(&mut self, Corruption { member, is_raised }: Corruption) -> bool {
         self.raise(|cluster| &mut cluster.corrupt, member, is_raised)
     }
@@ -114,12 +114,12 @@ impl Writer<'_> {
         if is_raised { alarms.insert(member) } else { alarms.remove(&member) }
     }
 
-    /// Notes that a member begins another life.
+    /// Records a member's new incarnation.
     pub(crate) fn rejoin(&mut self, rejoin: Rejoin) {
         self.cluster_mut().rejoin(rejoin);
     }
 
-    /// Whether a lease is there.
+    /// Returns whether the lease `id` exists.
     pub(crate) fn has_lease(&self, id: i64) -> bool {
         self.memory.leases.get(id).is_some()
     }
@@ -134,24 +134,25 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Notes what a lease has left; nothing if the lease is not as it was `seen`.
+    /// Checkpoints a lease's remaining TTL, unless its version differs from `seen`.
     pub(crate) fn note_lease(&mut self, id: i64, seen: LeaseMark, remaining: i64) {
-        if let Some(lease) = self.lease_as(id, seen) {
+        if let Some(lease) = self.lease_at_version(id, seen) {
             let noted = self.memory.state.applied.index + 1;
             self.change_lease(id, Some(Lease { remaining, noted, ..lease }));
         }
     }
 
-    /// A lease, if it is as it was seen.
-    pub(crate) fn lease_as(&self, id: i64, seen: LeaseMark) -> Option<Lease> {
+    /// Returns the lease `id`, if its version equals `seen`.
+    pub(crate) fn lease_at_version(&self, id: i64, seen: LeaseMark) -> Option<Lease> {
         self.memory.leases.get(id).filter(|lease| lease.mark() == seen)
     }
 
-    /// Ends a lease, and deletes the keys that hang on it.
+    /// Revokes a lease and deletes its attached keys.
     pub(crate) fn end_lease(&mut self, id: i64) -> Result<(), StoreError> {
         for key in self.memory.leases.keys(id) {
             let entry = self.view().current(&key);
-            let missing = || StoreError::Corrupt(format!("a key of lease {id:x} is missing"));
+            let missing =
+                || StoreError::Corrupt(format!("a key attached to lease {id:x} is missing"));
             self.delete(entry.ok_or_else(missing)?)?;
         }
         self.change_lease(id, None);
@@ -166,17 +167,17 @@ impl Writer<'_> {
         self.memory.unwritten.leases.insert(id);
     }
 
-    /// The revision after the requests ended so far.
+    /// Returns the revision after the last completed request.
     pub(crate) fn revision(&self) -> i64 {
         self.memory.state.revision
     }
 
-    /// What an operation of the request that is going on sees.
+    /// Returns a read view that includes the current request's changes so far.
     pub(crate) fn view(&self) -> View<'_> {
         self.memory.view(self.seen_revision())
     }
 
-    /// One more than before the request, once it has changed something.
+    /// Returns the revision visible to the current request: the next one, once the request has changed something.
     fn seen_revision(&self) -> i64 {
         self.memory.state.revision + i64::from(!self.events.is_empty())
     }
@@ -191,16 +192,16 @@ impl Writer<'_> {
         Some((self.memory.state.revision, events))
     }
 
-    /// Whether a put alone may happen.
+    /// Validates a put that is not part of a transaction.
     ///
     /// # Source
     /// etcd `txn/put.go`: the lease is looked up first, then the key.
     pub(crate) fn check_put(&self, request: &PutRequest) -> Result<(), Rejected> {
         check_lease(request, &|id| self.has_lease(id))?;
-        self.view().check_kept(request)
+        self.view().check_key_exists(request)
     }
 
-    /// Puts a key. [`Writer::check_put`], or a transaction's check, came before.
+    /// Puts a key. The request must have passed [`Writer::check_put`] or the transaction's validation.
     pub(crate) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         let main = self.memory.state.revision + 1;
         let before = self.view().current(&request.key);
@@ -258,13 +259,16 @@ impl Writer<'_> {
         Ok(response)
     }
 
-    /// Deletes a key that is there, and returns the key as it was.
+    /// Deletes an existing key and returns its previous key-value pair.
     fn delete(&mut self, entry: IndexEntry) -> Result<KeyValue, StoreError> {
         let main = self.memory.state.revision + 1;
         let prev_kv = self.view().kv(&entry)?;
-        // A share of the old record would keep its value in memory as long as the tombstone.
+        // Copy the key: a slice of the old record would keep its value in memory for as long as the tombstone.
         let key = Bytes::copy_from_slice(&prev_kv.key);
-        let told = if entry.revision.main == main && !planted!("M16") {
+        let is_changed_twice = entry.revision.main == main;
+        // Planted bug: the event's `prev_kv` is the value from earlier in the same transaction.
+        let is_changed_twice = if planted!("M16") { false } else { is_changed_twice };
+        let told = if is_changed_twice {
             self.view().kv_before(&key, 0, main)?
         } else {
             Some(prev_kv.clone())
@@ -284,21 +288,21 @@ impl Writer<'_> {
         self.memory.records.add(revision, sealed);
         self.memory.values.keep(revision, added);
         if self.events.is_empty() {
-            // Most requests have one, and the hub keeps them.
+            // Most requests have one event, and the watch hub retains this vector, so avoid spare capacity.
             self.events.reserve_exact(1);
         }
         self.events.push(event);
     }
 
-    /// Some keys, others on each member: what apply must never depend on (planted bug C14).
+    /// Selects a different subset of keys on each member, to make apply nondeterministic (planted bug C14).
     fn misreads(&self, key: &[u8]) -> bool {
         crc32c::crc32c_append(crc32c::crc32c(&self.member.to_le_bytes()), key).is_multiple_of(16)
     }
 }
 
 impl View<'_> {
-    /// Whether a put finds what it wants to keep.
-    pub(crate) fn check_kept(&self, request: &PutRequest) -> Result<(), Rejected> {
+    /// Checks that the key exists if the put has `ignore_value` or `ignore_lease`.
+    pub(crate) fn check_key_exists(&self, request: &PutRequest) -> Result<(), Rejected> {
         let keeps = request.ignore_value || request.ignore_lease;
         if keeps && self.current(&request.key).is_none() {
             return Err(Rejected::KeyNotFound);
@@ -307,7 +311,7 @@ impl View<'_> {
     }
 }
 
-/// Whether the lease that a put names is there.
+/// Checks that the put's lease, if it has one, exists.
 pub(crate) fn check_lease(
     request: &PutRequest,
     has_lease: &dyn Fn(i64) -> bool,

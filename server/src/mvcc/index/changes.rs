@@ -1,19 +1,18 @@
-//! All changes of one key, in order. A clone shares what is old.
+//! The revision history of one key, with structural sharing between clones.
 //!
-//! Most keys have one change, which needs no memory of its own. What is older lies in *runs* that never
-//! change: a run that is as long as the one before it is joined with that, so there are few, and a change is
-//! copied few times however many follow it.
+//! Most keys have one change, which is stored inline. Older changes are kept in immutable *runs*. A run is merged with
+//! the previous one when it reaches that one's length, so the number of runs and of copies per change is logarithmic.
 
 use std::sync::Arc;
 
 use super::entry::IndexEntry;
 use crate::planted;
 
-/// See the head of the file.
+/// The changes of one key, in revision order.
 #[derive(Clone, Debug)]
 pub(super) struct KeyChanges {
     last: IndexEntry,
-    /// Each run is longer than the next.
+    /// All changes before `last`. Each run is longer than the next.
     older: Option<Arc<Vec<Run>>>,
 }
 
@@ -27,17 +26,17 @@ impl KeyChanges {
         KeyChanges { last: first, older: None }
     }
 
-    /// The same changes as a list, which must not be empty.
+    /// Builds the history from a non-empty list in revision order.
     pub(super) fn of(mut entries: Vec<IndexEntry>) -> KeyChanges {
-        let mut changes = KeyChanges::new(*entries.first().expect("a key has a change"));
+        let mut changes = KeyChanges::new(*entries.first().expect("a key has at least one change"));
         if entries.len() > 1 {
-            changes.last = entries.pop().expect("there are two");
+            changes.last = entries.pop().expect("the list has at least two entries");
             changes.older = Some(Arc::new(vec![entries.into()]));
         }
         changes
     }
 
-    /// Adds a change, newer than all others.
+    /// Appends a change, which must be newer than all others.
     pub(super) fn push(&mut self, entry: IndexEntry) {
         if cfg!(any(debug_assertions, madsim)) {
             entry.check_follows(Some(&self.last));
@@ -59,12 +58,12 @@ impl KeyChanges {
         self.older.as_deref().map_or(&[], Vec::as_slice)
     }
 
-    /// All changes in order.
+    /// Returns all changes, oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = &IndexEntry> {
         self.from(0)
     }
 
-    /// All changes from the request `main` on, in order.
+    /// Returns the changes from revision `main` on, oldest first.
     pub(super) fn from(&self, main: i64) -> impl Iterator<Item = &IndexEntry> {
         let is_older = move |entry: &IndexEntry| entry.revision.main < main;
         let first = self.runs().partition_point(|run| run.last().is_some_and(is_older));
@@ -73,9 +72,9 @@ impl KeyChanges {
             .chain((!is_older(&self.last)).then_some(&self.last))
     }
 
-    /// The newest change up to the request `main`.
+    /// Returns the newest change at or below revision `main`.
     fn newest_until(&self, main: i64) -> Option<&IndexEntry> {
-        // Nearly always the newest of all is wanted.
+        // Fast path: almost all reads want the latest change.
         if self.last.revision.main <= main {
             return Some(&self.last);
         }
@@ -84,44 +83,45 @@ impl KeyChanges {
         run[..run.partition_point(is_in)].last()
     }
 
-    /// The key as of the request `main`, when it exists then.
+    /// Returns the key's entry as of revision `main`, if the key exists at that revision.
     pub(super) fn alive_at(&self, main: i64) -> Option<IndexEntry> {
         self.newest_until(main).copied().filter(|entry| !entry.is_tombstone())
     }
 
-    /// The newest revision at which the key appeared or went.
-    pub(super) fn turned(&self) -> i64 {
+    /// Returns the last revision at which the key was created or deleted.
+    pub(super) fn last_create_or_delete(&self) -> i64 {
         let last = &self.last;
         if last.is_tombstone() { last.revision.main } else { last.create_revision }
     }
 
-    /// The lowest revision at which a compaction may find something to drop.
-    pub(super) fn due(&self) -> i64 {
+    /// Returns the lowest revision at which a compaction may prune one of these changes.
+    pub(super) fn compactable_at(&self) -> i64 {
         let mut changes = self.runs().iter().flat_map(|run| run.iter()).chain([&self.last]);
-        let first = changes.next().expect("a key has a change");
+        let first = changes.next().expect("a key has at least one change");
         let own = if first.is_tombstone() { first.revision.main + 1 } else { i64::MAX };
         changes.next().map_or(own, |second| own.min(second.revision.main))
     }
 
-    /// Drops what compaction at `revision` makes unreachable, and hands it over. False when nothing is left.
+    /// Moves the changes that compaction at `revision` makes unreachable to `gone`. Returns false if none remain.
     ///
-    /// Of each key stays everything from `revision` on and, when nothing stands at `revision` itself, the
-    /// newest change below it unless that is a tombstone.
+    /// All changes from `revision` on are kept. If there is none exactly at `revision`, the newest change below it is
+    /// kept too, unless it is a tombstone.
     ///
     /// # Source
-    /// etcd since #18274: a tombstone at exactly the compact revision stays, a watcher may start there.
+    /// etcd since #18274: a tombstone exactly at the compact revision is kept, because a watch may start there.
     pub(super) fn compact(&mut self, revision: i64, gone: &mut Vec<IndexEntry>) -> bool {
-        let (drop_tombstone_at, drop_changed) = (planted!("R10"), planted!("M17"));
         let mut entries: Vec<IndexEntry> = self.iter().copied().collect();
         let mut first = entries.partition_point(|entry| entry.revision.main < revision);
         let at = entries.get(first).is_some_and(|entry| entry.revision.main == revision);
-        if at && drop_tombstone_at && entries[first].is_tombstone() {
+        let keeps_older = !at && first > 0 && !entries[first - 1].is_tombstone();
+        // Planted bug: the value at the compact revision is dropped if the key changed later.
+        let keeps_older =
+            if planted!("M17") { keeps_older && first == entries.len() } else { keeps_older };
+        // Planted bug: the tombstone at the compact revision is dropped.
+        if planted!("R10") && at && entries[first].is_tombstone() {
             first += 1;
-        } else if !at
-            && first > 0
-            && !entries[first - 1].is_tombstone()
-            && (!drop_changed || first == entries.len())
-        {
+        }
+        if keeps_older {
             first -= 1;
         }
         gone.extend(entries.drain(..first));

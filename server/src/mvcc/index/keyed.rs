@@ -1,28 +1,29 @@
-//! A few items in the order of their keys. The keys lie behind one another in one piece of memory, so a search
-//! touches few places, and a copy needs one piece more, however many keys there are.
+//! The contents of a B+tree node: a few items sorted by key.
+//!
+//! All keys are concatenated in one buffer, so a search is cache-friendly and a clone needs one allocation for them.
 
-/// Most items of a node. Few in tests, so that small trees are high.
+/// The maximum number of items in a node. Small in tests, so that small trees have several levels.
 pub(super) const WIDTH: usize = if cfg!(test) { 4 } else { 16 };
 
-/// Room is made for so many more items at a time.
-const FEW: usize = 4;
+/// The number of items by which the capacity grows at a time.
+const GROWTH_STEP: usize = 4;
 
-/// See the head of the file. One item more than [`WIDTH`] has room, until the node is split.
+/// Items sorted by key. There is space for one item beyond [`WIDTH`], until the node is split.
 #[derive(Clone, Debug)]
-pub(super) struct Keyed<T> {
-    /// Where in `bytes` each key ends; it begins where the one before ends.
+pub(super) struct NodeItems<T> {
+    /// The end offset of each key in `bytes`. Each key starts where the previous one ends.
     ends: [u32; WIDTH + 1],
     bytes: Vec<u8>,
     items: Vec<T>,
 }
 
-impl<T> Default for Keyed<T> {
-    fn default() -> Keyed<T> {
-        Keyed { ends: [0; WIDTH + 1], bytes: Vec::new(), items: Vec::new() }
+impl<T> Default for NodeItems<T> {
+    fn default() -> NodeItems<T> {
+        NodeItems { ends: [0; WIDTH + 1], bytes: Vec::new(), items: Vec::new() }
     }
 }
 
-impl<T> Keyed<T> {
+impl<T> NodeItems<T> {
     pub(super) fn len(&self) -> usize {
         self.items.len()
     }
@@ -35,7 +36,7 @@ impl<T> Keyed<T> {
         &mut self.items
     }
 
-    /// An item, and the key of the next one.
+    /// Returns the item at `at` and the key of the following item.
     pub(super) fn item_and_next(&mut self, at: usize) -> (&mut T, Option<&[u8]>) {
         let next = self.ends[..self.items.len()].get(at + 1);
         let next = next.map(|end| &self.bytes[self.ends[at] as usize..*end as usize]);
@@ -50,7 +51,7 @@ impl<T> Keyed<T> {
         &self.bytes[self.start(at)..self.ends[at] as usize]
     }
 
-    /// The first place from `from` on whose key is not before the one that is looked for.
+    /// Returns the first position at or after `from` whose key does not satisfy `is_before`.
     pub(super) fn place(&self, from: usize, is_before: impl Fn(&[u8]) -> bool) -> usize {
         let (mut low, mut high) = (from, self.len());
         while low < high {
@@ -64,12 +65,12 @@ impl<T> Keyed<T> {
         low
     }
 
-    /// Where a key is, or where it would be.
+    /// Returns the position of `key`, or as an error the position at which it would be inserted.
     pub(super) fn find(&self, key: &[u8]) -> Result<usize, usize> {
         self.find_from(0, key)
     }
 
-    /// The same, when that is not before `from`.
+    /// Like `find`, but searches only from position `from` on.
     pub(super) fn find_from(&self, from: usize, key: &[u8]) -> Result<usize, usize> {
         let at = self.place(from, |before| before < key);
         if at < self.len() && self.key(at) == key { Ok(at) } else { Err(at) }
@@ -77,9 +78,9 @@ impl<T> Keyed<T> {
 
     pub(super) fn insert(&mut self, at: usize, key: &[u8], item: T) {
         let (start, count) = (self.start(at), self.len());
-        // Nodes are many: what a vector would keep for more would be much of the memory.
+        // Grow in small steps: there are many nodes, so doubling the capacity would waste much memory.
         if self.bytes.capacity() < self.bytes.len() + key.len() {
-            self.bytes.reserve_exact(FEW.min(WIDTH + 1 - count) * key.len());
+            self.bytes.reserve_exact(GROWTH_STEP.min(WIDTH + 1 - count) * key.len());
         }
         self.bytes.extend_from_slice(key);
         self.bytes[start..].rotate_right(key.len());
@@ -87,13 +88,13 @@ impl<T> Keyed<T> {
         self.ends[at] = start as u32;
         self.ends[at..=count].iter_mut().for_each(|end| *end += key.len() as u32);
         if self.items.capacity() == count {
-            self.items.reserve_exact(FEW.min(WIDTH + 1 - count));
+            self.items.reserve_exact(GROWTH_STEP.min(WIDTH + 1 - count));
         }
         self.items.insert(at, item);
     }
 
-    /// Makes room for a whole node with keys as long as those that are here.
-    pub(super) fn make_room(&mut self) {
+    /// Reserves capacity for a full node, assuming the current average key length.
+    pub(super) fn reserve_full_node(&mut self) {
         let more = WIDTH + 1 - self.len();
         self.items.reserve_exact(more);
         self.bytes.reserve_exact(more * self.bytes.len() / self.len());
@@ -107,7 +108,7 @@ impl<T> Keyed<T> {
         (key, self.items.remove(at))
     }
 
-    /// Keeps the items of which `keep` says so.
+    /// Keeps only the items for which `keep` returns true.
     pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut T) -> bool) {
         for at in (0..self.len()).rev() {
             if !keep(&mut self.items[at]) {
@@ -117,22 +118,22 @@ impl<T> Keyed<T> {
     }
 
     /// Splits off everything from `at` on.
-    pub(super) fn split_off(&mut self, at: usize) -> Keyed<T> {
+    pub(super) fn split_off(&mut self, at: usize) -> NodeItems<T> {
         let (start, count) = (self.start(at), self.len());
-        let mut right = Keyed { items: self.items.split_off(at), ..Keyed::default() };
+        let mut right = NodeItems { items: self.items.split_off(at), ..NodeItems::default() };
         right.bytes = self.bytes.split_off(start);
         for (end, old) in right.ends.iter_mut().zip(&self.ends[at..count]) {
             *end = old - start as u32;
         }
-        if right.len() > FEW {
-            // What stays moves into less memory: the allocator would keep the old for a vector that only shrinks.
+        if right.len() > GROWTH_STEP {
+            // Reallocate the left part, because the allocator would not release memory for an in-place shrink.
             (self.bytes, self.items) = (self.bytes.clone(), self.items.drain(..).collect());
         }
         right
     }
 
-    /// Adds what comes behind everything that is here.
-    pub(super) fn append(&mut self, right: Keyed<T>) {
+    /// Appends `right`, whose keys must all be greater than this node's.
+    pub(super) fn append(&mut self, right: NodeItems<T>) {
         let (start, count) = (self.bytes.len() as u32, self.len());
         for (end, old) in self.ends[count..].iter_mut().zip(&right.ends[..right.len()]) {
             *end = old + start;
@@ -148,19 +149,19 @@ mod tests {
 
     use super::*;
 
-    impl<T: Copy> Keyed<T> {
+    impl<T: Copy> NodeItems<T> {
         fn pairs(&self) -> Vec<(Vec<u8>, T)> {
             (0..self.len()).map(|at| (self.key(at).to_vec(), self.items[at])).collect()
         }
     }
 
     proptest! {
-        /// Keys of any length, the empty one too, beside a vector of pairs.
+        /// Compares with a vector of pairs, for keys of varying length including the empty key.
         #[test]
         fn keys_stay_with_their_items(
             steps in prop::collection::vec((0..4u8, 0..=WIDTH, ".{0,3}"), 0..40),
         ) {
-            let (mut keyed, mut pairs) = (Keyed::default(), Vec::new());
+            let (mut keyed, mut pairs) = (NodeItems::default(), Vec::new());
             for (number, (step, at, key)) in steps.into_iter().enumerate() {
                 let at = at.min(pairs.len());
                 match step {

@@ -1,4 +1,4 @@
-//! The index beside a list of all changes, and states that must not be.
+//! Tests the index against a naive model, and checks that invariant violations are detected.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::command::KeyRange;
 use crate::mvcc::record::Revision;
 use crate::mvcc::tests::cases;
 
-/// Every change that is still readable, as they came.
+/// The reference model: every readable change, in insertion order.
 #[derive(Clone, Default)]
 struct Naive(Vec<(Bytes, IndexEntry)>);
 
@@ -32,7 +32,7 @@ impl Naive {
         self.0.iter().map(|(key, _)| key.clone()).collect()
     }
 
-    /// Keeps what may be read at `at` or later, or watched from there.
+    /// Keeps the changes that a read or a watch at revision `at` or later can observe.
     fn compact(&mut self, at: i64) -> Vec<Revision> {
         let kept: Vec<bool> = self
             .0
@@ -57,13 +57,13 @@ impl Naive {
     }
 }
 
-/// Enough for a tree of three floors.
+/// Enough keys for a tree with three levels.
 const KEYS: [&str; 24] = [
     "a", "aa", "ab", "ac", "b", "ba", "bb", "bc", "c", "ca", "cb", "cc", "d", "da", "db", "dc",
     "e", "ea", "eb", "ec", "f", "fa", "fb", "fc",
 ];
 
-/// Single keys, intervals with their ends in the index or not, open ones, and an empty one.
+/// Returns single keys, intervals whose ends are and are not indexed, unbounded intervals, and an empty interval.
 fn ranges() -> Vec<KeyRange> {
     let range = |(key, end): (&'static str, &'static str)| KeyRange {
         key: Bytes::from_static(key.as_bytes()),
@@ -85,11 +85,11 @@ fn ranges() -> Vec<KeyRange> {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A put; in the request of the change before, if it joins that.
+    /// A put. With `joins`, it shares the main revision of the previous change.
     Put { key: &'static str, joins: bool, bytes: u32 },
     /// A deletion.
     Delete { key: &'static str, joins: bool },
-    /// Compaction this far below the newest revision.
+    /// A compaction `below` revisions under the newest one.
     Compact { below: i64 },
 }
 
@@ -106,15 +106,15 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 #[derive(Clone)]
-struct Trial {
+struct Harness {
     index: Index,
     naive: Naive,
-    /// The newest change, and the revision compacted at.
+    /// The revision of the newest change.
     last: Revision,
     compacted: i64,
 }
 
-impl Trial {
+impl Harness {
     fn step(&mut self, step: Step) {
         match step {
             Step::Put { key, joins, bytes } => {
@@ -144,7 +144,7 @@ impl Trial {
     }
 
     fn next(&mut self, joins: bool) -> Revision {
-        // A request that was compacted is over.
+        // A compacted revision cannot get further changes.
         if joins && self.last.main > self.compacted.max(1) {
             self.last.sub += 1;
         } else {
@@ -195,15 +195,15 @@ proptest! {
 
     #[test]
     #[ignore = "slow: `cargo ci all` runs it"]
-    fn the_index_answers_as_a_list_of_all_changes_does(steps in steps()) {
+    fn the_index_matches_the_naive_model(steps in steps()) {
         let last = Revision { main: 1, sub: 0 };
         let (index, naive) = (Index::default(), Naive::default());
-        let mut trial = Trial { index, naive, last, compacted: -1 };
+        let mut harness = Harness { index, naive, last, compacted: -1 };
         for step in steps {
-            let before = trial.clone();
-            trial.step(step);
-            trial.compare();
-            // Whoever still reads what was before sees no change.
+            let before = harness.clone();
+            harness.step(step);
+            harness.compare();
+            // A clone taken before the step must be unaffected by it.
             before.compare();
         }
     }
@@ -213,23 +213,23 @@ proptest! {
     #![proptest_config(cases(300))]
 
     #[test]
-    fn changes_that_are_added_together_are_the_same_index(
+    fn bulk_insertion_builds_the_same_index(
         steps in steps(),
         together in 1..40usize,
     ) {
         let last = Revision { main: 1, sub: 0 };
         let (index, naive) = (Index::default(), Naive::default());
-        let mut trial = Trial { index, naive, last, compacted: -1 };
+        let mut harness = Harness { index, naive, last, compacted: -1 };
         for step in steps {
-            trial.step(step);
+            harness.step(step);
         }
-        trial.index = Index::default();
-        for changes in trial.naive.0.chunks(together) {
+        harness.index = Index::default();
+        for changes in harness.naive.0.chunks(together) {
             let mut changes = changes.to_vec();
             changes.sort_by(|(key, _), (other, _)| key.cmp(other));
-            trial.index.add_all(changes.iter().map(|(key, entry)| (&key[..], *entry)));
+            harness.index.add_all(changes.iter().map(|(key, entry)| (&key[..], *entry)));
         }
-        trial.compare();
+        harness.compare();
     }
 }
 
@@ -237,7 +237,7 @@ fn tombstone(revision: Revision) -> IndexEntry {
     IndexEntry { revision, create_revision: 0, version: 0, bytes: 20, crc: 0 }
 }
 
-/// Version 1 at revision 2, version 2 at revision 3.
+/// Returns an index with one key: version 1 at revision 2, and version 2 at revision 3.
 fn two_changes() -> Index {
     let mut index = Index::default();
     for (main, version) in [(2, 1), (3, 2)] {
@@ -265,7 +265,7 @@ fn entries_out_of_order_are_noticed() {
 }
 
 #[test]
-#[should_panic(expected = "3.0 counts on from its key")]
+#[should_panic(expected = "wrong version or create revision at revision 3.0")]
 fn a_version_left_out_is_noticed() {
     broken(|entries| entries[1].version = 3);
 }
@@ -280,13 +280,13 @@ fn two_tombstones_in_a_row_are_noticed() {
 }
 
 #[test]
-#[should_panic(expected = "2.0 has version 1 and was created at 1")]
+#[should_panic(expected = "2.0 has version 1 but create revision 1")]
 fn a_first_version_of_another_revision_is_noticed() {
     broken(|entries| entries[0].create_revision = 1);
 }
 
 #[test]
-#[should_panic(expected = "bytes counted and bytes of the entries")]
+#[should_panic(expected = "cached index size differs")]
 fn bytes_that_do_not_add_up_are_noticed() {
     broken(|entries| entries[1].bytes = 7);
 }

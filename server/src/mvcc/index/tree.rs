@@ -1,10 +1,9 @@
-//! A B+tree of keys: every node knows what lies below it, and a clone costs nothing.
+//! A copy-on-write B+tree of keys, with aggregate statistics for each subtree.
 //!
-//! Nodes are shared between clones. Whoever changes a tree copies the nodes on the way to the change, if
-//! a clone still needs them, so a clone stays what it was.
+//! Clones share nodes, so cloning is O(1). A modification copies the shared nodes on its path from the root.
 //!
-//! The first key of a child parts it from the child before. The first child of a node has nobody before
-//! it: its first key means nothing, and smaller keys are put there.
+//! In an inner node, each child's key separates it from the previous child. The first child's key is ignored, and
+//! smaller keys are inserted into that child.
 
 mod add;
 mod compact;
@@ -13,9 +12,9 @@ mod walk;
 use std::sync::Arc;
 
 use super::changes::KeyChanges;
-use super::keyed::Keyed;
+use super::keyed::NodeItems;
 
-/// Keys in order, each with its changes.
+/// An ordered map from keys to their changes.
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
     root: Arc<Node>,
@@ -23,53 +22,58 @@ pub(super) struct Tree {
 
 #[derive(Clone, Debug)]
 enum Node {
-    Leaf(Keyed<KeyChanges>),
-    /// Each child with its first key.
-    Inner(Keyed<Child>),
+    Leaf(NodeItems<KeyChanges>),
+    /// Children by separator key.
+    Inner(NodeItems<Child>),
 }
 
 #[derive(Clone, Debug)]
 struct Child {
-    below: Below,
+    below: SubtreeStats,
     node: Arc<Node>,
 }
 
-/// What is known of all keys below a node.
+/// Aggregate statistics of the keys in a subtree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Below {
-    /// Keys that exist now.
+struct SubtreeStats {
+    /// The number of live keys.
     alive: u64,
-    /// The newest revision at which a key appeared or went: from there on `alive` is true.
-    turned: i64,
-    /// The lowest revision at which a compaction may find something to drop.
-    due: i64,
+    /// The last revision at which a key was created or deleted. `alive` is valid from this revision on.
+    last_create_or_delete: i64,
+    /// The lowest revision at which a compaction may prune something in the subtree.
+    compactable_at: i64,
 }
 
-impl Below {
-    const NOTHING: Below = Below { alive: 0, turned: 0, due: i64::MAX };
+impl SubtreeStats {
+    const NOTHING: SubtreeStats =
+        SubtreeStats { alive: 0, last_create_or_delete: 0, compactable_at: i64::MAX };
 
-    fn of(changes: &KeyChanges) -> Below {
+    fn of(changes: &KeyChanges) -> SubtreeStats {
         let alive = u64::from(!changes.last().is_tombstone());
-        Below { alive, turned: changes.turned(), due: changes.due() }
+        SubtreeStats {
+            alive,
+            last_create_or_delete: changes.last_create_or_delete(),
+            compactable_at: changes.compactable_at(),
+        }
     }
 
-    fn and(self, other: Below) -> Below {
-        Below {
+    fn and(self, other: SubtreeStats) -> SubtreeStats {
+        SubtreeStats {
             alive: self.alive + other.alive,
-            turned: self.turned.max(other.turned),
-            due: self.due.min(other.due),
+            last_create_or_delete: self.last_create_or_delete.max(other.last_create_or_delete),
+            compactable_at: self.compactable_at.min(other.compactable_at),
         }
     }
 }
 
 impl Default for Tree {
     fn default() -> Tree {
-        Tree { root: Arc::new(Node::Leaf(Keyed::default())) }
+        Tree { root: Arc::new(Node::Leaf(NodeItems::default())) }
     }
 }
 
 impl Tree {
-    /// The changes of a key.
+    /// Returns the changes of `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyChanges> {
         let mut node = &*self.root;
         loop {
@@ -80,17 +84,17 @@ impl Tree {
         }
     }
 
-    /// How many keys exist now.
+    /// Returns the number of live keys.
     pub(super) fn alive(&self) -> u64 {
         self.root.below().alive
     }
 
-    /// The newest revision at which a key appeared or went.
-    pub(super) fn turned(&self) -> i64 {
-        self.root.below().turned
+    /// Returns the last revision at which any key was created or deleted.
+    pub(super) fn last_create_or_delete(&self) -> i64 {
+        self.root.below().last_create_or_delete
     }
 
-    /// How many keys of such a range exist at a revision.
+    /// Counts the keys in `[from, end)` that exist at `revision`.
     pub(super) fn count(&self, from: &[u8], end: Option<&[u8]>, revision: i64) -> u64 {
         if end.is_some_and(|end| end <= from) {
             return 0;
@@ -98,7 +102,7 @@ impl Tree {
         self.root.count(Some(from), end, revision)
     }
 
-    /// Asserts that keys are in order and parted as the nodes say, and that each node knows what lies below.
+    /// Asserts that keys are sorted and within their separators, and that all subtree statistics are correct.
     pub(super) fn check_invariants(&self) {
         self.root.check_invariants(None, None);
     }
@@ -121,25 +125,27 @@ impl Tree {
     }
 }
 
-/// The child in which a key belongs.
-fn position(children: &Keyed<Child>, key: &[u8]) -> usize {
+/// Returns the position of the child that covers `key`.
+fn position(children: &NodeItems<Child>, key: &[u8]) -> usize {
     position_from(children, 0, key)
 }
 
-/// The same, when it is no child before `from`.
-fn position_from(children: &Keyed<Child>, from: usize, key: &[u8]) -> usize {
+/// Like `position`, but searches only from child `from` on.
+fn position_from(children: &NodeItems<Child>, from: usize, key: &[u8]) -> usize {
     children.place(from + 1, |first| first <= key) - 1
 }
 
 impl Node {
-    fn below(&self) -> Below {
+    fn below(&self) -> SubtreeStats {
         match self {
-            Node::Leaf(keys) => {
-                keys.items().iter().fold(Below::NOTHING, |sum, changes| sum.and(Below::of(changes)))
-            }
-            Node::Inner(children) => {
-                children.items().iter().fold(Below::NOTHING, |sum, child| sum.and(child.below))
-            }
+            Node::Leaf(keys) => keys
+                .items()
+                .iter()
+                .fold(SubtreeStats::NOTHING, |sum, changes| sum.and(SubtreeStats::of(changes))),
+            Node::Inner(children) => children
+                .items()
+                .iter()
+                .fold(SubtreeStats::NOTHING, |sum, child| sum.and(child.below)),
         }
     }
 
@@ -150,7 +156,7 @@ impl Node {
         }
     }
 
-    /// The first key of a node that has one.
+    /// Returns the first key of a non-empty node.
     fn first(&self) -> &[u8] {
         match self {
             Node::Leaf(keys) => keys.key(0),
@@ -172,7 +178,10 @@ impl Node {
                 let counted = (first..=last).map(|at| {
                     let (from, end) = (from.filter(|_| at == first), end.filter(|_| at == last));
                     let child = &children.items()[at];
-                    if from.is_none() && end.is_none() && child.below.turned <= revision {
+                    if from.is_none()
+                        && end.is_none()
+                        && child.below.last_create_or_delete <= revision
+                    {
                         return child.below.alive;
                     }
                     child.node.count(from, end, revision)
@@ -188,10 +197,13 @@ impl Node {
                 for at in 0..keys.len() {
                     let key = keys.key(at);
                     let before = at.checked_sub(1).map(|before| keys.key(before));
-                    assert!(before.is_none_or(|before| before < key), "{before:?} before {key:?}");
+                    assert!(
+                        before.is_none_or(|before| before < key),
+                        "keys out of order: {before:?} precedes {key:?}"
+                    );
                     let belongs =
                         from.is_none_or(|from| from <= key) && end.is_none_or(|end| key < end);
-                    assert!(belongs, "{key:?} lies between {from:?} and {end:?}");
+                    assert!(belongs, "key {key:?} is outside its node's range {from:?}..{end:?}");
                 }
             }
             Node::Inner(children) => {
@@ -200,7 +212,7 @@ impl Node {
                     let is_last = at + 1 == children.len();
                     let end = if is_last { end } else { Some(children.key(at + 1)) };
                     child.node.check_invariants(from, end);
-                    assert_eq!(child.below, child.node.below(), "what is known of a node");
+                    assert_eq!(child.below, child.node.below(), "stale subtree statistics");
                 }
             }
         }

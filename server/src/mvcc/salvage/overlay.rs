@@ -6,10 +6,10 @@ use std::{fmt, io};
 
 use crate::platform::StateFile;
 
-/// The unit of copying, and of giving up on unreadable bytes.
+/// The granularity of copy-on-write and of skipping unreadable data, in bytes.
 const PAGE: u64 = 4096;
 
-/// See the module documentation.
+/// A [`StateFile`] that reads from an optional base file and keeps all writes in memory.
 #[derive(Default)]
 pub(super) struct Overlay {
     base: Option<Arc<dyn StateFile>>,
@@ -19,9 +19,9 @@ pub(super) struct Overlay {
 #[derive(Default)]
 struct Changes {
     size: u64,
-    /// The base is visible up to this offset.
+    /// The base file is visible up to this offset.
     base_size: u64,
-    /// Whole pages by offset.
+    /// Modified pages by offset.
     pages: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -33,7 +33,7 @@ impl Overlay {
     }
 
     fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().expect("no holder panics")
+        self.changes.lock().expect("lock poisoned")
     }
 
     /// Unreadable pages read as zeros, so that checksums report them like any other damage.

@@ -1,23 +1,23 @@
-//! Makes a snapshot of what another program has stored, change by change.
+//! Builds a snapshot change by change from foreign data, such as an etcd backup or an older storage format.
 
 use bytes::Bytes;
 
-use super::export::Cutter;
-use super::{Frame, SNAPSHOT_VERSION, Section, SnapshotHead};
+use super::export::ChunkWriter;
+use super::{Frame, SNAPSHOT_VERSION, Section, SnapshotHeader};
 use crate::command::{KeyValue, ProposalId};
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
 use crate::mvcc::record::{Record, Revision};
 use crate::mvcc::{Cluster, Lease, Standing};
 
-/// Bytes of a chunk.
+/// The chunk size in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A snapshot that is being made.
-pub struct Build(Cutter);
+/// A snapshot builder.
+pub struct Build(ChunkWriter);
 
 impl Build {
-    /// For a cluster in which nothing has been applied beyond `standing`.
+    /// Starts a snapshot for a new cluster, with the given position and leases but no members or applied proposals.
     pub fn begin(
         cluster_id: u64,
         standing: Standing,
@@ -31,8 +31,8 @@ impl Build {
         build
     }
 
-    /// For a cluster without leases that continues its log. It has applied the proposals from sequence 1 up to
-    /// `last_proposal`, and no others.
+    /// Starts a snapshot for an existing cluster that has no leases and keeps its log. Exactly the proposals from
+    /// sequence 1 up to `last_proposal` count as applied.
     pub fn resume(
         cluster_id: u64,
         standing: Standing,
@@ -40,17 +40,16 @@ impl Build {
         last_proposal: ProposalId,
     ) -> Build {
         let Standing { applied, revision, compact_revision } = standing;
-        let mut cutter = Cutter::new(CHUNK_BYTES);
-        cutter.head(&SnapshotHead { format: SNAPSHOT_VERSION, cluster_id });
+        let mut writer = ChunkWriter::new(CHUNK_BYTES);
+        writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
         let installed = applied.index;
-        cutter.frame(Section::State, &State { applied, revision, compact_revision, installed });
-        cutter.frame(Section::Cluster, cluster);
-        cutter.frame(Section::Proposals, &Proposals::up_to(last_proposal));
-        Build(cutter)
+        writer.frame(Section::State, &State { applied, revision, compact_revision, installed });
+        writer.frame(Section::Cluster, cluster);
+        writer.frame(Section::Proposals, &Proposals::up_to(last_proposal));
+        Build(writer)
     }
 
-    /// The next change, in the order of revisions; a deletion has version 0. Answers with the chunks that are
-    /// full.
+    /// Adds the next change in revision order; a deletion has version 0. Returns the chunks that are now complete.
     pub fn add(&mut self, revision: Revision, kv: &KeyValue) -> impl Iterator<Item = Bytes> {
         let record =
             if kv.version == 0 { Record::tombstone(kv.key.clone()) } else { Record::of(kv) };
@@ -59,7 +58,7 @@ impl Build {
         std::iter::from_fn(|| self.0.next())
     }
 
-    /// The last chunk.
+    /// Finishes the snapshot and returns its last chunk.
     pub fn end(mut self) -> Bytes {
         self.0.end()
     }

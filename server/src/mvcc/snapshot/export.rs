@@ -1,9 +1,9 @@
-//! Reads the state of one moment, chunk by chunk, while the store goes on.
+//! Streams a point-in-time snapshot of the store in chunks, while writes continue.
 
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::{Chunk, Frame, SECTION_VERSION, SNAPSHOT_VERSION, Section, SnapshotHead};
+use super::{Chunk, Frame, SECTION_VERSION, SNAPSHOT_VERSION, Section, SnapshotHeader};
 use crate::consensus::types::SnapshotMark;
 use crate::mvcc::complete::Walk;
 use crate::mvcc::index::Index;
@@ -14,26 +14,26 @@ use crate::mvcc::storage::guarded;
 use crate::mvcc::{Store, StoreError};
 use crate::probe;
 
-/// What a chunk has beside its piece of the stream, at most: checksum, flag and length.
+/// The maximum framing overhead of a chunk in bytes: checksum, flag and length.
 const CHUNK_OVERHEAD_BYTES: usize = 16;
 
-/// A snapshot that is being read.
+/// A snapshot export in progress.
 pub struct Export {
     records: Records,
     index: Index,
-    /// Unreachable records may lie in the file.
+    /// Whether the file may still contain compacted records.
     is_removing: bool,
     walk: Walk,
-    /// The newest revision of that moment.
+    /// The store revision of the snapshot.
     newest: i64,
-    cutter: Cutter,
+    writer: ChunkWriter,
     is_done: bool,
 }
 
 impl Store {
-    /// Begins to read the state as it is now; also says how far that is.
+    /// Starts exporting the current state, and returns the snapshot's log position too.
     pub fn export(&self) -> Result<(SnapshotMark, Export), StoreError> {
-        // Leases and records are of one moment while no batch runs.
+        // The lock excludes the writer, so the leases and the records are from the same applied index.
         let memory = self.memory()?;
         let Memory { state, cluster, proposals, leases, index, records, .. } = &*memory;
         let mark = SnapshotMark {
@@ -42,13 +42,13 @@ impl Store {
             membership: cluster.membership.clone(),
         };
         let cluster_id = self.identity().cluster_id;
-        let mut cutter = Cutter::new(self.limits().snapshot_chunk_bytes);
-        cutter.head(&SnapshotHead { format: SNAPSHOT_VERSION, cluster_id });
-        cutter.frame(Section::State, state);
-        cutter.frame(Section::Cluster, &**cluster);
-        cutter.frame(Section::Proposals, proposals);
+        let mut writer = ChunkWriter::new(self.limits().snapshot_chunk_bytes);
+        writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
+        writer.frame(Section::State, state);
+        writer.frame(Section::Cluster, &**cluster);
+        writer.frame(Section::Proposals, proposals);
         for lease in leases.granted() {
-            cutter.frame(Section::Lease, &lease);
+            writer.frame(Section::Lease, &lease);
         }
         let export = Export {
             records: records.clone(),
@@ -56,7 +56,7 @@ impl Store {
             is_removing: memory.is_removing(),
             walk: Walk::default(),
             newest: state.revision,
-            cutter,
+            writer,
             is_done: false,
         };
         if export.is_removing {
@@ -67,58 +67,61 @@ impl Store {
 }
 
 impl Export {
-    /// The next chunk; `None` after the last.
+    /// Returns the next chunk, or `None` after the last one.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, StoreError> {
         if self.is_done {
             return Ok(None);
         }
-        if let Some(chunk) = self.cutter.next() {
+        if let Some(chunk) = self.writer.next() {
             return Ok(Some(chunk));
         }
-        let Export { records, index, is_removing, walk, newest, cutter, is_done } = self;
+        let Export { records, index, is_removing, walk, newest, writer, is_done } = self;
         let mut chunk = None;
         let scanned = guarded(|| {
             records.scan(walk.rest(), &mut |revision, sealed| {
-                assert!(revision.main <= *newest, "{revision} in a snapshot of revision {newest}");
+                assert!(
+                    revision.main <= *newest,
+                    "record {revision} is newer than snapshot revision {newest}"
+                );
                 walk.meet(revision)?;
-                // What rotted here stops this member, and not whoever takes the snapshot.
+                // Verify each record, so that local corruption is reported here and not on the receiver.
                 let record = Record::look(revision, sealed)?;
                 if !*is_removing || index.holds(record.key, revision) {
                     walk.count(revision, sealed);
                 }
-                cutter.frame(Section::Record, &Frame { revision, sealed });
-                chunk = cutter.next();
+                writer.frame(Section::Record, &Frame { revision, sealed });
+                chunk = writer.next();
                 Ok(chunk.is_none())
             })
         });
         if scanned? {
             walk.check(index)?;
             *is_done = true;
-            chunk = Some(cutter.end());
+            chunk = Some(writer.end());
         }
         Ok(chunk)
     }
 }
 
-/// Cuts frames into chunks.
-pub(super) struct Cutter {
+/// Encodes frames and splits the stream into chunks.
+pub(super) struct ChunkWriter {
     chunk_bytes: usize,
-    /// Chunks cut so far.
+    /// The number of chunks emitted so far.
     cut: u64,
-    /// What is not cut yet, from `taken` on.
+    /// Encoded frames. The bytes from `taken` on are not emitted yet.
     rest: Vec<u8>,
     taken: usize,
 }
 
-impl Cutter {
-    /// Into chunks of at most so many bytes.
-    pub(super) fn new(chunk_bytes: usize) -> Cutter {
-        assert!(chunk_bytes > CHUNK_OVERHEAD_BYTES, "chunks of {chunk_bytes} bytes");
-        Cutter { chunk_bytes, cut: 0, rest: Vec::new(), taken: 0 }
+impl ChunkWriter {
+    /// Creates a splitter for chunks of at most `chunk_bytes` bytes.
+    pub(super) fn new(chunk_bytes: usize) -> ChunkWriter {
+        assert!(chunk_bytes > CHUNK_OVERHEAD_BYTES, "chunk size {chunk_bytes} is too small");
+        ChunkWriter { chunk_bytes, cut: 0, rest: Vec::new(), taken: 0 }
     }
 
-    pub(super) fn head(&mut self, head: &SnapshotHead) {
-        self.add(&postcard::to_stdvec(head).expect("values of ours always serialize"));
+    pub(super) fn head(&mut self, head: &SnapshotHeader) {
+        self.add(&postcard::to_stdvec(head).expect("a snapshot header always serializes"));
     }
 
     pub(super) fn frame(&mut self, section: Section, body: &impl Serialize) {
@@ -133,14 +136,14 @@ impl Cutter {
         self.rest.extend_from_slice(bytes);
     }
 
-    /// The next chunk that is full, if there is more behind it.
+    /// Returns the next full chunk, but only if more data follows it.
     pub(super) fn next(&mut self) -> Option<Bytes> {
         let piece_bytes = self.chunk_bytes - CHUNK_OVERHEAD_BYTES;
         let end = self.taken + piece_bytes;
         (end < self.rest.len()).then(|| self.cut(end, false))
     }
 
-    /// The last chunk. All that are full were taken before.
+    /// Returns the last chunk. All full chunks must have been taken already.
     pub(super) fn end(&mut self) -> Bytes {
         self.cut(self.rest.len(), true)
     }
@@ -148,7 +151,11 @@ impl Cutter {
     fn cut(&mut self, end: usize, last: bool) -> Bytes {
         let piece = &self.rest[self.taken..end];
         let chunk = record::seal(&self.cut.to_le_bytes(), &Chunk { last, piece });
-        assert!(chunk.len() <= self.chunk_bytes, "a chunk of {} bytes", chunk.len());
+        assert!(
+            chunk.len() <= self.chunk_bytes,
+            "a chunk of {} bytes exceeds the limit",
+            chunk.len()
+        );
         self.cut += 1;
         self.taken = end;
         chunk.into()

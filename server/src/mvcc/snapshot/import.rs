@@ -1,15 +1,16 @@
-//! Writes a snapshot into a fresh file, chunk by chunk as it comes.
+//! Writes a received snapshot into a new state file, chunk by chunk.
 
 use bytes::Bytes;
 use serde::Deserialize;
 
-use super::outlined::Outlined;
-use super::{Chunk, Frame, SNAPSHOT_VERSION, Section, SnapshotHead};
+use super::outlined::ImportedOutlines;
+use super::{Chunk, Frame, SNAPSHOT_VERSION, Section, SnapshotHeader};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::complete::Walk;
 use crate::mvcc::file::{
-    CLUSTER, HEAD, Head, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
+    CLUSTER, FileHeader, HEAD, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
+    write_durably,
 };
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
@@ -18,29 +19,29 @@ use crate::mvcc::{Cluster, Lease, Opened, Store, StoreError, record};
 use crate::platform::StateFile;
 use crate::{planted, probe};
 
-/// The file is synced after so many bytes. A sync of gigabytes would hold up the log's.
+/// Bytes written between fsyncs. A single fsync of gigabytes would stall the WAL's fsyncs.
 const SYNC_BYTES: usize = 32 << 20;
 
-/// A snapshot that is being written. Until it is finished the file says so, and no store opens it.
+/// A snapshot import in progress. The file is marked as incomplete, and cannot be opened, until the import finishes.
 ///
-/// Whatever is wrong with a file that was made just now is the snapshot's fault, and no reason to stop.
+/// Corruption in the new file is reported as a snapshot error, which does not stop the member.
 pub struct Import {
-    /// `None` only while the import is dropped.
+    /// `None` only while the import is being finished or dropped.
     storage: Option<Box<dyn Storage>>,
     identity: Identity,
     limits: StoreLimits,
     sections: Sections,
-    joiner: Joiner,
+    frames: FrameReader,
     walk: Walk,
     records: u64,
-    /// None for a backend that is read back, since that checks the values.
-    outlined: Option<Outlined>,
-    /// Bytes of the chunks since the last sync.
+    /// Outlines collected for building the index. `None` for redb, whose records are verified by reading them back.
+    outlined: Option<ImportedOutlines>,
+    /// Bytes received since the last fsync.
     unsynced: usize,
 }
 
 impl Import {
-    /// Begins to write into an empty file what will be `identity`'s store.
+    /// Starts an import into an empty file, which becomes the store of `identity`.
     pub fn begin(
         file: Box<dyn StateFile>,
         identity: Identity,
@@ -56,13 +57,13 @@ impl Import {
             let mut batch = Batch::default();
             batch.put(IMPORTING, &());
             storage.write(&batch, true)?;
-            let outlined = storage.parts().map(|_| Outlined::default());
+            let outlined = storage.parts().map(|_| ImportedOutlines::default());
             Ok(Import {
                 storage: Some(storage),
                 identity,
                 limits,
                 sections: Sections::default(),
-                joiner: Joiner::default(),
+                frames: FrameReader::default(),
                 walk: Walk::default(),
                 records: 0,
                 outlined,
@@ -72,7 +73,7 @@ impl Import {
         begun.map_err(StoreError::into_snapshots)
     }
 
-    /// Whether a record has come already, so that the sections before the records are over.
+    /// Returns whether a record has arrived, which means that all metadata sections are complete.
     pub fn has_records(&self) -> bool {
         self.records > 0
     }
@@ -84,11 +85,11 @@ impl Import {
         if is_durable {
             self.unsynced = 0;
         }
-        let Import { storage, identity, sections, joiner, walk, records, outlined, .. } = self;
+        let Import { storage, identity, sections, frames, walk, records, outlined, .. } = self;
         let taken = guarded(|| {
-            joiner.take(chunk)?;
+            frames.take(chunk)?;
             let mut taken = Vec::new();
-            while let Some(frame) = joiner.next() {
+            while let Some(frame) = frames.next() {
                 if !sections.accepted {
                     accept(frame, *identity)?;
                     sections.accepted = true;
@@ -101,22 +102,22 @@ impl Import {
                 }
             }
             *records += taken.len() as u64;
-            let storage = storage.as_ref().expect("it is being written");
+            let storage = storage.as_ref().expect("the import is in progress");
             storage.write(&Batch { records: &taken, ..Batch::default() }, is_durable)
         });
         taken.map_err(StoreError::into_snapshots)
     }
 
-    /// The store, durable, after the last chunk. The member's own state goes into a file without gaps
-    /// (`is_tight`), which takes longer.
+    /// Completes the import after the last chunk, and returns the durable store. Set `is_tight` when defragmenting the
+    /// member's own state: it also compacts the file, which takes longer.
     pub fn finish(mut self, is_tight: bool) -> Result<Store, StoreError> {
         let finished = guarded(|| {
-            self.joiner.end()?;
-            let mut storage = self.storage.take().expect("it is being written");
+            self.frames.end()?;
+            let mut storage = self.storage.take().expect("the import is in progress");
             let (identity, sections) = (self.identity, std::mem::take(&mut self.sections));
             let (mut batch, state) = sections.batch(identity, is_tight)?;
             batch.meta.push((IMPORTING, None));
-            storage.write(&batch, !planted!("C12"))?;
+            write_durably(&*storage, &batch)?;
             if is_tight {
                 storage.tighten()?;
             }
@@ -129,9 +130,8 @@ impl Import {
                 opened.read(reader, contents)?
             };
             let memory = store.memory()?;
-            let (read, taken) = (memory.index.added(), self.records);
-            assert!(read == taken || planted!("R13"), "{read} records of {taken} are in the file");
-            assert_eq!(memory.state, state, "the state of a snapshot as it is read back");
+            assert_all_indexed(memory.index.added(), self.records);
+            assert_eq!(memory.state, state, "the loaded state differs from the imported one");
             drop(memory);
             Ok(store)
         });
@@ -142,7 +142,7 @@ impl Import {
 impl Drop for Import {
     fn drop(&mut self) {
         let storage = self.storage.take();
-        // The file is thrown away, in whatever state it is.
+        // The file is being discarded, so errors from closing it do not matter.
         let _ = guarded(|| {
             drop(storage);
             Ok(())
@@ -151,7 +151,7 @@ impl Drop for Import {
 }
 
 impl Store {
-    /// Writes a whole snapshot into an empty file and opens it.
+    /// Imports a complete snapshot into an empty file and opens it.
     #[cfg(test)]
     pub(crate) fn import(
         file: Box<dyn StateFile>,
@@ -167,10 +167,18 @@ impl Store {
     }
 }
 
-/// Reads the head: is the snapshot of this cluster, and can this program read it?
+fn assert_all_indexed(indexed: u64, imported: u64) {
+    // Planted bug: the check is skipped, so that it does not reveal the dropped tombstones.
+    if planted!("R13") {
+        return;
+    }
+    assert_eq!(indexed, imported, "the index must contain every imported record");
+}
+
+/// Checks that the snapshot header has a supported version and this cluster's id.
 fn accept(frame: &[u8], identity: Identity) -> Result<(), StoreError> {
-    // Of version 1, the head had more behind these two numbers.
-    let (head, _) = postcard::take_from_bytes::<SnapshotHead>(frame)
+    // Ignore trailing bytes: a version 1 header has more fields after these two.
+    let (head, _) = postcard::take_from_bytes::<SnapshotHeader>(frame)
         .map_err(|error| StoreError::Snapshot(error.to_string()))?;
     if head.format != SNAPSHOT_VERSION {
         return Err(StoreError::Format { expected: SNAPSHOT_VERSION, found: head.format });
@@ -181,10 +189,10 @@ fn accept(frame: &[u8], identity: Identity) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The sections read so far, but for the records.
+/// The metadata sections received so far.
 #[derive(Default)]
 struct Sections {
-    /// The head was read.
+    /// Whether the snapshot header has been validated.
     accepted: bool,
     state: Option<State>,
     cluster: Option<Cluster>,
@@ -193,7 +201,7 @@ struct Sections {
 }
 
 impl Sections {
-    /// Takes a frame; returns the record that the frame carries, if it carries one.
+    /// Stores a metadata frame, or returns the record if the frame contains one.
     fn take<'a>(&mut self, frame: &'a [u8]) -> Result<Option<Frame<'a>>, StoreError> {
         let (section, body) = Section::of(frame)?;
         match section {
@@ -206,8 +214,8 @@ impl Sections {
         Ok(None)
     }
 
-    /// All of them as a batch for `identity`, and the state that the snapshot leads to. The member's own state
-    /// still stands where it was installed.
+    /// Returns the metadata as a write batch for `identity`, and the resulting state. With `is_own` (defragmentation),
+    /// the state keeps its `installed` index.
     fn batch(
         self,
         identity: Identity,
@@ -217,8 +225,8 @@ impl Sections {
         let installed = if is_own { state.installed } else { state.applied.index };
         let state = State { installed, ..state };
         let mut batch = Batch::default();
-        // What the records add up to is known when the index is built.
-        batch.put(HEAD, &Head { format: WITHOUT_DIGEST, identity });
+        // The digest is known only after the index is built. Format version 2 makes loading add it.
+        batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
         batch.put(STATE, &state);
         batch.put(CLUSTER, &Sections::need(self.cluster, "cluster")?);
         batch.put(PROPOSALS, &Sections::need(self.proposals, "proposals")?);
@@ -228,7 +236,7 @@ impl Sections {
     }
 
     fn need<T>(section: Option<T>, name: &str) -> Result<T, StoreError> {
-        section.ok_or_else(|| StoreError::Snapshot(format!("it has no section of the {name}")))
+        section.ok_or_else(|| StoreError::Snapshot(format!("the {name} section is missing")))
     }
 }
 
@@ -236,20 +244,20 @@ fn decode<'a, T: Deserialize<'a>>(frame: &'a [u8]) -> Result<T, StoreError> {
     postcard::from_bytes(frame).map_err(|error| StoreError::Snapshot(error.to_string()))
 }
 
-/// Joins chunks to frames.
+/// Verifies chunks and reassembles frames from them.
 #[derive(Default)]
-struct Joiner {
+struct FrameReader {
     taken: u64,
     ended: bool,
     joined: Vec<u8>,
-    /// Bytes of `joined` handed out already.
+    /// The number of bytes of `joined` already returned as frames.
     read: usize,
 }
 
-impl Joiner {
+impl FrameReader {
     fn take(&mut self, sealed: &[u8]) -> Result<(), StoreError> {
         if self.ended {
-            return Err(StoreError::Snapshot("a chunk follows the last one".to_owned()));
+            return Err(StoreError::Snapshot("received a chunk after the last one".to_owned()));
         }
         let number = self.taken;
         let broken = |reason: String| StoreError::Snapshot(format!("chunk {number}: {reason}"));
@@ -272,7 +280,7 @@ impl Joiner {
     fn end(&self) -> Result<(), StoreError> {
         if !self.ended || self.read != self.joined.len() {
             probe!("snapshot ends too early");
-            return Err(StoreError::Snapshot("it ends too early".to_owned()));
+            return Err(StoreError::Snapshot("the stream is truncated".to_owned()));
         }
         Ok(())
     }

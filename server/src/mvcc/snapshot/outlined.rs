@@ -1,18 +1,18 @@
-//! The outlines of the records that an import has written. With them the store is made without a read of the file.
+//! Collects record outlines during a snapshot import, so that the index can be built without rereading the file.
 
 use crate::mvcc::contents::PORTION;
 use crate::mvcc::record::{Outline, Revision};
 use crate::mvcc::{Contents, Portion, StoreError};
 
-/// See the head of the file.
+/// The outlines of the records imported so far.
 #[derive(Default)]
-pub(super) struct Outlined {
+pub(super) struct ImportedOutlines {
     portions: Vec<Portion>,
     count: usize,
 }
 
-impl Outlined {
-    /// Checks the next record, and keeps its outline.
+impl ImportedOutlines {
+    /// Verifies the next record and keeps its outline.
     pub(super) fn add(&mut self, revision: Revision, sealed: &[u8]) -> Result<(), StoreError> {
         let outline = Outline::of(revision, sealed)?;
         if self.count.is_multiple_of(PORTION) {
@@ -23,12 +23,12 @@ impl Outlined {
         Ok(())
     }
 
-    /// Adds all records to the contents of a state whose current revision is `newest`.
+    /// Adds all outlines to `contents`, after checking that none is above the current revision `newest`.
     pub(super) fn add_to(self, contents: &mut Contents, newest: i64) -> Result<(), StoreError> {
         if let Some(last) = self.portions.last().and_then(Portion::last)
             && last.main > newest
         {
-            let why = format!("revision {last} lies beyond the current revision {newest}");
+            let why = format!("record revision {last} is above the current revision {newest}");
             return Err(StoreError::Snapshot(why));
         }
         for portion in self.portions {

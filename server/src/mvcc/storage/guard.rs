@@ -1,8 +1,8 @@
-//! Turns a panic of the storage library into an error.
+//! Converts panics in the storage library into errors.
 //!
-//! redb verifies pages at boot and on request, not when it reads them, and a damaged page can make it panic (22 of
-//! 2000 flipped bits in one experiment). The member must then stop as it does for any other damage. A panic in the
-//! server's own code is a bug, not damage, and stays a panic.
+//! redb verifies pages at startup and on request, but not on each read, so a corrupt page can make it panic (22 of 2000
+//! bit flips did in one experiment). The member must then stop as it does for any other corruption. A panic in the
+//! server's own code is a bug, not corruption, and is not caught.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind};
@@ -12,16 +12,16 @@ use crate::probe;
 
 thread_local! {
     static GUARDED: Cell<bool> = const { Cell::new(false) };
-    /// Set by the panic hook, which alone knows a panic's location.
+    /// Whether the panic came from this crate. Set by the panic hook, because only the hook sees the location.
     static IS_OWN_PANIC: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether a panic of redb on this thread would now be caught and become a [`StoreError`].
+/// Returns whether a redb panic on this thread would now be caught and converted to a [`StoreError`].
 pub fn panics_are_caught() -> bool {
     GUARDED.get()
 }
 
-/// For a panic hook: whether this panic becomes a [`StoreError`]. Any other panic keeps unwinding.
+/// Returns whether this panic will be converted to a [`StoreError`]. The panic hook must call this.
 pub fn is_damage(panic: &PanicHookInfo<'_>) -> bool {
     let sources = file!().strip_suffix("mvcc/storage/guard.rs").unwrap_or(file!());
     let is_own = panic.location().is_some_and(|at| at.file().starts_with(sources));
@@ -29,15 +29,15 @@ pub fn is_damage(panic: &PanicHookInfo<'_>) -> bool {
     GUARDED.get() && !is_own
 }
 
-/// Runs `work`. A panic of the storage library in it is an error.
+/// Runs `work`, converting a panic in the storage library to [`StoreError::Corrupt`].
 pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let before = GUARDED.replace(true);
-    // The caller counts its state as failed on any error: `work` may have changed half of it.
+    // Unwind safety: after any error, the caller treats its possibly half-updated state as failed.
     let done = catch_unwind(AssertUnwindSafe(work));
     GUARDED.set(before);
     done.unwrap_or_else(|panic| {
         if IS_OWN_PANIC.get() {
-            // An outer guard must let it pass too.
+            // An enclosing guard must rethrow it too.
             IS_OWN_PANIC.set(before);
             resume_unwind(panic);
         }
@@ -47,7 +47,7 @@ pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T, StoreError>) -> Result
             .map(ToString::to_string)
             .or_else(|| panic.downcast_ref::<String>().cloned())
             .unwrap_or_default();
-        Err(StoreError::Corrupt(format!("reading or writing it panicked: {message}")))
+        Err(StoreError::Corrupt(format!("the storage backend panicked: {message}")))
     })
 }
 

@@ -1,12 +1,11 @@
-//! Where the state lies: all that the store asks of a *backend*, and the backends.
+//! The storage backend interface, and its two implementations: segments and redb.
 //!
-//! A backend keeps three tables in one file: records by revision, leases by id, and a few values by
-//! name. All of them are sealed ([`record::seal`]), so that no backend has to be
-//! trusted with what it gives back. It takes a [`Batch`] whole or not at all, and shows what it has as of one
-//! moment ([`ReadView`]). No type of a backend's library leaves the backend's room.
+//! A backend keeps three tables in one file: records by revision, leases by id, and metadata by name. All values are
+//! checksummed by the store ([`record::seal`]), so a backend need not be trusted to return them intact. A backend
+//! writes a [`Batch`] atomically and provides point-in-time views ([`ReadView`]). Types of a backend's library must not
+//! leak out of its module.
 //!
-//! A backend has to bring seven operations: `write`, `view` and `size`, and four that read a view. It may bring
-//! [`Parts`] too.
+//! A backend must implement seven operations: `write`, `view`, `size`, and four reads on a view. [`Parts`] is optional.
 
 mod guard;
 mod parts;
@@ -31,53 +30,53 @@ pub use guard::{is_damage, panics_are_caught};
 pub(crate) use parts::{Copied, Damaged, Parts};
 use redb::Redb;
 use segments::Segments;
-pub(crate) use segments::{Found, Remains};
+pub(crate) use segments::{DamagedFile, Found};
 
-/// Every backend writes something here first.
+/// The size of the file prefix that identifies the backend, in bytes.
 const BEGIN_BYTES: u64 = 8 << 10;
 
-/// What keeps the state in a file. Dropping it closes the file.
+/// A storage backend on one file. Dropping it closes the file.
 pub(crate) trait Storage: fmt::Debug + Send + Sync {
-    /// Writes a batch. It survives a power loss once this returns, if it is to be durable; else it may be lost
-    /// with all that came after the last durable one.
+    /// Writes a batch atomically. With `is_durable`, it survives a power loss once this returns. Otherwise a crash may
+    /// roll the file back to the last durable batch.
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError>;
 
-    /// What was written so far.
+    /// Returns a point-in-time view of all batches written so far.
     fn view(&self) -> Result<Arc<dyn ReadView>, StoreError>;
 
-    /// What a backend can do whose file lies in parts.
+    /// Returns the in-place maintenance interface, if the backend supports it.
     fn parts(&self) -> Option<&(dyn Parts + 'static)> {
         None
     }
 
-    /// Closes the gaps in a file that was written just now. Nobody reads or writes meanwhile.
+    /// Compacts a newly written file. There are no concurrent readers or writers.
     fn tighten(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Bytes that the file takes on the disk.
+    /// Returns the file's disk usage in bytes.
     fn size(&self) -> u64;
 }
 
-/// The tables as of one moment; later batches do not change it. The storage has to stay open as long.
+/// An immutable point-in-time view of the tables. The backend must stay open while it is in use.
 pub(crate) trait ReadView: Send + Sync {
-    /// Shows records by their revisions, which rise. Those that are not there are left out.
+    /// Visits the records at `revisions`, which must be ascending. Missing records are skipped.
     fn each(&self, revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned;
 
-    /// Whether a record is small, and would be read without waiting for the disk.
+    /// Returns whether a record is small and can be read without disk I/O.
     fn is_cached(&self, _revision: Revision) -> bool {
         false
     }
 
-    /// Shows the records of a range, in order, until `visit` says that it has enough.
+    /// Visits the records in `range` in revision order, until `visit` returns false.
     fn records(&self, range: ScanRange, visit: &mut Visit<'_>) -> Scanned;
 
-    /// Shows the outlines of the records after a revision, in order: at least `enough` of them, or all.
+    /// Visits the outlines of the records after `after` in order: at least `enough` of them, or all that remain.
     fn outlines(
         &self,
         after: Option<Revision>,
         enough: usize,
-        show: &mut ShowOutline<'_>,
+        show: &mut VisitOutline<'_>,
     ) -> Result<(), StoreError> {
         let rest = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let mut shown = 0;
@@ -89,53 +88,53 @@ pub(crate) trait ReadView: Send + Sync {
         scanned.map(drop)
     }
 
-    /// All leases.
+    /// Returns all sealed leases with their ids.
     fn leases(&self) -> Result<Vec<(i64, Vec<u8>)>, StoreError>;
 
-    /// A value by name.
+    /// Returns the sealed metadata value `name`.
     fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError>;
 }
 
-/// Revisions from and to.
+/// A range of revisions.
 pub(crate) type ScanRange = (Bound<Revision>, Bound<Revision>);
 
-/// Whether a walk over records goes on, or came to its end.
+/// From a visitor: whether to continue. From a scan: whether it reached the end of its range.
 pub(crate) type Scanned = Result<bool, StoreError>;
 
-/// Is shown a record's revision and its sealed bytes.
+/// A callback that receives a record's revision and sealed bytes.
 pub(crate) type Visit<'a> = dyn FnMut(Revision, &[u8]) -> Scanned + 'a;
 
-/// Is shown a record's outline.
-pub(crate) type ShowOutline<'a> = dyn FnMut(&Outline<'_>) -> Result<(), StoreError> + 'a;
+/// A callback that receives a record's outline.
+pub(crate) type VisitOutline<'a> = dyn FnMut(&Outline<'_>) -> Result<(), StoreError> + 'a;
 
-/// Changes of the tables that happen together.
+/// A set of table changes that are written atomically.
 #[derive(Debug, Default)]
 pub(crate) struct Batch<'a> {
-    /// New records, in order, newer than all that were written before. The storage does not check them.
+    /// New records in revision order, all newer than the stored ones. The backend does not verify them.
     pub(crate) records: &'a [(Revision, Bytes)],
-    /// Records that go. They may be among the new ones.
+    /// Records to remove. They may include records of this batch.
     pub(crate) removed: &'a [Revision],
-    /// Leases that are new or changed, and those that go.
+    /// Leases to write, or to delete if `None`.
     pub(crate) leases: Vec<(i64, Option<Vec<u8>>)>,
-    /// Values by name, and those that go.
+    /// Metadata values to write, or to delete if `None`.
     pub(crate) meta: Vec<(&'a str, Option<Vec<u8>>)>,
 }
 
 impl<'a> Batch<'a> {
-    /// Puts a value under a name.
+    /// Adds a metadata value, sealed with a checksum.
     pub(crate) fn put<T: Serialize>(&mut self, name: &'a str, value: &T) {
         self.meta.push((name, Some(record::seal(name.as_bytes(), value))));
     }
 }
 
-/// Opens a file with the backend that wrote it, or begins a new one; says whether the file is new.
+/// Opens a file with the backend that wrote it, or initializes an empty one. Also returns whether the file is new.
 pub(crate) fn open(
     file: Box<dyn StateFile>,
     limits: StoreLimits,
 ) -> Result<(Box<dyn Storage>, bool), StoreError> {
     let mut begin = vec![0; file.size().map_err(StoreError::Storage)?.min(BEGIN_BYTES) as usize];
     file.read(0, &mut begin).map_err(StoreError::Storage)?;
-    // Nothing but zeros is damage, unless the file's maker did not come to its first sync: the caller knows.
+    // All zeros means corruption, unless creation crashed before its first fsync. Only the caller can tell which.
     let is_blank = begin.iter().all(|byte| *byte == 0);
     if Segments::owns(&begin) {
         Ok((Box::new(Segments::open(file, limits.segment_bytes)?), false))
@@ -147,11 +146,11 @@ pub(crate) fn open(
         let (redb, is_new) = Redb::open(file, limits.cache_bytes)?;
         Ok((Box::new(redb), is_new))
     } else {
-        Err(StoreError::Corrupt("it begins as no state file does".to_owned()))
+        Err(StoreError::Corrupt("unrecognized file header".to_owned()))
     }
 }
 
-/// Whether a file begins as those of `--state-journal` did: a length, then a sealed mark of four numbers.
+/// Returns whether a file has the `--state-journal` header: a length byte, then four sealed integers.
 fn is_journal(begin: &[u8]) -> bool {
     let sealed = begin.split_first().and_then(|(len, rest)| rest.get(..usize::from(*len)));
     let mark = sealed.and_then(|sealed| record::open::<(u64, u64, u64, u32)>(&[], sealed).ok());

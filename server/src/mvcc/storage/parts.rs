@@ -1,7 +1,8 @@
-//! What a backend can do whose file lies in *parts*: pieces that are checked, copied and freed one by one.
+//! In-place maintenance, for backends whose file has independent *parts* (segments) that can be verified, rewritten and
+//! freed one at a time.
 //!
-//! A start of such a backend reads no value. Any other backend checks every value at its start, shrinks only into a new
-//! file, and is mended only by another state.
+//! Such a backend reads no values at startup. Any other backend verifies all values at startup, can shrink only by
+//! writing a new file, and can be repaired only by replacing the whole state.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,7 +13,7 @@ use super::ScanRange;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 
-/// A damaged record, as its outline describes the whole one.
+/// A corrupt record, with the expected length and checksum from its outline.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Damaged {
     pub(crate) revision: Revision,
@@ -20,49 +21,48 @@ pub(crate) struct Damaged {
     pub(crate) crc: u32,
 }
 
-/// What came of [`Parts::copy_next`].
+/// The result of [`Parts::copy_next`].
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Copied {
-    /// The part of the file that ends with this revision.
+    /// The part that ends with this revision was rewritten.
     Upto(Revision),
     /// No part was left to copy.
     #[default]
     Nothing,
-    /// The disk has no room for the copy.
+    /// The disk has no space for the copy.
     NoRoom,
 }
 
-/// See the head of the file.
+/// Scrubbing, repair and space reclamation on individual parts of the file.
 pub(crate) trait Parts {
-    /// Whether the file still holds what only a start reads of these records; with the last of them, of the whole
-    /// file. If not, the next durable batch mends it.
+    /// Verifies the outlines of the records in `range`, and the file's metadata if the range has no upper bound. After
+    /// a false result, the next durable batch rewrites the corrupt data.
     fn is_whole(&self, range: ScanRange) -> Result<bool, StoreError>;
 
-    /// Somebody walks over all records, and is about to read so many bytes of them. Has the system drop from its cache
-    /// the parts of the file that the walk enters then.
+    /// Evicts from the page cache the parts that a scan will enter in its next `bytes` bytes after `from`, so that
+    /// scrubbing reads them from the disk.
     fn forget_cached(&self, from: Bound<Revision>, bytes: u64) -> Result<(), StoreError>;
 
-    /// A walk has met damage within so many bytes. Names all damaged records of the first part of the file that has
-    /// some, in order.
+    /// Returns the corrupt records, in order, of the first part that has any within `bytes` bytes after `from`.
     fn damaged(&self, from: Bound<Revision>, bytes: u64) -> Result<Vec<Damaged>, StoreError>;
 
-    /// Copies that part, with these records in the place of the damaged ones. The caller has checked them.
+    /// Rewrites the part that contains the records in `whole`, using these replacements. The caller has verified them.
     fn mend(&self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError>;
 
-    /// Whether [`Parts::tidy`] has something to do.
+    /// Returns whether [`Parts::tidy`] has work to do.
     fn is_untidy(&self) -> bool;
 
-    /// Takes one short step towards a file without space that nothing uses. Others read meanwhile. On a full disk
-    /// this and [`Parts::copy_next`] may make all batches durable that were written.
+    /// Runs one short step of garbage collection, concurrently with readers. On a full disk, this and
+    /// [`Parts::copy_next`] may make all written batches durable.
     fn tidy(&self) -> Result<(), StoreError>;
 
-    /// Copies the next part of the file that holds removed records, without them. The old part is free after the next
-    /// durable batch. Others read meanwhile.
+    /// Rewrites the next part that contains removed records, without them, concurrently with readers. The old copy is
+    /// freed after the next durable batch.
     fn copy_next(&self, from: Bound<Revision>) -> Result<Copied, StoreError>;
 
-    /// Whether much space would be free but for readers of earlier moments.
-    fn is_much_read(&self) -> Result<bool, StoreError>;
+    /// Returns whether old read views pin a large amount of otherwise free space.
+    fn has_much_pinned(&self) -> Result<bool, StoreError>;
 
-    /// Gives some free space back to the file system, and says how many bytes.
+    /// Releases some free space to the file system, and returns the number of bytes released.
     fn give_back(&self) -> Result<u64, StoreError>;
 }

@@ -1,4 +1,4 @@
-//! The state in redb: a copy-on-write B-tree in one file.
+//! The redb backend: a copy-on-write B-tree in one file.
 
 mod backend;
 
@@ -12,14 +12,14 @@ use redb::{
     ReadableTable, TableDefinition, TableError, WriteTransaction,
 };
 
-use self::backend::{Backend, Seen, is_damage};
+use self::backend::{Backend, FileStatus, is_damage};
 use super::{Batch, ReadView, ScanRange, Scanned, Storage, Visit, guarded};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::planted;
 use crate::platform::StateFile;
 
-/// A revision as redb orders it: main, then sub.
+/// A revision as a redb key: main, then sub.
 type RecordKey = (i64, u32);
 
 const RECORDS: TableDefinition<'static, RecordKey, &'static [u8]> =
@@ -27,27 +27,29 @@ const RECORDS: TableDefinition<'static, RecordKey, &'static [u8]> =
 const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
 const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("meta");
 
-/// So many requests, or changes of one request, may lie between two records that are read in one walk.
-const NEAR: u32 = 8;
+/// The largest gap in main or sub revision between two records that are read with a single range scan.
+const SCAN_GAP_MAX: u32 = 8;
 
-/// See the head of the file.
+/// A [`Storage`] on a redb database.
 pub(super) struct Redb {
-    /// Taken when dropped only.
+    /// `None` only during drop.
     db: Option<Database>,
-    seen: Arc<Seen>,
+    seen: Arc<FileStatus>,
 }
 
 impl Redb {
-    /// Opens a file, or begins a new one; says whether the file is new.
+    /// Opens or initializes a file. Also returns whether the file is new.
     pub(super) fn open(
         file: Box<dyn StateFile>,
         cache_bytes: usize,
     ) -> Result<(Redb, bool), StoreError> {
         let (backend, seen) = Backend::new(file).map_err(StoreError::Storage)?;
-        let db = seen.told(|| {
+        let verifies_pages = true;
+        let verifies_pages = if planted!("M30", "S28") { false } else { verifies_pages };
+        let db = seen.with_root_cause(|| {
             Ok(Database::builder()
                 .set_cache_size(cache_bytes)
-                .set_check_integrity_on_open(!planted!("M30", "S28"))
+                .set_check_integrity_on_open(verifies_pages)
                 .create_with_backend(backend)?)
         })?;
         let is_new = db.begin_read()?.list_tables()?.next().is_none();
@@ -55,14 +57,14 @@ impl Redb {
     }
 
     fn db(&self) -> &Database {
-        self.db.as_ref().expect("it is taken when dropped only")
+        self.db.as_ref().expect("the database is open until drop")
     }
 }
 
 impl Drop for Redb {
     fn drop(&mut self) {
         let db = self.db.take();
-        // Whatever cannot be closed any more is left as it is; the next boot looks at it.
+        // Ignore errors on close: the next startup verifies the file.
         let _ = guarded(|| {
             drop(db);
             Ok(())
@@ -72,7 +74,7 @@ impl Drop for Redb {
 
 impl Storage for Redb {
     fn write(&self, batch: &Batch<'_>, is_durable: bool) -> Result<(), StoreError> {
-        self.seen.told(|| {
+        self.seen.with_root_cause(|| {
             let mut txn = self.db().begin_write()?;
             if !is_durable {
                 txn.set_durability(Durability::None)?;
@@ -84,7 +86,7 @@ impl Storage for Redb {
     }
 
     fn view(&self) -> Result<Arc<dyn ReadView>, StoreError> {
-        self.seen.told(|| {
+        self.seen.with_root_cause(|| {
             let txn = self.db().begin_read()?;
             let tables =
                 Tables { records: txn.open_table(RECORDS)?, txn, seen: Arc::clone(&self.seen) };
@@ -93,8 +95,8 @@ impl Storage for Redb {
     }
 
     fn tighten(&mut self) -> Result<(), StoreError> {
-        let db = self.db.as_mut().expect("it is taken when dropped only");
-        self.seen.told(|| Ok(db.compact(CompactionMode::Balanced)?))?;
+        let db = self.db.as_mut().expect("the database is open until drop");
+        self.seen.with_root_cause(|| Ok(db.compact(CompactionMode::Balanced)?))?;
         Ok(())
     }
 
@@ -133,7 +135,7 @@ fn put_all(txn: &WriteTransaction, batch: &Batch<'_>) -> Result<(), StoreError> 
 struct Tables {
     records: ReadOnlyTable<RecordKey, &'static [u8]>,
     txn: ReadTransaction,
-    seen: Arc<Seen>,
+    seen: Arc<FileStatus>,
 }
 
 impl ReadView for Tables {
@@ -148,7 +150,7 @@ impl ReadView for Tables {
                     },
                 )?
             } else {
-                let sealed = self.seen.told(|| Ok(self.records.get(key(near[0]))?))?;
+                let sealed = self.seen.with_root_cause(|| Ok(self.records.get(key(near[0]))?))?;
                 sealed.map_or(Ok(true), |sealed| visit(near[0], sealed.value()))?
             };
             if !goes_on {
@@ -159,7 +161,7 @@ impl ReadView for Tables {
     }
 
     fn records(&self, (from, to): ScanRange, visit: &mut Visit<'_>) -> Scanned {
-        self.seen.told(|| {
+        self.seen.with_root_cause(|| {
             for entry in self.records.range((of_bound(from), of_bound(to)))? {
                 let (at, sealed) = entry?;
                 let (main, sub) = at.value();
@@ -172,7 +174,7 @@ impl ReadView for Tables {
     }
 
     fn leases(&self) -> Result<Vec<(i64, Vec<u8>)>, StoreError> {
-        self.seen.told(|| {
+        self.seen.with_root_cause(|| {
             let table = match self.txn.open_table(LEASES) {
                 // No lease was ever granted.
                 Err(TableError::TableDoesNotExist(_)) => return Ok(vec![]),
@@ -188,7 +190,7 @@ impl ReadView for Tables {
     }
 
     fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.seen.told(|| {
+        self.seen.with_root_cause(|| {
             let table = self.txn.open_table(META)?;
             let sealed = table.get(name)?;
             Ok(sealed.map(|sealed| sealed.value().to_vec()))
@@ -196,12 +198,12 @@ impl ReadView for Tables {
     }
 }
 
-/// Whether two records are read in one walk, with what lies between them. Large transactions would be much of that.
+/// Returns whether two records are close enough to read in one scan. Avoids scanning across large transactions.
 fn is_near(one: Revision, next: Revision) -> bool {
-    let is_in_large = one.sub.max(next.sub) > NEAR;
+    let is_in_large = one.sub.max(next.sub) > SCAN_GAP_MAX;
     match next.main - one.main {
-        0 => next.sub - one.sub <= NEAR,
-        requests => requests <= NEAR.into() && !is_in_large,
+        0 => next.sub - one.sub <= SCAN_GAP_MAX,
+        requests => requests <= SCAN_GAP_MAX.into() && !is_in_large,
     }
 }
 
@@ -257,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_no_state_file_any_more_is_corrupt_and_a_disk_that_fails_is_not() {
+    fn invalid_or_truncated_data_is_corruption_but_an_io_error_is_not() {
         let of = |kind| StoreError::from(redb::StorageError::Io(io::Error::from(kind)));
         assert!(of(ErrorKind::InvalidData).is_corruption());
         assert!(of(ErrorKind::UnexpectedEof).is_corruption());

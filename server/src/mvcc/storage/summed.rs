@@ -1,8 +1,7 @@
-//! A file that knows a checksum of each block it has seen.
+//! A file wrapper that verifies reads against an in-memory checksum of each block.
 //!
-//! redb trusts what it reads: a rotted page may make it panic, and then again while it cleans up, which ends
-//! the process at once. So whoever reads a block that is no longer what was written or read before gets an
-//! error. A block costs four bytes of memory.
+//! redb trusts what it reads: a corrupt page can make it panic, and panic again while unwinding, which aborts the
+//! process. So a read fails here if a block differs from what was last written or read. This costs 4 bytes per block.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -12,38 +11,38 @@ use std::sync::{RwLock, RwLockReadGuard};
 use crate::platform::StateFile;
 use crate::{planted, probe};
 
-/// redb's page.
+/// redb's page size in bytes.
 const BLOCK_BYTES: usize = 4096;
 
-/// Says that nothing is known of a block.
+/// The placeholder checksum of a block that has not been fully read or written yet.
 const UNKNOWN: u32 = 0;
 
-/// See the head of the file.
-pub(super) struct Summed {
+/// A [`StateFile`] that detects changes to blocks that it has read or written before.
+pub(super) struct ChecksummedFile {
     file: Box<dyn StateFile>,
-    /// By block.
+    /// Checksums by block number.
     sums: RwLock<Vec<AtomicU32>>,
 }
 
-impl Summed {
-    pub(super) fn new(file: Box<dyn StateFile>) -> io::Result<Summed> {
-        let summed = Summed { file, sums: RwLock::default() };
+impl ChecksummedFile {
+    pub(super) fn new(file: Box<dyn StateFile>) -> io::Result<ChecksummedFile> {
+        let summed = ChecksummedFile { file, sums: RwLock::default() };
         summed.grow(summed.file.size()?);
         Ok(summed)
     }
 
     fn sums(&self) -> RwLockReadGuard<'_, Vec<AtomicU32>> {
-        self.sums.read().expect("nobody panics with it")
+        self.sums.read().expect("lock poisoned")
     }
 
     fn grow(&self, len: u64) {
         let blocks = len.div_ceil(BLOCK_BYTES as u64) as usize;
-        let mut sums = self.sums.write().expect("nobody panics with it");
+        let mut sums = self.sums.write().expect("lock poisoned");
         sums.resize_with(blocks, || AtomicU32::new(UNKNOWN));
     }
 }
 
-impl StateFile for Summed {
+impl StateFile for ChecksummedFile {
     fn size(&self) -> io::Result<u64> {
         self.file.size()
     }
@@ -53,13 +52,17 @@ impl StateFile for Summed {
         let sums = self.sums();
         for (number, block) in whole_blocks(offset, out) {
             let (Some(known), found) = (sums.get(number), sum(block)) else { continue };
-            match known.load(Ordering::Relaxed) {
+            let expected = known.load(Ordering::Relaxed);
+            if planted!("M30", "S22", "S28") && expected != UNKNOWN {
+                continue;
+            }
+            match expected {
                 UNKNOWN => known.store(found, Ordering::Relaxed),
-                known if known == found || planted!("M30", "S22", "S28") => {}
+                known if known == found => {}
                 known => {
                     probe!("block of the state file is not what it was");
                     let why =
-                        format!("block {number} has checksum {found:08x}, and had {known:08x}");
+                        format!("block {number} has checksum {found:08x}, expected {known:08x}");
                     return Err(io::Error::new(ErrorKind::InvalidData, why));
                 }
             }
@@ -94,13 +97,13 @@ impl StateFile for Summed {
     }
 }
 
-impl fmt::Debug for Summed {
+impl fmt::Debug for ChecksummedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.file.fmt(f)
     }
 }
 
-/// The blocks that lie as a whole in these bytes, by number.
+/// Returns the blocks that are fully contained in `bytes`, with their block numbers.
 fn whole_blocks(offset: u64, bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let first = (offset as usize).div_ceil(BLOCK_BYTES);
     let skipped = first * BLOCK_BYTES - offset as usize;
@@ -120,7 +123,7 @@ mod tests {
     #[test]
     fn a_block_is_read_as_it_was_written_or_not_at_all() {
         let disk = Disk::default();
-        let file = Summed::new(disk.file()).unwrap();
+        let file = ChecksummedFile::new(disk.file()).unwrap();
         file.set_len(4 * 4096).unwrap();
         file.write(4096, &[7; 8192]).unwrap();
         let read = |offset, len| file.read(offset, &mut vec![0; len]);
@@ -134,14 +137,14 @@ mod tests {
         read(5000, 10).unwrap();
 
         behind.write(3 * 4096, &[1]).unwrap();
-        assert!(read(3 * 4096, 4096).is_err(), "it was read before");
+        assert!(read(3 * 4096, 4096).is_err(), "the block changed since it was first read");
         file.write(3 * 4096 + 10, &[2]).unwrap();
         read(3 * 4096, 4096).unwrap();
     }
 
     #[test]
-    fn a_cut_file_forgets_what_lay_behind() {
-        let file = Summed::new(Disk::default().file()).unwrap();
+    fn truncation_drops_the_checksums_of_removed_blocks() {
+        let file = ChecksummedFile::new(Disk::default().file()).unwrap();
         file.set_len(8192).unwrap();
         file.write(0, &[7; 8192]).unwrap();
         file.set_len(4096).unwrap();

@@ -1,5 +1,5 @@
-//! Mends damaged records with those of another store. A record never changes, so every member has the same bytes for
-//! a revision.
+//! Repairs corrupt records with copies from another member. Records are immutable, so all members have the same bytes
+//! for a revision.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,11 +11,10 @@ use crate::mvcc::StoreError;
 use crate::mvcc::record::{Record, Revision};
 use crate::mvcc::storage::{Copied, Damaged, guarded};
 
-/// The damaged records of one part of the file, and the whole ones that came for them. It holds no more bytes than
-/// that part.
+/// The corrupt records of one segment, and the replacements received so far. Its size is limited by that segment's.
 #[derive(Debug)]
 pub(crate) struct Damage {
-    /// The first and the last damaged record.
+    /// The revisions of the first and the last corrupt record.
     pub(crate) first: Revision,
     pub(crate) last: Revision,
     lacking: BTreeMap<Revision, Damaged>,
@@ -23,17 +22,17 @@ pub(crate) struct Damage {
 }
 
 impl Damage {
-    /// The records that have not come yet, in order, each with its bytes.
+    /// Returns the revision and size of each record that still needs a replacement, in order.
     pub(crate) fn lacking(&self) -> impl ExactSizeIterator<Item = (Revision, u32)> {
         self.lacking.values().map(|damaged| (damaged.revision, damaged.len))
     }
 
-    /// Whether all records have come.
+    /// Returns whether all replacements have arrived.
     pub(crate) fn has_all(&self) -> bool {
         self.lacking.is_empty()
     }
 
-    /// Takes a record that is lacking, if it has the length and the checksum of its own outline.
+    /// Accepts a replacement if its length and checksum match the local outline. Returns whether it was accepted.
     pub(crate) fn take(&mut self, revision: Revision, sealed: Bytes) -> bool {
         let fits = self.lacking.get(&revision).is_some_and(|own| {
             sealed.len() == own.len as usize
@@ -48,13 +47,13 @@ impl Damage {
 }
 
 impl Store {
-    /// What [`Store::scrub`] has failed on with the same arguments, if other records can mend that.
+    /// Locates the corrupt records after [`Store::scrub`] failed with the same arguments, if they can be repaired.
     pub(crate) fn damage(
         &self,
         after: Option<Revision>,
         bytes_max: usize,
     ) -> Result<Option<Damage>, StoreError> {
-        self.check_whole()?;
+        self.check_not_failed()?;
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let Some(parts) = self.storage.parts() else { return Ok(None) };
         let found = guarded(|| parts.damaged(from, bytes_max as u64))?;
@@ -68,7 +67,7 @@ impl Store {
         }))
     }
 
-    /// Records for another store, until they have so many bytes. Those that are missing or damaged here are left out.
+    /// Returns about `bytes_max` bytes of records for repairing another member. Skips missing and corrupt records.
     pub(crate) fn lend(
         &self,
         revisions: &[Revision],
@@ -93,15 +92,15 @@ impl Store {
         })
     }
 
-    /// Writes the damaged part of the file anew, and makes the state durable. False if a record is still lacking, or
-    /// the disk has no room.
+    /// Rewrites the corrupt segment and flushes the store. Returns false if a replacement is still missing or the disk
+    /// is full.
     pub(crate) fn mend(&self, damage: &Damage) -> Result<bool, StoreError> {
         if !damage.has_all() {
             return Ok(false);
         }
         match self.rearrange(|parts| parts.mend(&damage.whole))? {
             Copied::NoRoom => Ok(false),
-            // A compaction may have removed that part meanwhile.
+            // `Nothing` means that a compaction has removed the segment in the meantime.
             Copied::Upto(_) | Copied::Nothing => self.flush().map(|_| true),
         }
     }

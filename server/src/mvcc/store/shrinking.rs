@@ -1,7 +1,7 @@
-//! Makes the file as small as its records allow, in place and in short steps. Others apply and read meanwhile.
+//! Online defragmentation: shrinks the file in place in short steps, while reads and writes continue.
 //!
-//! The work is that of the compactions before it began. What later ones leave is not waited for, so a load does not
-//! keep it from ending. A long reader is waited for: it keeps the originals, so copies would only make the file larger.
+//! It reclaims only the space of compactions that preceded it, so it terminates under load. It waits for long-lived
+//! readers: they pin the original segments, so further copies would only grow the file.
 
 use std::ops::Bound;
 
@@ -10,45 +10,45 @@ use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::mvcc::storage::{Copied, Parts};
 
-/// The state becomes durable after so many copies. That frees their originals, and keeps each sync short.
-const COPIES_FOR_A_FLUSH: u64 = 8;
+/// The number of segment rewrites between flushes. A flush frees the originals, and frequent fsyncs stay short.
+const COPIES_PER_FLUSH: u64 = 8;
 
-/// How far that has come. It names no place in a file: it goes on in a state that takes the place of this one.
+/// The progress of a defragmentation. It holds no file offsets, so it stays valid if the store is replaced.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Shrinking {
-    /// Removes the records that are unreachable since this compaction.
+    /// Removing the records made unreachable by the compaction at `compacted`.
     Removes { compacted: i64 },
-    /// Copies the parts of the file that held those records.
+    /// Rewriting the segments that held those records.
     Copies { compacted: i64, from: Bound<Revision>, copies: u64 },
-    /// Readers keep too much for more copies.
+    /// Paused, because readers pin too much space for further rewrites.
     WaitsToCopy { compacted: i64, from: Bound<Revision> },
-    /// All is copied, and readers keep the originals.
+    /// All segments are rewritten, but readers still pin the originals.
     WaitsToGiveBack,
-    /// Gives free space back, at most so many bytes more.
+    /// Releasing free space to the file system, at most `left` more bytes.
     GivesBack { left: u64, had_room: bool },
-    /// Without room for a copy, removed records are left in the file.
+    /// Finished. If `had_room` is false, the disk was too full for a rewrite and removed records remain in the file.
     Done { had_room: bool },
 }
 
 impl Shrinking {
-    /// Whether the next step does nothing unless a reader has ended.
+    /// Returns whether progress is blocked until a reader finishes.
     pub(crate) fn waits(self) -> bool {
         matches!(self, Shrinking::WaitsToCopy { .. } | Shrinking::WaitsToGiveBack)
     }
 }
 
 impl Store {
-    /// Whether the file shrinks in place. If the limits want another backend, the state has to be written anew.
+    /// Returns whether the file can be defragmented in place. With redb, or to switch backends, it must be rewritten.
     pub(crate) fn shrinks_in_place(&self) -> bool {
         self.has_parts() && !self.limits.is_redb
     }
 
-    /// The beginning.
+    /// Returns the initial state of a defragmentation.
     pub(crate) fn shrinking(&self) -> Shrinking {
         Shrinking::Removes { compacted: self.compact_revision() }
     }
 
-    /// Takes the next step.
+    /// Runs one defragmentation step and returns the next state.
     pub(crate) fn shrink(&self, shrinking: Shrinking) -> Result<Shrinking, StoreError> {
         Ok(match shrinking {
             Shrinking::Removes { compacted } if self.is_removing_upto(compacted)? => {
@@ -56,7 +56,7 @@ impl Store {
                 shrinking
             }
             Shrinking::Removes { compacted } => {
-                // That frees the parts without any record, and so makes room for the copies.
+                // The flush frees the empty segments, which makes space for the rewrites.
                 self.flush()?;
                 self.before_copies(compacted, Bound::Unbounded)?
             }
@@ -64,7 +64,7 @@ impl Store {
                 match self.rearrange(|parts| parts.copy_next(from))? {
                     Copied::Upto(last) if last.main <= compacted => {
                         let (from, copies) = (Bound::Excluded(last), copies + 1);
-                        if copies < COPIES_FOR_A_FLUSH {
+                        if copies < COPIES_PER_FLUSH {
                             Shrinking::Copies { compacted, from, copies }
                         } else {
                             self.flush()?;
@@ -91,32 +91,32 @@ impl Store {
         })
     }
 
-    /// Copies go on once the originals of earlier ones are free.
+    /// Continues rewriting, unless readers still pin the originals of earlier rewrites.
     fn before_copies(
         &self,
         compacted: i64,
         from: Bound<Revision>,
     ) -> Result<Shrinking, StoreError> {
-        Ok(if self.with_parts(Parts::is_much_read)? {
+        Ok(if self.with_parts(Parts::has_much_pinned)? {
             Shrinking::WaitsToCopy { compacted, from }
         } else {
             Shrinking::Copies { compacted, from, copies: 0 }
         })
     }
 
-    /// Space is given back once the originals of the last copies are free.
+    /// Starts releasing space, unless readers still pin the originals of the last rewrites.
     fn before_giving_back(&self) -> Result<Shrinking, StoreError> {
-        Ok(if self.with_parts(Parts::is_much_read)? {
+        Ok(if self.with_parts(Parts::has_much_pinned)? {
             Shrinking::WaitsToGiveBack
         } else {
             Shrinking::GivesBack { left: self.storage.size(), had_room: true }
         })
     }
 
-    /// Whether the storage may still have records that are unreachable since a compaction.
+    /// Returns whether the backend may still hold records made unreachable by the compaction at `compacted`.
     fn is_removing_upto(&self, compacted: i64) -> Result<bool, StoreError> {
         let memory = self.memory()?;
-        Ok(memory.forgetting.is_some_and(|forgetting| forgetting.done < compacted)
+        Ok(memory.pruning.is_some_and(|pruning| pruning.done < compacted)
             || memory.awaiting_removal.first().is_some_and(|first| first.main <= compacted))
     }
 }

@@ -1,4 +1,4 @@
-//! What the store gives its storage, beside the writer: recent records, removals, syncs, and time to tidy.
+//! Background writes to the backend: buffered records, compaction removals, flushes and garbage collection.
 
 use std::sync::{Arc, MutexGuard};
 
@@ -8,54 +8,54 @@ use crate::mvcc::unstored::Unstored;
 use crate::mvcc::{AppliedMark, StoreError};
 
 impl Store {
-    /// Makes everything applied durable and returns how far that is.
+    /// Makes all applied changes durable, and returns the last durable log entry.
     pub fn flush(&self) -> Result<AppliedMark, StoreError> {
-        self.put_down(true)
+        self.write_back(true)
     }
 
-    /// Whether records that were compacted are still in the storage.
+    /// Returns whether the backend still holds compacted records.
     pub fn is_removing(&self) -> bool {
         self.shown.fact(|facts| facts.is_removing)
     }
 
-    /// Whether the storage is to take what it does not have yet: that is much, and will be too much.
+    /// Returns whether the write buffer is large enough (1/16 of its limit) to be written in the background.
     pub fn has_much_unstored(&self) -> bool {
         self.shown.fact(|facts| facts.unstored_bytes) > self.limits.unstored_bytes / 16
     }
 
-    /// Gives the storage what it does not have yet, and has it remove some of what was compacted.
+    /// Writes buffered changes to the backend without an fsync, and runs one compaction step.
     pub fn store_some(&self) -> Result<(), StoreError> {
-        self.put_down(false).map(|_| ())
+        self.write_back(false).map(|_| ())
     }
 
-    /// Whether the file has space that [`Store::tidy`] would win.
+    /// Returns whether the file has space that [`Store::tidy`] can reclaim.
     pub fn is_untidy(&self) -> bool {
         self.storage.parts().is_some_and(Parts::is_untidy)
     }
 
-    /// Has the storage take one short step to win that space.
+    /// Runs one short step of garbage collection in the backend.
     pub fn tidy(&self) -> Result<(), StoreError> {
         self.rearrange(Parts::tidy)
     }
 
-    /// Has the storage do what moves no record. Readers keep their view. A file without parts does nothing.
+    /// Runs backend maintenance that moves no records, so read views stay as they are. Does nothing with redb.
     pub(super) fn with_parts<T: Default>(
         &self,
         work: impl FnOnce(&(dyn Parts + 'static)) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _storing = self.lock_storing();
-        self.check_whole()?;
+        self.check_not_failed()?;
         let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
         self.or_fail(guarded(|| work(parts)))
     }
 
-    /// Has the storage move what it holds. Readers go by the new places from then on.
+    /// Runs backend maintenance that may move records, then publishes a read view with their new locations.
     pub(super) fn rearrange<T: Default>(
         &self,
         work: impl FnOnce(&(dyn Parts + 'static)) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _storing = self.lock_storing();
-        self.check_whole()?;
+        self.check_not_failed()?;
         let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
         let done = guarded(|| Ok((work(parts)?, self.storage.view()?)));
         let (value, stored) = self.or_fail(done)?;
@@ -65,8 +65,8 @@ impl Store {
         Ok(value)
     }
 
-    /// Gives the storage what it does not have yet; returns how far the state is durable then. Others read and apply meanwhile.
-    fn put_down(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
+    /// Writes buffered changes to the backend while reads and apply continue. Returns the last durable log entry.
+    fn write_back(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
         let _storing = self.lock_storing();
         let unstored = self.memory_mut()?.take_unstored(self.limits.compaction_step_records);
         let stored = self.or_fail(guarded(|| self.store(&unstored, is_durable)))?;
@@ -79,7 +79,7 @@ impl Store {
         Ok(memory.durable)
     }
 
-    /// Makes a mark durable that is not the state's (planted bugs R1 and X13).
+    /// Durably stores `mark` as the applied index without its effects. Used only by planted bugs R1 and X13.
     pub(crate) fn commit_mark_early(&self, mark: AppliedMark) -> Result<(), StoreError> {
         let _storing = self.lock_storing();
         let mut memory = self.memory_mut()?;
@@ -90,7 +90,7 @@ impl Store {
         Ok(())
     }
 
-    /// Returns what the storage shows then.
+    /// Writes `unstored` to the backend and returns the backend's new view.
     fn store(
         &self,
         unstored: &Unstored,
@@ -101,17 +101,17 @@ impl Store {
     }
 
     fn lock_storing(&self) -> MutexGuard<'_, ()> {
-        self.storing.lock().expect("no writer panics")
+        self.storing.lock().expect("lock poisoned")
     }
 }
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // What only memory has is in the log too: an error here loses nothing.
+        // Errors are ignored: all unflushed changes are also in the WAL.
         let is_behind =
             self.memory.get_mut().is_ok_and(|memory| memory.durable != memory.state.applied);
         if is_behind {
-            let _ = self.put_down(true);
+            let _ = self.write_back(true);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A batch fails halfway while another thread waits for it.
+//! Tests a batch that fails midway while another thread waits for the lock.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,15 +12,15 @@ use crate::mvcc::tests::disk::Disk;
 use crate::mvcc::tests::{IDENTITY, UNCACHED, apply_one, entry, put};
 use crate::platform::StateFile;
 
-/// The proposal of the batch that fails.
+/// The id of the proposal in the failing batch.
 const FAILED: ProposalId = ProposalId { member: IDENTITY.member_id, boot: 1, sequence: 2 };
 
-/// A file whose next read may stall, and then fail.
+/// A file whose next read can be made to stall and then fail.
 #[derive(Clone, Debug)]
 struct Stalling {
     disk: Disk,
     stalls: Arc<AtomicBool>,
-    /// That read meets the test here when it begins, and again before it ends.
+    /// Synchronizes the stalled read with the test, once at its start and once before it fails.
     meeting: Arc<Barrier>,
 }
 
@@ -35,7 +35,7 @@ impl StateFile for Stalling {
         }
         self.meeting.wait();
         self.meeting.wait();
-        Err(io::Error::other("the medium does not answer"))
+        Err(io::Error::other("injected read error"))
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -51,8 +51,8 @@ impl StateFile for Stalling {
     }
 }
 
-/// A put is admitted, and cannot read the value before it. `work` begins during that read.
-fn fails_beside(work: fn(&Store) -> Result<(), StoreError>) {
+/// Applies a put whose read of the previous value fails, and starts `work` during that read.
+fn fail_batch_during(work: fn(&Store) -> Result<(), StoreError>) {
     let meeting = Arc::new(Barrier::new(2));
     let file = Stalling { disk: Disk::default(), stalls: Arc::default(), meeting };
     let store = Store::open(Box::new(file.clone()), IDENTITY, UNCACHED).unwrap();
@@ -72,9 +72,9 @@ fn fails_beside(work: fn(&Store) -> Result<(), StoreError>) {
     });
     assert!(matches!(applied, Err(StoreError::Storage(_))), "{applied:?}");
     assert!(matches!(worked, Err(StoreError::Failed)), "{worked:?}");
-    assert!(matches!(store.show_all(), Err(StoreError::Failed)));
+    assert!(matches!(store.publish_view(), Err(StoreError::Failed)));
     assert!(matches!(store.lease_keys(7), Err(StoreError::Failed)));
-    assert!(!store.is_past(FAILED), "half a batch is shown");
+    assert!(!store.is_past(FAILED), "a half-applied batch was published");
     drop(store);
     let restarted = Store::open(file.disk.file(), IDENTITY, UNCACHED).unwrap();
     assert_eq!(apply_batch(&restarted, &entries).unwrap().answers.len(), 1);
@@ -82,10 +82,10 @@ fn fails_beside(work: fn(&Store) -> Result<(), StoreError>) {
 
 #[test]
 fn a_flush_that_waited_for_a_failed_batch_stores_nothing_of_it() {
-    fails_beside(|store| store.flush().map(drop));
+    fail_batch_during(|store| store.flush().map(drop));
 }
 
 #[test]
-fn tidying_that_waited_for_a_failed_batch_shows_nothing_of_it() {
-    fails_beside(Store::tidy);
+fn garbage_collection_does_not_publish_a_failed_batch() {
+    fail_batch_during(Store::tidy);
 }

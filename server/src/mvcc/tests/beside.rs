@@ -1,4 +1,4 @@
-//! Whoever reads beside the writer, often or seldom, sees whole batches, and none that is out of date.
+//! Tests that concurrent readers, frequent or not, see only complete and up-to-date batches.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
@@ -13,17 +13,21 @@ use crate::mvcc::Store;
 
 const BATCHES: u64 = 2000;
 
-/// Keys and values; the revision is at least that of before the question.
+/// Reads all values, asserting that the response is no older than the revision before the read.
 fn read(store: &Store) -> Vec<String> {
     let before = store.revision();
     let request = RangeRequest { range: all(), ..RangeRequest::default() };
     let response = store.range(&request).unwrap().unwrap();
-    assert!(response.revision >= before, "{} after {before}", response.revision);
+    assert!(
+        response.revision >= before,
+        "read revision {} after observing {before}",
+        response.revision
+    );
     response.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.value).into_owned()).collect()
 }
 
 #[test]
-fn who_reads_first_after_a_while_sees_the_last_batch() {
+fn the_first_read_after_an_idle_period_sees_the_last_batch() {
     let store = Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap();
     for value in ["1", "2", "3"] {
         apply_one(&store, Body::Put(put("a", value))).unwrap();
@@ -35,7 +39,7 @@ fn who_reads_first_after_a_while_sees_the_last_batch() {
 
 #[test]
 fn readers_see_whole_batches() {
-    // Few bytes in memory, so that the storage takes batches while somebody reads.
+    // Use a small write buffer, so that backend writes overlap with reads.
     let limits = StoreLimits { unstored_bytes: 1 << 10, ..StoreLimits::default() };
     let store = Store::open(Disk::default().file(), IDENTITY, limits).unwrap();
     let is_done = AtomicBool::new(false);
@@ -60,8 +64,8 @@ fn readers_see_whole_batches() {
     });
 }
 
-/// What the tasks of a member ask on the threads of its runtime, which must not wait for the writer.
-fn figures(store: &Store) -> (u64, Vec<i64>, [bool; 4]) {
+/// Calls the accessors that run on async runtime threads, which must never block on the writer.
+fn nonblocking_reads(store: &Store) -> (u64, Vec<i64>, [bool; 4]) {
     let (member, boot) = (IDENTITY.member_id, 1);
     let is_past = |sequence| store.is_past(ProposalId { member, boot, sequence });
     let every_key = RangeRequest { range: all(), count_only: true, ..RangeRequest::default() };
@@ -72,7 +76,7 @@ fn figures(store: &Store) -> (u64, Vec<i64>, [bool; 4]) {
 }
 
 #[test]
-fn figures_and_leases_are_told_while_a_batch_is_applied() {
+fn statistics_and_leases_are_readable_during_a_batch() {
     let store = Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap();
     let grant = |id| Body::LeaseGrant(LeaseGrant { id, ttl: 10 });
     let put = |key, value| Body::Put(put(key, value));
@@ -85,10 +89,10 @@ fn figures_and_leases_are_told_while_a_batch_is_applied() {
     std::thread::scope(|scope| {
         let (sender, told) = mpsc::channel();
         let told = store.write(true, |_| {
-            scope.spawn(move || sender.send(figures(store)));
+            scope.spawn(move || sender.send(nonblocking_reads(store)));
             Ok(told.recv_timeout(Duration::from_secs(10)))
         });
-        let told = told.unwrap().expect("nobody waits for the batch");
+        let told = told.unwrap().expect("accessors must not block on a running batch");
         assert_eq!(told, (2, vec![7, 9], [true, false, true, true]));
     });
 }

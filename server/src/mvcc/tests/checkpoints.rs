@@ -1,4 +1,4 @@
-//! The digest that members compare: what it covers, and that it is the same wherever a state has been.
+//! Tests what the state digest covers, and that restarts and snapshots preserve it.
 
 use std::collections::BTreeSet;
 
@@ -19,13 +19,13 @@ fn grant(id: i64, ttl: i64) -> Body {
     Body::LeaseGrant(LeaseGrant { id, ttl })
 }
 
-/// A note on lease 7, which entry 1 has granted.
+/// Returns a TTL checkpoint for lease 7, which log entry 1 granted.
 fn note(remaining: i64) -> Body {
     let seen = LeaseMark { granted: 1, noted: 0 };
     Body::LeaseNote(LeaseNote { remaining: vec![(7, seen, remaining)], term: 1 })
 }
 
-/// Applies idle commands up to an entry, and answers with the digest after it.
+/// Applies no-op commands up to log entry `index`, and returns the digest there.
 fn digest_at(store: &Store, index: u64) -> u64 {
     while store.applied().index < index {
         apply_one(store, Body::Audit(Statement::after(1, 0, 0))).unwrap();
@@ -33,7 +33,7 @@ fn digest_at(store: &Store, index: u64) -> u64 {
     store.digest_after(index).unwrap()
 }
 
-/// A store at entry 64 whose log began with these commands, and its disk.
+/// Returns a store and its disk after applying `bodies`, padded with no-ops up to log entry 64.
 pub(crate) fn store_after(limits: StoreLimits, bodies: Vec<Body>) -> (Store, Disk) {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -98,9 +98,9 @@ fn a_restart_and_a_snapshot_keep_the_digest_in_both_backends() {
     assert_eq!(digests, [digests[0]; 6]);
 }
 
-/// Members of two programs compare digests of one kind. Another number here needs another kind in `Statement`.
+/// Different releases compare digests of the same version. If this value changes, increase `Statement::KIND`.
 #[test]
-fn a_kind_of_digest_keeps_its_numbers() {
+fn the_digest_of_this_version_is_stable() {
     let said = Statement::after(1, 64, digest_after(vec![grant(7, 10), ALARM]));
     assert_eq!((said.index, said.digest), (65, 0x475b_f1f9_e41c_1f2f));
 }

@@ -1,4 +1,4 @@
-//! Damage and failing disks: the store stops, it never guesses.
+//! Tests that the store fails on corruption and disk errors instead of returning wrong data.
 
 use bytes::Bytes;
 
@@ -21,7 +21,7 @@ fn compact(revision: i64) -> Body {
     Body::Compact(CompactRequest { revision, physical: false })
 }
 
-/// A durable store of 40 keys, closed.
+/// Returns the disk of a flushed and closed store with 40 keys.
 fn filled(limits: StoreLimits) -> Disk {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -43,14 +43,14 @@ fn another_members_file_is_refused_with_both_names() {
         let error = Store::open(disk.file(), other, limits).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the state file belongs to member a of cluster c1, this is member b of cluster c1"
+            "the state file belongs to member a of cluster c1, but this is member b of cluster c1"
         );
         assert!(error.is_corruption());
     }
 }
 
 #[test]
-fn a_journal_of_an_earlier_program_is_refused_by_name() {
+fn a_journal_file_is_rejected_with_a_specific_error() {
     let mark = record::seal(&[], &(u64::from_le_bytes(*b"mettle-j"), 4u64, 8192u64, 77u32));
     let disk = Disk::default();
     disk.file().set_len(16 << 10).unwrap();
@@ -73,7 +73,7 @@ fn any_flipped_bit_is_found_or_harmless() {
             // A prime stride visits all parts of the file.
             damaged.flip_bit((turn * 1_000_003 + 17) % bits);
             let opened = Store::open(damaged.file(), IDENTITY, limits);
-            // redb reads all when it is opened. Segments leave the values to the scrubber's first pass.
+            // redb verifies everything on open. The segment backend verifies values in the first scrub pass.
             let scrubbed = opened.and_then(|store| {
                 if store.has_parts() {
                     store.scrub(None, usize::MAX)?;
@@ -94,7 +94,7 @@ fn any_flipped_bit_is_found_or_harmless() {
                 }
             }
         }
-        assert!(refused > 0, "no flip hit anything");
+        assert!(refused > 0, "no bit flip was detected");
     }
 }
 
@@ -114,7 +114,7 @@ fn a_value_damaged_while_open_is_found_when_it_is_read() {
         store.flush().unwrap();
         disk.flip_bit_of(&[0x5a; 100]);
         let error = store.range(&read_all()).unwrap_err();
-        // Below redb a whole block fails its check, before any record is known.
+        // With redb, the block checksum fails first, so the error cannot name a record.
         let names_the_record = matches!(error, StoreError::Record { .. });
         assert!(error.is_corruption() && names_the_record != is_redb, "{error}");
         assert!(error.to_string().contains("checksum"), "{error}");
@@ -155,10 +155,10 @@ fn the_revision_stays_when_its_record_is_compacted() {
     }
 }
 
-/// etcd #18089 and #19179: the deletion at the compact revision, before and after a restart, also
-/// in the middle of a compaction of many steps.
+/// etcd #18089 and #19179: a deletion at the compact revision stays watchable, also after a restart in the middle of a
+/// multi-step compaction.
 #[test]
-fn a_deletion_at_the_compact_revision_is_still_told() {
+fn a_deletion_at_the_compact_revision_stays_watchable() {
     for limits in backends() {
         let disk = Disk::default();
         let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -170,9 +170,9 @@ fn a_deletion_at_the_compact_revision_is_still_told() {
         apply_one(&store, compact(10)).unwrap();
         let told = |store: &Store| events_in(store, &all(), 10, 100).unwrap().unwrap().changes;
         let expected = told(&store);
-        assert_eq!(expected.len(), 2, "the deletion and the put after it");
+        assert_eq!(expected.len(), 2, "expected the deletion and the put after it");
         store.flush().unwrap();
-        // One of three steps was taken.
+        // Only one of three compaction steps has run.
         assert!(!store.memory().unwrap().awaiting_removal.is_empty());
         let mut left = disk;
         for _ in 0..4 {
@@ -192,9 +192,9 @@ fn a_deletion_at_the_compact_revision_is_still_told() {
     }
 }
 
-/// Of what was not synced each sector has arrived or has not.
+/// Each unsynced sector independently survives the power loss or not.
 #[test]
-fn a_flush_that_power_cuts_short_leaves_the_state_before_or_after_it() {
+fn a_flush_is_atomic_under_power_loss() {
     for limits in backends() {
         let disk = Disk::default();
         let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -216,7 +216,10 @@ fn a_flush_that_power_cuts_short_leaves_the_state_before_or_after_it() {
                     let left = moment.after_power_loss(&mut toss);
                     let found = Store::open(left.file(), IDENTITY, limits).unwrap();
                     let found = found.applied().index;
-                    assert!((durable..=last).contains(&found), "{found} of {durable} to {last}");
+                    assert!(
+                        (durable..=last).contains(&found),
+                        "applied index {found} is outside {durable}..={last}"
+                    );
                 }
             }
             durable = last;

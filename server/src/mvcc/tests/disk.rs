@@ -1,4 +1,4 @@
-//! A file in memory that loses what was not synced.
+//! An in-memory file that can simulate power loss and corruption.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use crate::platform::StateFile;
 
 const SECTOR_BYTES: usize = 512;
-/// redb's.
+/// redb's page size in bytes.
 const PAGE_BYTES: usize = 4096;
 
-/// A file as storage sees it. Clones are the same file.
+/// An in-memory [`StateFile`]. Clones refer to the same file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk(Arc<Mutex<Contents>>);
 
@@ -17,12 +17,12 @@ pub(crate) struct Disk(Arc<Mutex<Contents>>);
 struct Contents {
     synced: Vec<u8>,
     now: Vec<u8>,
-    /// Since the last sync, in order.
+    /// Changes since the last fsync, in order.
     unsynced: Vec<Change>,
     fails_sync: bool,
-    /// Offset and length of what the cache was told to drop.
+    /// The offset and length of each page cache eviction.
     forgotten: Vec<(u64, u64)>,
-    /// How the file stood before each sync, while somebody wants to know.
+    /// Copies of the file taken before each fsync; `Some` only while `before_syncs` runs.
     moments: Option<Vec<Disk>>,
 }
 
@@ -37,8 +37,7 @@ impl Disk {
         Box::new(self.clone())
     }
 
-    /// The file after a power loss: of each sector written since the last sync `keeps` decides
-    /// whether it arrived.
+    /// Returns the file after a power loss. `keeps` decides for each unsynced sector whether it survives.
     pub(crate) fn after_power_loss(&self, mut keeps: impl FnMut() -> bool) -> Disk {
         let contents = self.0.lock().unwrap();
         let mut left = contents.synced.clone();
@@ -61,7 +60,7 @@ impl Disk {
         Disk(Arc::new(Mutex::new(contents)))
     }
 
-    /// Works on the file; answers how it stood before each sync, with what was not synced yet.
+    /// Runs `work`, and returns a copy of the file from just before each fsync, including unsynced writes.
     pub(crate) fn before_syncs(&self, work: impl FnOnce()) -> Vec<Disk> {
         self.0.lock().unwrap().moments = Some(Vec::new());
         work();
@@ -80,14 +79,14 @@ impl Disk {
         self.0.lock().unwrap().now[bit / 8] ^= 1 << (bit % 8);
     }
 
-    /// Flips a bit in the one place that holds these bytes.
+    /// Flips a bit in the first occurrence of `bytes`.
     pub(crate) fn flip_bit_of(&self, bytes: &[u8]) {
         let mut contents = self.0.lock().unwrap();
         let place = contents.now.windows(bytes.len()).position(|window| window == bytes);
         contents.now[place.expect("the bytes are in the file")] ^= 1;
     }
 
-    /// The same in the first places that hold them, at most so many.
+    /// Flips a bit in each of the first `most` occurrences of `bytes`.
     pub(crate) fn flip_bit_of_all(&self, bytes: &[u8], most: usize) {
         let now = &mut self.0.lock().unwrap().now;
         let places = (0..now.len()).filter(|place| now[*place..].starts_with(bytes));
@@ -96,35 +95,35 @@ impl Disk {
         }
     }
 
-    /// Bytes of the pages that hold anything but zeros.
+    /// Returns the total size of the pages that are not all zeros, in bytes.
     pub(crate) fn used_bytes(&self) -> usize {
         let now = &self.0.lock().unwrap().now;
         now.chunks(PAGE_BYTES).filter(|page| page.iter().any(|byte| *byte != 0)).count()
             * PAGE_BYTES
     }
 
-    /// Another file with the same bytes, all of them synced.
+    /// Returns an independent, fully synced copy of the file.
     pub(crate) fn copy(&self) -> Disk {
         let now = self.0.lock().unwrap().now.clone();
         let contents = Contents { synced: now.clone(), now, ..Contents::default() };
         Disk(Arc::new(Mutex::new(contents)))
     }
 
-    /// The pages that hold something else than an older copy of the file does.
+    /// Returns the numbers of the pages that differ from `older`.
     pub(crate) fn pages_changed_since(&self, older: &Disk) -> Vec<usize> {
         let (now, then) = (self.0.lock().unwrap(), older.0.lock().unwrap());
         let pages = now.now.chunks_exact(PAGE_BYTES).zip(then.now.chunks_exact(PAGE_BYTES));
         pages.enumerate().filter(|(_, (now, then))| now != then).map(|(page, _)| page).collect()
     }
 
-    /// A page answers with what it held in an older copy of the file.
+    /// Reverts a page to its contents in `older`, which simulates a lost write.
     pub(crate) fn go_back(&self, page: usize, older: &Disk) {
         let place = page * PAGE_BYTES..(page + 1) * PAGE_BYTES;
         let then = older.0.lock().unwrap().now[place.clone()].to_vec();
         self.0.lock().unwrap().now[place].copy_from_slice(&then);
     }
 
-    /// Offset and length of what the cache was told to drop since the last question.
+    /// Returns the offset and length of each page cache eviction since the last call.
     pub(crate) fn take_forgotten(&self) -> Vec<(u64, u64)> {
         std::mem::take(&mut self.0.lock().unwrap().forgotten)
     }
@@ -162,7 +161,7 @@ impl StateFile for Disk {
     fn sync_data(&self) -> io::Result<()> {
         let mut contents = self.0.lock().unwrap();
         if contents.fails_sync {
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("injected fsync failure"));
         }
         if let Some(mut moments) = contents.moments.take() {
             moments.push(Disk(Arc::new(Mutex::new(contents.clone()))));

@@ -1,4 +1,4 @@
-//! Damaged records are mended with those of another store.
+//! Tests the repair of corrupt records with copies from another store.
 
 use super::disk::Disk;
 use super::{IDENTITY, UNCACHED, all, apply_one, put};
@@ -6,7 +6,7 @@ use crate::command::{Body, RangeRequest};
 use crate::limits::StoreLimits;
 use crate::mvcc::{Damage, Revision, Store, StoreError};
 
-/// Two segments of three records each. The values are `<word>-0` and so on, from revision 2 on.
+/// Returns a store with two segments of three records each, from revision 2 on. Values are `<word>-0`, `<word>-1`, ...
 fn filled(word: &str, limits: StoreLimits) -> (Disk, Store) {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
@@ -28,7 +28,7 @@ fn lacking(damage: &Damage) -> Vec<Revision> {
     damage.lacking().map(|(revision, _)| revision).collect()
 }
 
-/// Says how many of the lender's records were taken.
+/// Fetches replacements from `lender`, and returns how many were accepted.
 fn borrow(damage: &mut Damage, lender: &Store) -> usize {
     let lent = lender.lend(&lacking(damage), usize::MAX).unwrap();
     lent.into_iter().map(|(revision, sealed)| usize::from(damage.take(revision, sealed))).sum()
@@ -39,7 +39,7 @@ fn at(main: i64) -> Revision {
 }
 
 #[test]
-fn each_segment_is_mended_durably_from_either_backend() {
+fn each_segment_is_repaired_durably_from_either_backend() {
     for is_redb in [false, true] {
         let (disk, store) = filled("value", UNCACHED);
         let (_, lender) = filled("value", StoreLimits { is_redb, ..UNCACHED });
@@ -92,7 +92,7 @@ fn another_record_of_the_same_revision_and_length_is_not_taken() {
 }
 
 #[test]
-fn a_lender_leaves_out_what_is_damaged_or_missing_and_keeps_its_bound() {
+fn a_repair_source_skips_corrupt_or_missing_records_and_respects_the_limit() {
     let (disk, store) = filled("value", UNCACHED);
     disk.flip_bit_of(b"value-0");
     let lent = |bytes_max| -> Vec<Revision> {
@@ -104,9 +104,9 @@ fn a_lender_leaves_out_what_is_damaged_or_missing_and_keeps_its_bound() {
 }
 
 #[test]
-fn without_whole_outlines_nothing_is_mended() {
+fn repair_requires_intact_outlines() {
     let (disk, store) = filled("value", UNCACHED);
-    // The key lies in the record and in its outline.
+    // The key occurs twice: in the record and in its outline.
     disk.flip_bit_of_all(b"key-1", 2);
     assert!(matches!(store.damage(None, usize::MAX), Err(StoreError::Corrupt(_))));
 }

@@ -1,4 +1,4 @@
-//! The store as simply as it can be said: a map of all keys for every revision.
+//! A naive reference model of the store: a full key map for every revision.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,13 @@ type Keys = BTreeMap<Bytes, KeyValue>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
-    /// By revision; 0 is there to make the numbers fit.
+    /// The key map at each revision. Index 0 is padding.
     states: Vec<Keys>,
     pub(crate) changes: Vec<Changes>,
     pub(crate) compacted: i64,
 }
 
-/// A request under way.
+/// A request in progress.
 struct Run<'m> {
     model: &'m Model,
     keys: Keys,
@@ -87,7 +87,7 @@ impl Model {
         Ok(applied)
     }
 
-    /// What a watcher from `from` on would be told of, when that is not compacted.
+    /// Returns the events that a watch from the uncompacted revision `from` receives.
     pub(crate) fn events(&self, range: &KeyRange, from: i64) -> Vec<Changes> {
         let wanted = |(revision, events): &Changes| {
             let mut events = events.clone();
@@ -251,7 +251,7 @@ impl Run<'_> {
         })
     }
 
-    /// The operations that will run, with how deep they lie and which branch each level took.
+    /// Evaluates all comparisons, and returns the tree of chosen branches and their operations.
     fn chosen(&self, request: &TxnRequest) -> Chosen {
         let succeeded = request.compare.iter().all(|compare| self.holds(compare));
         let branch = if succeeded { &request.success } else { &request.failure };

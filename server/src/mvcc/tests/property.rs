@@ -1,4 +1,4 @@
-//! The store against the model: random requests, compactions, restarts, crashes and imports.
+//! Tests the store against the reference model with random requests, compactions, restarts, crashes and imports.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -94,7 +94,7 @@ fn compares() -> impl Strategy<Value = Compare> {
         .prop_map(|(range, result, target)| Compare { range, result, target })
 }
 
-/// The wire admits no two changes of one key in a transaction, so neither does this.
+/// Removes operations that modify a key twice in one transaction, because the API layer rejects those.
 fn without_twice(txn: &mut TxnRequest) {
     fn clean(ops: &mut Vec<RequestOp>, touched: &mut Vec<KeyRange>) {
         ops.retain_mut(|op| {
@@ -155,7 +155,7 @@ enum Step {
     },
     Flush,
     Reopen,
-    /// Loses the unsynced sectors whose turn in the pattern says so.
+    /// A power loss. The repeating pattern decides which unsynced sectors survive.
     PowerLoss(Vec<bool>),
     Import,
 }
@@ -270,11 +270,11 @@ impl Pair {
         let left = self.disk.after_power_loss(|| *turn.next().unwrap());
         self.disk = left;
         self.open();
-        assert!(self.store().applied() >= durable, "what was durable is there");
+        assert!(self.store().applied() >= durable, "flushed entries were lost");
         let first = self.store().applied().index as usize;
         let outcome = apply::apply_batch(self.store(), &self.log).unwrap();
         let again: Vec<_> = outcome.answers.into_iter().map(|(_, answer)| answer).collect();
-        assert_eq!(again, self.answers[first..], "what is applied again answers as before");
+        assert_eq!(again, self.answers[first..], "replayed entries must give the same responses");
         assert_eq!(self.store().state_hash().unwrap(), hash);
     }
 
@@ -304,7 +304,7 @@ proptest! {
     #![proptest_config(cases(250))]
 
     #[test]
-    fn store_answers_as_the_model(steps in steps(), backend in 0..2usize) {
+    fn the_store_matches_the_model(steps in steps(), backend in 0..2usize) {
         let mut pair = Pair::new(backends()[backend]);
         for step in steps {
             pair.step(step);

@@ -1,4 +1,4 @@
-//! What is applied and not given to the storage yet: a bound, and nobody who reads notices the difference.
+//! Tests that the write buffer respects its limit and is invisible to readers.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use crate::command::{Body, PutRequest};
 use crate::limits::StoreLimits;
 use crate::mvcc::{Store, Walk};
 
-/// Keeps so many bytes from the storage.
+/// Opens a store whose write buffer holds up to `unstored_bytes`.
 fn store(disk: &Disk, unstored_bytes: usize) -> Store {
     let limits = StoreLimits { unstored_bytes, ..StoreLimits::default() };
     Store::open(disk.file(), IDENTITY, limits).unwrap()
@@ -23,7 +23,7 @@ fn fill(store: &Store) {
 }
 
 #[test]
-fn the_storage_takes_them_when_they_hold_too_much() {
+fn the_write_buffer_is_written_out_at_its_limit() {
     let store = store(&Disk::default(), 10_000);
     let mut most = 0;
     for n in 0..100u8 {
@@ -31,11 +31,11 @@ fn the_storage_takes_them_when_they_hold_too_much() {
         apply_one(&store, Body::Put(request)).unwrap();
         most = most.max(store.memory().unwrap().records.recent_bytes());
     }
-    assert!((9_000..=10_000).contains(&most), "{most} bytes at most");
+    assert!((9_000..=10_000).contains(&most), "the write buffer peaked at {most} bytes");
 }
 
 #[test]
-fn a_crash_loses_them_and_no_more() {
+fn a_crash_loses_only_buffered_records() {
     let disk = Disk::default();
     let store = store(&disk, usize::MAX);
     fill(&store);
@@ -46,13 +46,13 @@ fn a_crash_loses_them_and_no_more() {
 }
 
 #[test]
-fn whoever_reads_sees_the_same_before_and_after() {
+fn reads_do_not_depend_on_the_write_buffer() {
     let stores = [0, 7_000, usize::MAX].map(|bytes| store(&Disk::default(), bytes));
     let told = stores.each_ref().map(|store| {
         fill(store);
         let whole = store.whole().unwrap();
         let export = store.export().unwrap();
-        // Whoever reads a moment does not notice that the storage takes the records meanwhile.
+        // Flushing the write buffer must not affect views that are already open.
         store.flush().unwrap();
         apply_one(store, Body::Put(put("key-1", "new"))).unwrap();
         let (mut changes, mut walk) = (Vec::new(), Walk::default());
@@ -76,7 +76,7 @@ fn whoever_reads_sees_the_same_before_and_after() {
 }
 
 #[test]
-fn a_state_stays_where_it_was_begun() {
+fn an_existing_file_keeps_its_backend() {
     for [before, after] in [[false, true], [true, false]] {
         let limits = |is_redb| StoreLimits { is_redb, ..StoreLimits::default() };
         let disk = Disk::default();
@@ -89,7 +89,7 @@ fn a_state_stays_where_it_was_begun() {
         let is_of_redb = disk.begins_with(b"redb");
         assert_eq!(is_of_redb, before);
         assert_eq!(!store.has_parts(), before);
-        // A copy goes where the limits say.
+        // An import uses the backend that the limits select.
         let (_, chunks) = exported(&store).unwrap();
         let copy = Disk::default();
         drop(Store::import(copy.file(), IDENTITY, limits(after), chunks).unwrap());

@@ -1,4 +1,4 @@
-//! Runs the stories of `mvcc/testscripts`.
+//! Runs the golden scripts in `mvcc/testscripts`.
 //!
 //! Verbs: `put KEY VALUE [prev] [keep-value] [keep-lease] [lease=N]`, `get RANGE [rev= limit= sort=
 //! min-mod= …] [keys] [count]`, `delete RANGE [prev]`, `txn if="…, …" then="…; …" else="…"` (an
@@ -18,18 +18,18 @@ use crate::consensus::types::Entry;
 use crate::limits::StoreLimits;
 use crate::mvcc::Store;
 
-struct Story {
+struct ScriptRunner {
     disk: Disk,
     store: Option<Store>,
     log: Vec<Entry>,
     named: BTreeMap<String, TxnRequest>,
 }
 
-impl Story {
-    fn new() -> Story {
+impl ScriptRunner {
+    fn new() -> ScriptRunner {
         let disk = Disk::default();
         let store = Store::open(disk.file(), IDENTITY, StoreLimits::default()).unwrap();
-        Story { disk, store: Some(store), log: Vec::new(), named: BTreeMap::new() }
+        ScriptRunner { disk, store: Some(store), log: Vec::new(), named: BTreeMap::new() }
     }
 
     fn store(&self) -> &Store {
@@ -112,7 +112,7 @@ impl Story {
                 self.state()
             }
             "state" => self.state(),
-            other => return Err(format!("no such verb: {other}").into()),
+            other => return Err(format!("unknown script command: {other}").into()),
         })
     }
 
@@ -133,15 +133,15 @@ impl Story {
     }
 }
 
-impl Runner for Story {
+impl Runner for ScriptRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Said<String> {
-        Story::run(self, &words::words(command)).map(words::in_lines)
+        ScriptRunner::run(self, &words::words(command)).map(words::in_lines)
     }
 }
 
 #[test]
 fn every_story_is_told_the_same_way() {
-    words::tell_all("src/mvcc/testscripts", Story::new);
+    words::tell_all("src/mvcc/testscripts", ScriptRunner::new);
 }

@@ -1,4 +1,4 @@
-//! A file of segments shrinks in place, while more is applied.
+//! Tests in-place defragmentation of the segment file under concurrent writes.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ fn compact(store: &Store) {
     apply_one(store, Body::Compact(request)).unwrap();
 }
 
-/// Too few of these records go for the file to be untidy, and some go in every segment.
+/// Fills the store so that compaction leaves garbage in every segment, but too little to trigger garbage collection.
 fn fill(store: &Store, records: usize) {
     for n in 0..records {
         let key = if n % 10 == 0 { "often".to_owned() } else { format!("key-{n}") };
@@ -25,8 +25,8 @@ fn fill(store: &Store, records: usize) {
 }
 
 #[test]
-fn it_waits_for_a_long_reader() {
-    // The smaller state is copied whole before the first flush.
+fn defragmentation_waits_for_a_long_lived_reader() {
+    // With 100 records, all segments are rewritten before the first flush.
     for records in [100, 400] {
         let store = Arc::new(Store::open(Disk::default().file(), IDENTITY, LIMITS).unwrap());
         fill(&store, records);
@@ -39,12 +39,12 @@ fn it_waits_for_a_long_reader() {
         drop(reader);
         let done = steps(waiting);
         assert!(matches!(done, Shrinking::Done { had_room: true }), "{done:?}");
-        assert!(store.size() < before, "{} of {before}", store.size());
+        assert!(store.size() < before, "{} bytes, initially {before}", store.size());
     }
 }
 
 #[test]
-fn it_ends_under_load_and_wins_the_space_of_few_removed_records() {
+fn defragmentation_terminates_under_load_and_reclaims_sparse_garbage() {
     let disk = Disk::default();
     let store = Store::open(disk.file(), IDENTITY, LIMITS).unwrap();
     fill(&store, 400);
@@ -60,8 +60,8 @@ fn it_ends_under_load_and_wins_the_space_of_few_removed_records() {
         compact(&store);
     }
     assert!(matches!(shrinking, Shrinking::Done { had_room: true }), "{shrinking:?}");
-    assert!(store.size() < before - 20 * 4000, "{} of {before}", store.size());
-    assert!(disk.used_bytes() as u64 <= store.size(), "what is given back reads as zeros");
+    assert!(store.size() < before - 20 * 4000, "{} bytes, initially {before}", store.size());
+    assert!(disk.used_bytes() as u64 <= store.size(), "released blocks must read as zeros");
     store.flush().unwrap();
     let left = Store::open(disk.after_power_loss(|| true).file(), IDENTITY, LIMITS).unwrap();
     let read = RangeRequest { range: all(), ..RangeRequest::default() };
@@ -69,7 +69,7 @@ fn it_ends_under_load_and_wins_the_space_of_few_removed_records() {
 }
 
 #[test]
-fn a_state_that_is_to_move_to_another_backend_is_written_anew() {
+fn switching_backends_requires_a_rewrite() {
     for [was_redb, is_redb] in [[false, false], [false, true], [true, false], [true, true]] {
         let disk = Disk::default();
         let open = |is_redb| Store::open(disk.file(), IDENTITY, StoreLimits { is_redb, ..LIMITS });

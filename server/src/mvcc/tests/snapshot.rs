@@ -1,4 +1,4 @@
-//! Export and import.
+//! Tests snapshot export and import.
 
 use bytes::Bytes;
 
@@ -12,12 +12,12 @@ use crate::mvcc::{Store, StoreError};
 
 const OTHER: Identity = Identity { cluster_id: 0xc1, member_id: 0xb };
 
-/// The usual bytes of a chunk.
+/// Returns the default chunk size in bytes.
 fn chunk_bytes() -> usize {
     StoreLimits::default().snapshot_chunk_bytes
 }
 
-/// A store with small and large values, a membership and a compaction that is not done.
+/// Returns a store with small and large values, a membership change and an unfinished compaction.
 fn filled() -> Store {
     let store = Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap();
     let (entry, _) = entry_that_adds(1, &[10], 11);
@@ -58,7 +58,7 @@ fn another_member_of_the_cluster_takes_the_state() {
         assert_eq!(taken.size_in_use(), store.size_in_use());
         assert_eq!(taken.durable_applied().index, 26);
         assert_eq!(taken.cluster().published[&2].name, "m2");
-        // It is durable as it is, and goes on like the other.
+        // The imported store survives a power loss without a flush, and then behaves like the original.
         let left = disk.after_power_loss(|| false);
         let taken = Store::open(left.file(), OTHER, limits).unwrap();
         for store in [&taken, &store] {
@@ -69,7 +69,7 @@ fn another_member_of_the_cluster_takes_the_state() {
 }
 
 #[test]
-fn the_export_stands_still_while_the_store_goes_on() {
+fn an_export_is_unaffected_by_later_writes() {
     let store = filled();
     let hash = store.state_hash().unwrap();
     let (_, chunks) = exported(&store).unwrap();
@@ -80,12 +80,15 @@ fn the_export_stands_still_while_the_store_goes_on() {
 }
 
 #[test]
-fn another_cluster_refuses() {
+fn a_snapshot_of_another_cluster_is_rejected() {
     let (_, chunks) = exported(&filled()).unwrap();
     let stranger = Identity { cluster_id: 0xc2, member_id: 0xb };
     let error = Store::import(Disk::default().file(), stranger, StoreLimits::default(), chunks)
         .unwrap_err();
-    assert_eq!(error.to_string(), "the snapshot belongs to cluster c1, this member to cluster c2");
+    assert_eq!(
+        error.to_string(),
+        "the snapshot belongs to cluster c1, but this member to cluster c2"
+    );
 }
 
 #[test]
@@ -119,8 +122,8 @@ fn damaged_missing_and_misplaced_chunks_are_refused() {
     }
 }
 
-/// What `read` makes of a record in which a bit has flipped.
-fn of_a_rotten_record<T: std::fmt::Debug>(
+/// Returns the error that `read` reports after a bit flip in a record.
+fn error_from_corrupt_record<T: std::fmt::Debug>(
     read: impl Fn(&Store) -> Result<T, StoreError>,
 ) -> StoreError {
     let disk = Disk::default();
@@ -134,14 +137,14 @@ fn of_a_rotten_record<T: std::fmt::Debug>(
 }
 
 #[test]
-fn a_record_that_rotted_stops_whoever_exports_it() {
-    let error = of_a_rotten_record(exported);
+fn a_corrupt_record_fails_the_export() {
+    let error = error_from_corrupt_record(exported);
     assert!(matches!(error, StoreError::Record { .. }), "{error}");
 }
 
 #[test]
 fn a_record_that_rotted_shows_in_no_hash() {
-    let error = of_a_rotten_record(|store| store.hash_kv(0));
+    let error = error_from_corrupt_record(|store| store.hash_kv(0));
     assert!(matches!(error, StoreError::Record { .. }), "{error}");
 }
 

@@ -1,4 +1,4 @@
-//! A page of the file answers with what it held before: whoever reads gets the truth or an error.
+//! Tests that a stale page in the file causes either a correct result or an error, never wrong data.
 
 use super::disk::Disk;
 use super::{Greedy, IDENTITY, UNCACHED, apply_one, exported, put};
@@ -6,7 +6,7 @@ use crate::command::Body;
 use crate::limits::StoreLimits;
 use crate::mvcc::{History, Store, StoreError, Walk};
 
-/// Puts and flushes until the file uses its pages again.
+/// Writes and flushes enough for the file to reuse its pages.
 fn fill(store: &Store, value: &str) {
     for key in 0..120 {
         let value = value.repeat(1 + key % 40);
@@ -34,14 +34,16 @@ fn history(store: &Store) -> Result<History, StoreError> {
     Ok(store.events(everything, 2, i64::MAX - 1, usize::MAX)?.expect("nothing is compacted"))
 }
 
-/// Whether `read` finds every page out that matters to it.
-fn is_truthful<T: PartialEq + std::fmt::Debug>(read: impl Fn(&Store) -> Result<T, StoreError>) {
+/// Asserts for both backends that `read` detects every stale page that would change its result.
+fn assert_correct_or_error<T: PartialEq + std::fmt::Debug>(
+    read: impl Fn(&Store) -> Result<T, StoreError>,
+) {
     for is_redb in [false, true] {
-        is_truthful_with(StoreLimits { is_redb, ..UNCACHED }, &read);
+        assert_correct_or_error_with(StoreLimits { is_redb, ..UNCACHED }, &read);
     }
 }
 
-fn is_truthful_with<T: PartialEq + std::fmt::Debug>(
+fn assert_correct_or_error_with<T: PartialEq + std::fmt::Debug>(
     limits: StoreLimits,
     read: impl Fn(&Store) -> Result<T, StoreError>,
 ) {
@@ -62,29 +64,29 @@ fn is_truthful_with<T: PartialEq + std::fmt::Debug>(
         let store = open(&disk);
         disk.go_back(page, &older);
         match read(&store) {
-            Ok(told) => assert_eq!(told, truth, "page {page} is as it was"),
+            Ok(told) => assert_eq!(told, truth, "stale page {page} changed the result"),
             Err(_) => found += 1,
         }
     }
-    assert!(found > 0, "some page matters");
+    assert!(found > 0, "no stale page was detected");
 }
 
 #[test]
-fn the_checksum_of_the_keys_is_true_or_an_error() {
-    is_truthful(|store| Ok(store.hash_kv(0)?.unwrap()));
+fn the_kv_hash_is_correct_or_an_error() {
+    assert_correct_or_error(|store| Ok(store.hash_kv(0)?.unwrap()));
 }
 
 #[test]
-fn a_backup_is_whole_or_an_error() {
-    is_truthful(backup);
+fn a_backup_is_complete_or_an_error() {
+    assert_correct_or_error(backup);
 }
 
 #[test]
-fn a_snapshot_for_a_member_is_whole_or_an_error() {
-    is_truthful(|store| exported(store).map(|(_, chunks)| chunks));
+fn a_snapshot_is_complete_or_an_error() {
+    assert_correct_or_error(|store| exported(store).map(|(_, chunks)| chunks));
 }
 
 #[test]
-fn a_watcher_hears_all_of_history_or_an_error() {
-    is_truthful(history);
+fn watch_history_is_complete_or_an_error() {
+    assert_correct_or_error(history);
 }

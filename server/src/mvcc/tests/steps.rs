@@ -1,4 +1,4 @@
-//! What the writer leaves undone so that no write waits: the rest of a compaction, and a value that nobody wants.
+//! Tests work that the writer defers or skips to keep writes fast: compaction steps and reads of previous values.
 
 use std::ops::Bound;
 
@@ -9,7 +9,7 @@ use crate::command::{Body, CompactRequest, DeleteRangeRequest, KeyRange, PutRequ
 use crate::limits::StoreLimits;
 use crate::mvcc::{Store, Walk};
 
-/// Sixty keys, each put three times and some deleted.
+/// Returns a store with sixty keys, each put three times, of which twenty are then deleted.
 fn filled(disk: &Disk, limits: StoreLimits) -> Store {
     let store = Store::open(disk.file(), IDENTITY, limits).unwrap();
     for n in 0..200 {
@@ -30,7 +30,7 @@ fn compact(store: &Store, revision: i64) {
     apply_one(store, Body::Compact(CompactRequest { revision, physical: false })).unwrap();
 }
 
-/// The same, compacted twice.
+/// Returns the store of `filled` after two compactions.
 fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
     let store = filled(disk, limits);
     compact(&store, 100);
@@ -38,29 +38,29 @@ fn compacted(disk: &Disk, limits: StoreLimits) -> Store {
     store
 }
 
-/// All that a store tells of its records.
-fn told(store: &Store) -> impl PartialEq + std::fmt::Debug + use<> {
+/// Returns all observable output about the store's records: hashes, backup and watch history.
+fn observe(store: &Store) -> impl PartialEq + std::fmt::Debug + use<> {
     let backup = store.whole().unwrap().changes(&mut Walk::default(), usize::MAX).unwrap();
     let history = events_in(store, &all(), 190, 100).unwrap().unwrap();
     (store.state_hash().unwrap(), store.hash_kv(195).unwrap(), backup, history)
 }
 
 #[test]
-fn nobody_can_tell_how_far_the_index_has_forgotten() {
+fn compaction_progress_is_not_observable() {
     for limits in backends() {
         let at_once = StoreLimits { compaction_step_records: 1000, ..limits };
-        let expected = told(&compacted(&Disk::default(), at_once));
+        let expected = observe(&compacted(&Disk::default(), at_once));
         let disk = Disk::default();
         let (store, mut steps) = (compacted(&disk, limits), 0);
         while store.is_removing() {
-            steps += usize::from(store.memory().unwrap().forgetting.is_some());
-            assert_eq!(told(&store), expected);
+            steps += usize::from(store.memory().unwrap().pruning.is_some());
+            assert_eq!(observe(&store), expected);
             store.flush().unwrap();
             let restarted = Store::open(disk.copy().file(), IDENTITY, limits).unwrap();
-            assert_eq!(told(&restarted), expected);
+            assert_eq!(observe(&restarted), expected);
             let (_, chunks) = exported(&store).unwrap();
             let copy = Store::import(Disk::default().file(), IDENTITY, limits, chunks).unwrap();
-            assert_eq!(told(&copy), expected);
+            assert_eq!(observe(&copy), expected);
         }
         assert!(steps > 10, "{steps} steps");
     }
@@ -72,7 +72,7 @@ fn a_compaction_leaves_the_hash_at_its_own_revision_as_it_was() {
     for limits in backends() {
         let disk = Disk::default();
         let store = filled(&disk, limits);
-        // The second round begins a compaction while another one is under way. 190 is a deletion.
+        // The second round starts a compaction while another is in progress. Revision 190 is a deletion.
         for (revisions, last) in [(&[100][..], 100), (&[170, 190], 190), (&[201], 201)] {
             let before = hashed(&store, last);
             for revision in revisions {
@@ -111,19 +111,19 @@ fn removal_keeps_up_with_writes_however_often_they_are_compacted() {
             Ok(true)
         });
         scanned.unwrap();
-        // The usual steps remove at most 3,000.
+        // Steps of the configured size alone would remove at most 3,000 records.
         assert!(left < 5000, "{left} of 12,000 records are left with a period of {period}");
     }
 }
 
 #[test]
-fn a_put_leaves_the_value_before_in_the_file_unless_somebody_wants_it() {
+fn a_put_reads_the_previous_value_from_disk_only_if_needed() {
     let store = Store::open(Disk::default().file(), IDENTITY, UNCACHED).unwrap();
     let event = |request: PutRequest| {
         let entry = entry(store.applied().index + 1, Body::Put(request));
         apply_batch(&store, &[entry]).unwrap().events.remove(0).1.remove(0)
     };
-    assert!(!event(put("key", "1")).lacks_previous(), "there was none");
+    assert!(!event(put("key", "1")).lacks_previous(), "a new key has no previous value");
     assert_eq!(event(put("key", "2")).prev_kv.unwrap().value, "1");
     store.want_previous(false);
     let unread = event(put("key", "3"));

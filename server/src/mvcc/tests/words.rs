@@ -1,4 +1,4 @@
-//! The words of stories: requests as they are written, answers as they are told.
+//! Parses requests and formats responses for the golden scripts.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -13,7 +13,7 @@ use crate::mvcc::{Changes, Event, EventKind};
 
 pub(crate) type Said<T> = Result<T, Box<dyn Error>>;
 
-/// A command's arguments as plain words, `key=value` for named ones.
+/// Returns a command's name and arguments as strings. Named arguments become `key=value`.
 pub(crate) fn words(command: &Command) -> Vec<String> {
     let mut words = vec![command.name.clone()];
     words.extend(command.args.iter().map(|argument| match argument {
@@ -24,25 +24,25 @@ pub(crate) fn words(command: &Command) -> Vec<String> {
     words
 }
 
-/// What a command told, ending its last line if there is one.
+/// Ends non-empty command output with exactly one newline.
 pub(crate) fn in_lines(told: String) -> String {
     if told.is_empty() { told } else { format!("{}\n", told.trim_end()) }
 }
 
-/// Tells every story of a folder below the crate, each to a new teller.
+/// Runs every script in a directory, relative to the crate root, each with a new runner.
 pub(crate) fn tell_all<S: Runner<Command = Command>>(folder: &str, teller: impl Fn() -> S) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut scripts: Vec<_> =
         std::fs::read_dir(&folder).unwrap().map(|file| file.unwrap().path()).collect();
     scripts.sort();
-    assert!(scripts.len() >= 10, "only {} stories in {}", scripts.len(), folder.display());
+    assert!(scripts.len() >= 10, "only {} scripts in {}", scripts.len(), folder.display());
     for script in scripts {
         goldenscript::run(&mut teller(), &script)
             .unwrap_or_else(|error| panic!("{}: {error}", script.display()));
     }
 }
 
-/// `a` one key, `a..c` up to another, `a..` from one on, `all`.
+/// Parses a key range: `a` (single key), `a..c` (interval), `a..` (unbounded) or `all`.
 pub(crate) fn to_range(text: &str) -> KeyRange {
     match text.split_once("..") {
         _ if text == "all" => range("\0", "\0"),
@@ -52,7 +52,7 @@ pub(crate) fn to_range(text: &str) -> KeyRange {
     }
 }
 
-/// The number or text after `name=`.
+/// Returns the value of the argument `name=value`.
 pub(crate) fn named<'w>(words: &'w [String], name: &str) -> Option<&'w str> {
     words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
 }
@@ -66,7 +66,7 @@ pub(crate) fn has(words: &[String], flag: &str) -> bool {
 }
 
 fn word(words: &[String], place: usize) -> Said<&str> {
-    Ok(words.get(place).ok_or("a word is missing")?)
+    Ok(words.get(place).ok_or("missing argument")?)
 }
 
 pub(crate) fn to_put(words: &[String]) -> Said<PutRequest> {
@@ -115,7 +115,7 @@ pub(crate) fn to_read(words: &[String]) -> Said<RangeRequest> {
     })
 }
 
-/// `version a = 0`: target, range, comparison, operand.
+/// Parses a comparison such as `version a = 0`: target, range, operator, operand.
 pub(crate) fn to_compare(text: &str) -> Said<Compare> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let [target, range, result, operand] = words[..] else {
@@ -136,7 +136,7 @@ pub(crate) fn to_compare(text: &str) -> Said<Compare> {
             "mod" => CompareTarget::Mod(operand.parse()?),
             "lease" => CompareTarget::Lease(operand.parse()?),
             "value" => CompareTarget::Value(Bytes::copy_from_slice(operand.as_bytes())),
-            other => return Err(format!("nothing to compare: {other}").into()),
+            other => return Err(format!("unknown comparison target: {other}").into()),
         },
     })
 }

@@ -1,48 +1,50 @@
-//! Adds changes to a tree. A node that gets too wide is split.
+//! B+tree insertion, with splitting of overfull nodes.
 
 use std::iter::Peekable;
 use std::sync::Arc;
 
-use super::{Below, Child, Node, Tree, position_from};
+use super::{Child, Node, SubtreeStats, Tree, position_from};
 use crate::mvcc::index::changes::KeyChanges;
 use crate::mvcc::index::entry::IndexEntry;
-use crate::mvcc::index::keyed::{Keyed, WIDTH};
+use crate::mvcc::index::keyed::{NodeItems, WIDTH};
 
-/// A change of a key.
+/// A key and its new index entry.
 type Change<'a> = (&'a [u8], IndexEntry);
 
-/// What came of changes.
+/// The result of inserting changes into a subtree.
 struct Added {
-    /// What was known of the key of each before it, and what was known after it.
-    before: Below,
-    after: Below,
-    /// The right part of the node, when it had to be split.
+    /// The combined statistics of the affected keys, before and after each change.
+    before: SubtreeStats,
+    after: SubtreeStats,
+    /// The new right sibling, if the node was split.
     right: Option<Node>,
 }
 
 impl Added {
-    const NOTHING: Added = Added { before: Below::NOTHING, after: Below::NOTHING, right: None };
+    const NOTHING: Added =
+        Added { before: SubtreeStats::NOTHING, after: SubtreeStats::NOTHING, right: None };
 
-    fn note(&mut self, before: Below, after: Below) {
+    fn note(&mut self, before: SubtreeStats, after: SubtreeStats) {
         (self.before, self.after) = (self.before.and(before), self.after.and(after));
     }
 }
 
-impl Below {
-    /// The same after changes below: no key turns earlier than before, or is due later.
-    fn after(self, Added { before, after, .. }: &Added) -> Below {
-        Below { alive: self.alive + after.alive - before.alive, ..self.and(*after) }
+impl SubtreeStats {
+    /// Updates the statistics incrementally. This works because insertion never lowers `last_create_or_delete` or
+    /// raises `compactable_at`.
+    fn after(self, Added { before, after, .. }: &Added) -> SubtreeStats {
+        SubtreeStats { alive: self.alive + after.alive - before.alive, ..self.and(*after) }
     }
 }
 
 impl Tree {
-    /// Adds changes, in the order of their keys, to their keys.
+    /// Inserts changes, which must be sorted by key.
     pub(in crate::mvcc::index) fn add<'a>(&mut self, changes: impl Iterator<Item = Change<'a>>) {
         let mut changes = changes.peekable();
         while changes.peek().is_some() {
             let added = Arc::make_mut(&mut self.root).add(&mut changes, None);
             let Some(right) = added.right else { continue };
-            let mut children = Keyed::default();
+            let mut children = NodeItems::default();
             insert(&mut children, 0, std::mem::take(self).root);
             insert(&mut children, 1, Arc::new(right));
             self.root = Arc::new(Node::Inner(children));
@@ -64,7 +66,7 @@ impl Child {
 }
 
 impl Node {
-    /// Adds the next changes, up to the end, which is excluded, or until the node is split.
+    /// Inserts changes until a key reaches the exclusive bound `end`, or until the node splits.
     fn add<'a>(
         &mut self,
         changes: &mut Peekable<impl Iterator<Item = Change<'a>>>,
@@ -102,43 +104,44 @@ impl Node {
     }
 }
 
-/// Adds a change to its key, which is at `from` or behind. Says where the key is, and what was and is known of it.
+/// Inserts a change at or after position `from`. Returns the key's position and its statistics before and after.
 fn add_to(
-    keys: &mut Keyed<KeyChanges>,
+    keys: &mut NodeItems<KeyChanges>,
     from: usize,
     key: &[u8],
     entry: IndexEntry,
-) -> (usize, Below, Below) {
+) -> (usize, SubtreeStats, SubtreeStats) {
     match keys.find_from(from, key) {
         Ok(at) => {
             let changes = &mut keys.items_mut()[at];
-            let before = Below::of(changes);
+            let before = SubtreeStats::of(changes);
             changes.push(entry);
-            (at, before, Below::of(changes))
+            (at, before, SubtreeStats::of(changes))
         }
         Err(at) => {
             let changes = KeyChanges::new(entry);
-            let after = Below::of(&changes);
+            let after = SubtreeStats::of(&changes);
             keys.insert(at, key, changes);
-            (at, Below::NOTHING, after)
+            (at, SubtreeStats::NOTHING, after)
         }
     }
 }
 
-/// Makes a node a child.
-fn insert(children: &mut Keyed<Child>, at: usize, node: Arc<Node>) {
+/// Inserts `node` as the child at position `at`.
+fn insert(children: &mut NodeItems<Child>, at: usize, node: Arc<Node>) {
     let child = Child { below: node.below(), node: Arc::clone(&node) };
     children.insert(at, node.first(), child);
 }
 
-/// The right part of a node that is too wide now that something is at `at`. Keys that rise fill their nodes.
-fn split<T>(items: &mut Keyed<T>, at: usize) -> Option<Keyed<T>> {
+/// Splits a node that is overfull after an insertion at `at`, and returns the right part. An insertion at the end moves
+/// only that item, so that ascending keys produce full nodes.
+fn split<T>(items: &mut NodeItems<T>, at: usize) -> Option<NodeItems<T>> {
     let len = items.len();
     let is_rising = at + 1 == len;
     (len > WIDTH).then(|| {
         let mut right = items.split_off(if is_rising { len - 1 } else { len / 2 });
         if is_rising {
-            right.make_room();
+            right.reserve_full_node();
         }
         right
     })

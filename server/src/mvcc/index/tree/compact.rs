@@ -1,21 +1,21 @@
-//! Compacts a tree: drops the changes that nobody can read any more, and joins narrow nodes.
+//! B+tree compaction: prunes unreachable changes and merges underfull nodes.
 
 use std::sync::Arc;
 
 use super::{Child, Node, Tree};
 use crate::mvcc::index::entry::IndexEntry;
-use crate::mvcc::index::keyed::{Keyed, WIDTH};
+use crate::mvcc::index::keyed::{NodeItems, WIDTH};
 
 impl Tree {
-    /// Drops what compaction at `revision` makes unreachable, and hands it over. Visits no further leaf once that is
-    /// `enough`.
+    /// Removes and returns the changes that compaction at `revision` makes unreachable. Stops at the next leaf boundary
+    /// once it has `enough` of them.
     pub(in crate::mvcc::index) fn compact(
         &mut self,
         revision: i64,
         enough: usize,
     ) -> Vec<IndexEntry> {
         let mut gone = Vec::new();
-        if self.root.below().due > revision {
+        if self.root.below().compactable_at > revision {
             return gone;
         }
         Arc::make_mut(&mut self.root).compact(revision, enough, &mut gone);
@@ -32,7 +32,7 @@ impl Tree {
 }
 
 impl Child {
-    /// Changes the node below, and knows it again.
+    /// Modifies the child's node and recomputes its statistics.
     fn change<T>(&mut self, change: impl FnOnce(&mut Node) -> T) -> T {
         let value = change(Arc::make_mut(&mut self.node));
         self.below = self.node.below();
@@ -44,10 +44,12 @@ impl Node {
     fn compact(&mut self, revision: i64, enough: usize, gone: &mut Vec<IndexEntry>) {
         match self {
             Node::Leaf(keys) => {
-                keys.retain(|changes| changes.due() > revision || changes.compact(revision, gone));
+                keys.retain(|changes| {
+                    changes.compactable_at() > revision || changes.compact(revision, gone)
+                });
             }
             Node::Inner(children) => {
-                let is_due = |child: &&mut Child| child.below.due <= revision;
+                let is_due = |child: &&mut Child| child.below.compactable_at <= revision;
                 for child in children.items_mut().iter_mut().filter(is_due) {
                     if gone.len() >= enough {
                         break;
@@ -60,23 +62,23 @@ impl Node {
         }
     }
 
-    /// Adds the node behind this one, whose first key is `first`.
+    /// Merges in the right sibling, whose separator key is `first`.
     fn append(&mut self, first: &[u8], right: Node) {
         match (self, right) {
             (Node::Leaf(keys), Node::Leaf(more)) => keys.append(more),
             (Node::Inner(children), Node::Inner(mut more)) => {
-                // The first of these now has somebody before it.
+                // The sibling's first child is no longer first, so it needs a valid separator key.
                 let (_, child) = more.remove(0);
                 more.insert(0, first, child);
                 children.append(more);
             }
-            _ => unreachable!("neighbours are equally high"),
+            _ => unreachable!("sibling nodes have the same height"),
         }
     }
 }
 
-/// Joins neighbours that are half a node together.
-fn join(children: &mut Keyed<Child>) {
+/// Merges adjacent children that together fill at most half a node.
+fn join(children: &mut NodeItems<Child>) {
     let mut at = 1;
     while at < children.len() {
         let pair = &children.items()[at - 1..=at];

@@ -1,41 +1,41 @@
-//! Walks over the keys of a tree in their order.
+//! In-order iteration over the B+tree.
 
 use std::slice;
 
 use super::{Child, Node, Tree, position};
 use crate::mvcc::index::changes::KeyChanges;
-use crate::mvcc::index::keyed::Keyed;
+use crate::mvcc::index::keyed::NodeItems;
 
 impl Tree {
-    /// The keys from one on, up to the end, which is excluded.
+    /// Iterates over the keys in `[from, end)`.
     pub(in crate::mvcc::index) fn walk<'a>(
         &'a self,
         from: &[u8],
         end: Option<&'a [u8]>,
     ) -> Walk<'a> {
-        let mut walk = Walk { ways: Vec::new(), leaf: None, end };
+        let mut walk = Walk { ancestors: Vec::new(), leaf: None, end };
         walk.enter(&self.root, Some(from));
         walk
     }
 }
 
-/// Walks over keys in order, and shows the changes of each.
+/// An iterator over the changes of each key, in key order.
 pub(in crate::mvcc::index) struct Walk<'a> {
-    /// What is still to be visited of the nodes above the leaf.
-    ways: Vec<slice::Iter<'a, Child>>,
-    /// The leaf, and how far it is visited.
-    leaf: Option<(&'a Keyed<KeyChanges>, usize)>,
+    /// The unvisited children of each ancestor of the current leaf.
+    ancestors: Vec<slice::Iter<'a, Child>>,
+    /// The current leaf and the next position in it.
+    leaf: Option<(&'a NodeItems<KeyChanges>, usize)>,
     end: Option<&'a [u8]>,
 }
 
 impl<'a> Walk<'a> {
-    /// Goes down to the leaf of the first key, or the first leaf.
+    /// Descends to the leaf that covers `from`, or to the leftmost leaf.
     fn enter(&mut self, mut node: &'a Node, from: Option<&[u8]>) {
         loop {
             match node {
                 Node::Inner(children) => {
                     let at = from.map_or(0, |key| position(children, key));
-                    self.ways.push(children.items()[at + 1..].iter());
+                    self.ancestors.push(children.items()[at + 1..].iter());
                     node = &children.items()[at].node;
                 }
                 Node::Leaf(keys) => {
@@ -60,10 +60,10 @@ impl<'a> Iterator for Walk<'a> {
                 *at += 1;
                 return is_in.then_some(changes);
             }
-            match self.ways.last_mut()?.next() {
+            match self.ancestors.last_mut()?.next() {
                 Some(child) => self.enter(&child.node, None),
                 None => {
-                    self.ways.pop();
+                    self.ancestors.pop();
                 }
             }
         }

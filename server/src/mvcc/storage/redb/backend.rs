@@ -1,7 +1,7 @@
-//! The file as redb sees it, and what is learned about the file on the way.
+//! Adapts the state file to redb's `StorageBackend`, and records the read errors that pass through.
 //!
-//! redb keeps some errors of its file to itself, and afterwards says only that there was one. The next process mends
-//! the state only if the member ended for a corruption. So the first damage that a read meets is remembered here.
+//! redb swallows some I/O errors and later reports only that one occurred. The next process repairs the state only if
+//! the member stopped because of corruption, so the first corruption that a read detects is saved here.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -11,57 +11,64 @@ use std::sync::{Arc, OnceLock};
 use redb::{BackendError, StorageBackend};
 
 use crate::mvcc::StoreError;
-use crate::mvcc::storage::summed::Summed;
+use crate::mvcc::storage::summed::ChecksummedFile;
 use crate::planted;
 use crate::platform::{StateFile, Unreadable};
 
-/// What is known of a file that redb owns.
+/// The length of redb's file and the first read errors seen on it.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct FileStatus {
     bytes: AtomicU64,
     damage: OnceLock<String>,
     unreadable: OnceLock<Unreadable>,
 }
 
-impl Seen {
-    /// The file's length.
+impl FileStatus {
+    /// Returns the file's length in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Runs `work` on the file. A file that fails after damage was met is corrupt or unreadable, whatever redb says.
-    pub(super) fn told<T>(
+    /// Runs `work`, replacing a generic I/O error with the corruption or unreadable block recorded earlier, if any.
+    pub(super) fn with_root_cause<T>(
         &self,
         work: impl FnOnce() -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        work().map_err(|error| match (error, self.damage.get()) {
-            (StoreError::Storage(_), Some(damage)) if !planted!("S43") => {
-                StoreError::Corrupt(damage.clone())
-            }
+        work().map_err(|error| self.root_cause(error))
+    }
+
+    fn root_cause(&self, error: StoreError) -> StoreError {
+        let damage = self.damage.get();
+        let damage = if planted!("S43") { None } else { damage };
+        match (error, damage) {
+            (StoreError::Storage(_), Some(damage)) => StoreError::Corrupt(damage.clone()),
             (StoreError::Storage(error), _) => {
                 StoreError::Storage(self.unreadable.get().cloned().map_or(error, io::Error::from))
             }
             (error, _) => error,
-        })
+        }
     }
 }
 
-/// Whether the disk has answered, and what it holds is no state file any more, or one without its end.
+/// Returns whether an error means invalid or truncated file contents, as opposed to a failing disk.
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    let lacks_end = error.kind() == ErrorKind::UnexpectedEof && !planted!("S27");
-    error.kind() == ErrorKind::InvalidData || lacks_end
+    if planted!("S27") && error.kind() == ErrorKind::UnexpectedEof {
+        return false;
+    }
+    matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof)
 }
 
-/// Passes everything on to the file.
+/// Forwards redb's I/O to the checksummed file.
 pub(super) struct Backend {
-    file: Summed,
-    seen: Arc<Seen>,
+    file: ChecksummedFile,
+    seen: Arc<FileStatus>,
 }
 
 impl Backend {
-    pub(super) fn new(file: Box<dyn StateFile>) -> io::Result<(Backend, Arc<Seen>)> {
-        let seen = Arc::new(Seen { bytes: AtomicU64::new(file.size()?), ..Seen::default() });
-        Ok((Backend { file: Summed::new(file)?, seen: Arc::clone(&seen) }, seen))
+    pub(super) fn new(file: Box<dyn StateFile>) -> io::Result<(Backend, Arc<FileStatus>)> {
+        let seen =
+            Arc::new(FileStatus { bytes: AtomicU64::new(file.size()?), ..FileStatus::default() });
+        Ok((Backend { file: ChecksummedFile::new(file)?, seen: Arc::clone(&seen) }, seen))
     }
 }
 
@@ -108,8 +115,10 @@ mod tests {
 
     #[test]
     fn a_failure_after_damage_is_a_corruption() {
-        let seen = Seen::default();
-        let fails = || seen.told::<()>(|| Err(redb::StorageError::PreviousIo.into())).unwrap_err();
+        let seen = FileStatus::default();
+        let fails = || {
+            seen.with_root_cause::<()>(|| Err(redb::StorageError::PreviousIo.into())).unwrap_err()
+        };
         assert!(!fails().is_corruption());
         seen.damage.set("block 7".to_owned()).unwrap();
         assert!(matches!(fails(), StoreError::Corrupt(damage) if damage == "block 7"));
@@ -117,8 +126,10 @@ mod tests {
 
     #[test]
     fn a_failure_after_an_unreadable_block_is_unreadable() {
-        let seen = Seen::default();
-        let fails = || seen.told::<()>(|| Err(redb::StorageError::PreviousIo.into())).unwrap_err();
+        let seen = FileStatus::default();
+        let fails = || {
+            seen.with_root_cause::<()>(|| Err(redb::StorageError::PreviousIo.into())).unwrap_err()
+        };
         assert!(!fails().is_unreadable());
         let read = Unreadable { path: "state.redb".to_owned(), offset: 0, len: 4096 };
         seen.unreadable.set(read).unwrap();

@@ -1,21 +1,21 @@
-//! The segments of the tables, in order, and what their records add up to.
+//! The ordered list of segments, with running totals of their record sizes.
 //!
-//! Every write makes new tables, while readers hold the old ones. So the list lies in *runs* that its clones share: a
-//! clone copies a pointer for each run, and a change copies the run that it touches.
+//! Every write creates a new version of the list while readers hold old ones. So the list is split into *runs* that
+//! versions share: a clone copies one pointer per run, and a change copies only the runs that it touches.
 
 use std::ops::{Bound, Index, Range, RangeBounds as _};
 use std::sync::Arc;
 
-use super::tables::{Alive, Held};
+use super::tables::{LiveRecords, SegmentEntry};
 use crate::mvcc::record::Revision;
 
-/// Most segments of a run. Few in tests, so that there are several runs.
+/// The maximum number of segments in a run. Small in tests, to produce several runs.
 const RUN: usize = if cfg!(test) { 4 } else { 128 };
 
-/// See the head of the file. Segments are numbered from 0.
+/// A copy-on-write list of segments in revision order, indexed from 0.
 #[derive(Clone, Debug, Default)]
 pub(super) struct List {
-    /// None is empty.
+    /// No run is empty.
     runs: Vec<Run>,
     bytes: u64,
     removed_bytes: u64,
@@ -23,9 +23,9 @@ pub(super) struct List {
 
 #[derive(Clone, Debug)]
 struct Run {
-    /// The number of its first segment.
+    /// The list index of the run's first segment.
     first: usize,
-    held: Arc<[Held]>,
+    held: Arc<[SegmentEntry]>,
 }
 
 impl List {
@@ -33,57 +33,60 @@ impl List {
         self.runs.last().map_or(0, |run| run.first + run.held.len())
     }
 
-    /// Bytes of all records that are not removed, and of the others.
+    /// Returns the total bytes of live records and of removed records.
     pub(super) fn bytes(&self) -> (u64, u64) {
         (self.bytes, self.removed_bytes)
     }
 
-    /// The run of a segment; the last run for a number behind the list.
+    /// Returns the run that contains segment `at`, or the last run if `at` is past the end.
     fn run_of(&self, at: usize) -> usize {
         self.runs.partition_point(|run| run.first <= at).saturating_sub(1)
     }
 
-    pub(super) fn get(&self, at: usize) -> Option<&Held> {
+    pub(super) fn get(&self, at: usize) -> Option<&SegmentEntry> {
         let run = self.runs.get(self.run_of(at))?;
         run.held.get(at - run.first)
     }
 
-    pub(super) fn last(&self) -> Option<&Held> {
+    pub(super) fn last(&self) -> Option<&SegmentEntry> {
         self.runs.last()?.held.last()
     }
 
-    /// The segments with these numbers.
-    pub(super) fn range(&self, Range { start, end }: Range<usize>) -> impl Iterator<Item = &Held> {
+    /// Iterates over the segments in an index range.
+    pub(super) fn range(
+        &self,
+        Range { start, end }: Range<usize>,
+    ) -> impl Iterator<Item = &SegmentEntry> {
         let runs = self.runs[self.run_of(start)..].iter();
         runs.flat_map(move |run| &run.held[start.saturating_sub(run.first)..]).take(end - start)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Held> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &SegmentEntry> {
         self.range(0..self.len())
     }
 
-    fn partition_point(&self, is_before: impl Fn(&Held) -> bool + Copy) -> usize {
+    fn partition_point(&self, is_before: impl Fn(&SegmentEntry) -> bool + Copy) -> usize {
         let run = self.runs.partition_point(|run| run.held.last().is_some_and(is_before));
         self.runs.get(run).map_or(self.len(), |run| run.first + run.held.partition_point(is_before))
     }
 
-    /// The first segment that ends at a revision or behind it.
+    /// Returns the index of the first segment whose last revision is not before `from`.
     pub(super) fn position(&self, from: Bound<Revision>) -> usize {
         self.partition_point(|held| !(from, Bound::Unbounded).contains(&held.last))
     }
 
-    /// The segments that wait. They are the last ones.
-    pub(super) fn waiting(&self) -> Range<usize> {
+    /// Returns the indexes of the segments that are still buffered in memory. They are always last.
+    pub(super) fn buffered(&self) -> Range<usize> {
         self.partition_point(|held| held.segment.label().is_some())..self.len()
     }
 
-    /// Bytes of the records of some segments, without the removed ones.
+    /// Returns the total bytes of live records in `segments`.
     pub(super) fn bytes_of(&self, segments: Range<usize>) -> u64 {
         self.range(segments).map(|held| held.alive.bytes).sum()
     }
 
-    /// Removes a record of so many bytes from a segment. Returns what is left of the segment.
-    pub(super) fn remove_record(&mut self, at: usize, number: usize, bytes: u32) -> &Alive {
+    /// Marks record `number`, of size `bytes`, as removed from segment `at`. Returns the segment's live records.
+    pub(super) fn remove_record(&mut self, at: usize, number: usize, bytes: u32) -> &LiveRecords {
         self.bytes -= u64::from(bytes);
         self.removed_bytes += u64::from(bytes);
         let run = self.run_of(at);
@@ -94,23 +97,27 @@ impl List {
     }
 
     /// Adds segments at the end.
-    pub(super) fn append(&mut self, new: Vec<Held>) {
+    pub(super) fn append(&mut self, new: Vec<SegmentEntry>) {
         self.splice(self.len()..self.len(), new);
     }
 
-    /// Puts segments in the place of others, and returns those.
-    pub(super) fn splice(&mut self, old: Range<usize>, new: Vec<Held>) -> Vec<Held> {
-        // The run behind them is cut anew with them, so that no short runs pile up.
+    /// Replaces the segments in `old` with `new`, and returns the replaced ones.
+    pub(super) fn splice(
+        &mut self,
+        old: Range<usize>,
+        new: Vec<SegmentEntry>,
+    ) -> Vec<SegmentEntry> {
+        // Rebalance the following run too, so that short runs do not accumulate.
         let runs = self.run_of(old.start)..self.runs.len().min(self.run_of(old.end) + 2);
         let mut first = self.runs.get(runs.start).map_or(0, |run| run.first);
         let touched = self.runs[runs.clone()].iter();
-        let mut all: Vec<Held> = touched.flat_map(|run| run.held.iter().cloned()).collect();
-        for Held { alive, .. } in &new {
+        let mut all: Vec<SegmentEntry> = touched.flat_map(|run| run.held.iter().cloned()).collect();
+        for SegmentEntry { alive, .. } in &new {
             self.bytes += alive.bytes;
             self.removed_bytes += alive.removed_bytes;
         }
-        let old: Vec<Held> = all.splice(old.start - first..old.end - first, new).collect();
-        for Held { alive, .. } in &old {
+        let old: Vec<SegmentEntry> = all.splice(old.start - first..old.end - first, new).collect();
+        for SegmentEntry { alive, .. } in &old {
             self.bytes -= alive.bytes;
             self.removed_bytes -= alive.removed_bytes;
         }
@@ -124,18 +131,25 @@ impl List {
         old
     }
 
-    /// Asserts that the segments are in order, and that the sums are theirs.
+    /// Asserts that the segments are in order and that the running totals are correct.
     pub(super) fn check_invariants(&self) {
-        assert!(self.iter().is_sorted_by(|a, b| a.last < b.last), "segments in order: {self:?}");
+        assert!(
+            self.iter().is_sorted_by(|a, b| a.last < b.last),
+            "segments out of order: {self:?}"
+        );
         let removed_bytes: u64 = self.iter().map(|held| held.alive.removed_bytes).sum();
-        assert_eq!(self.bytes(), (self.bytes_of(0..self.len()), removed_bytes), "running sums");
+        assert_eq!(
+            self.bytes(),
+            (self.bytes_of(0..self.len()), removed_bytes),
+            "running totals differ from the segments' sizes"
+        );
     }
 }
 
 impl Index<usize> for List {
-    type Output = Held;
+    type Output = SegmentEntry;
 
-    fn index(&self, at: usize) -> &Held {
-        self.get(at).expect("the list has that segment")
+    fn index(&self, at: usize) -> &SegmentEntry {
+        self.get(at).expect("segment index out of range")
     }
 }

@@ -1,7 +1,7 @@
-//! What a commit writes: the manifest, and the mark that points to it.
+//! The commit structures: the manifest, and the superblock that points to it.
 //!
-//! The first copy of a mark is durable before the second one is written, and the second one before the first is
-//! written again. So a power loss leaves a whole copy, and rot in one copy costs nothing.
+//! The superblock has two copies. Each is durable before the other is overwritten, so a power loss always leaves an
+//! intact copy, and corruption of one copy loses nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,71 +10,78 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::blob::{self, Blob};
-use super::segment::Label;
+use super::segment::Location;
 use super::space::BLOCK;
-use super::tables::Alive;
+use super::tables::LiveRecords;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{self, Revision};
 use crate::platform::StateFile;
 use crate::probe;
 
-/// Where the copies of the mark lie, each in a block of its own.
+/// The file offsets of the two superblock copies, each in its own block.
 pub(super) const COPIES: [u64; 2] = [0, BLOCK];
-/// The marks end here.
-pub(super) const MARKS_END: u64 = 2 * BLOCK;
-/// What is written for a mark: a sector.
-const MARK_BYTES: usize = 512;
-/// A mark begins with this.
+/// The file offset at which the superblock copies end.
+pub(super) const SUPERBLOCKS_END: u64 = 2 * BLOCK;
+/// The size of a superblock in bytes: one sector.
+const SUPERBLOCK_BYTES: usize = 512;
+/// The magic bytes at the start of a superblock.
 const MAGIC: &[u8; 8] = b"mettle-s";
-/// Changes with every change of what the bytes of a manifest or a segment mean.
+/// The segment format version. Increase it whenever the encoding of manifests or segments changes.
 const VERSION: u32 = 1;
 
-/// All that a commit keeps.
+/// The root of one commit: its segments, leases and metadata.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Manifest {
-    /// In the order of their revisions, each with the revision of its last record.
-    pub(super) segments: Vec<(Label, Revision, Alive)>,
-    /// Leases may be many, and are written only when one has changed.
+    /// Each segment's location, last revision and live records, in revision order.
+    pub(super) segments: Vec<(Location, Revision, LiveRecords)>,
+    /// The lease table. It can be large, so it is a separate blob that is rewritten only when a lease changes.
     pub(super) leases: Option<Blob>,
     pub(super) meta: Arc<BTreeMap<String, Bytes>>,
 }
 
-/// Says where the manifest lies.
+/// The superblock, which points to the current manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct Superblock {
     version: u32,
-    /// Commits are counted.
+    /// The commit's sequence number.
     number: u64,
     pub(super) manifest: Blob,
 }
 
-impl Mark {
-    /// The mark of the commit after `before`.
-    pub(super) fn after(before: Option<Mark>, manifest: Blob) -> Mark {
-        Mark { version: VERSION, number: before.map_or(1, |mark| mark.number + 1), manifest }
+impl Superblock {
+    /// Returns the superblock of the commit that follows `before`.
+    pub(super) fn after(before: Option<Superblock>, manifest: Blob) -> Superblock {
+        Superblock {
+            version: VERSION,
+            number: before.map_or(1, |superblock| superblock.number + 1),
+            manifest,
+        }
     }
 
-    /// The copies that are whole, in the first blocks of a file.
-    pub(super) fn copies(begin: &[u8]) -> [Option<Mark>; 2] {
+    /// Decodes both copies from the first blocks of a file. A corrupt copy is `None`.
+    pub(super) fn copies(begin: &[u8]) -> [Option<Superblock>; 2] {
         COPIES.map(|at| {
             let (len, rest) = begin.get(at as usize..)?.strip_prefix(MAGIC)?.split_first()?;
             record::open(MAGIC, rest.get(..usize::from(*len))?).ok()
         })
     }
 
-    fn read_copies(file: &dyn StateFile) -> Result<[Option<Mark>; 2], StoreError> {
-        let mut begin = vec![0; MARKS_END as usize];
+    fn read_copies(file: &dyn StateFile) -> Result<[Option<Superblock>; 2], StoreError> {
+        let mut begin = vec![0; SUPERBLOCKS_END as usize];
         blob::read(file, 0, &mut begin)?;
-        Ok(Mark::copies(&begin))
+        Ok(Superblock::copies(&begin))
     }
 
-    /// The newer one of the copies that are whole.
-    pub(super) fn newest(file: &dyn StateFile) -> Result<Mark, StoreError> {
-        let newest = Mark::read_copies(file)?.into_iter().flatten().max_by_key(|mark| mark.number);
-        newest.ok_or_else(|| StoreError::Corrupt("it has no mark".to_owned()))
+    /// Reads the newest intact copy.
+    pub(super) fn newest(file: &dyn StateFile) -> Result<Superblock, StoreError> {
+        let newest = Superblock::read_copies(file)?
+            .into_iter()
+            .flatten()
+            .max_by_key(|superblock| superblock.number);
+        newest.ok_or_else(|| StoreError::Corrupt("no valid superblock".to_owned()))
     }
 
-    /// The manifest that the mark points to.
+    /// Reads the manifest that this superblock points to.
     pub(super) fn manifest(&self, file: &dyn StateFile) -> Result<Manifest, StoreError> {
         if self.version != VERSION {
             return Err(StoreError::Format { expected: VERSION, found: self.version });
@@ -85,17 +92,17 @@ impl Mark {
     /// Writes one copy.
     pub(super) fn write(&self, file: &dyn StateFile, at: u64) -> Result<(), StoreError> {
         let sealed = record::seal(MAGIC, self);
-        let len = u8::try_from(sealed.len()).expect("a mark has five numbers");
+        let len = u8::try_from(sealed.len()).expect("a superblock is shorter than 256 bytes");
         let mut bytes = [&MAGIC[..], &[len], &sealed].concat();
-        bytes.resize(MARK_BYTES, 0);
+        bytes.resize(SUPERBLOCK_BYTES, 0);
         file.write(at, &bytes).map_err(StoreError::Storage)
     }
 
-    /// Writes the copies that the file does not hold; says whether it held both. The first sync of the next commit
-    /// makes them durable.
+    /// Rewrites any copy that differs from `self`, and returns whether both were intact. The first fsync of the next
+    /// commit makes the repair durable.
     pub(super) fn mend(&self, file: &dyn StateFile) -> Result<bool, StoreError> {
         let mut has_both = true;
-        for (at, copy) in COPIES.into_iter().zip(Mark::read_copies(file)?) {
+        for (at, copy) in COPIES.into_iter().zip(Superblock::read_copies(file)?) {
             if copy != Some(*self) {
                 probe!("copy of the state's mark written anew");
                 self.write(file, at)?;

@@ -1,17 +1,17 @@
-//! The state in segments: records are written once, many together, and never changed in place.
+//! The segment backend: a log-structured file in which records are written in groups and never modified in place.
 //!
-//! | word | meaning |
+//! | term | meaning |
 //! |---|---|
-//! | segment | records of consecutive revisions, one behind another, and then their outlines ([`segment`]) |
-//! | manifest | names every segment and its removed records, the leases, and the values by name ([`manifest`]) |
-//! | mark | says where the manifest lies; the file begins with two copies |
-//! | commit | makes a new manifest durable, and then a mark that points to the manifest |
-//! | retired | of a segment: the tables name it no more, but an older manifest or a reader may |
+//! | segment | the records of a revision range, back to back, followed by their outlines ([`segment`]) |
+//! | manifest | lists every segment and its removed records, the leases, and the metadata ([`manifest`]) |
+//! | superblock | points to the manifest; the file begins with two copies |
+//! | commit | makes a new manifest durable, and then a superblock that points to it |
+//! | retired segment | no longer in the current tables, but an older manifest or a reader may still refer to it |
 //!
-//! New records wait in memory until they fill a segment, or until a commit. A start reads the manifest and the
-//! outlines, and no value. A removal sets a bit. A segment whose records are all removed retires; others are written
-//! anew when too much of the file is removed records ([`tidy`]). Nothing is written where the last commit or a
-//! reader still needs the bytes. Space that stays free goes back to the file system ([`space`]).
+//! New records are buffered in memory until they fill a segment, or until a commit. Startup reads the manifest and the
+//! outlines, but no values. Removing a record sets a bit. A segment is retired when all its records are removed, and
+//! partly live segments are rewritten when too much of the file is garbage ([`tidy`]). Blocks that the last commit or a
+//! reader still needs are never overwritten. Space that stays free is released to the file system ([`space`]).
 
 mod blob;
 mod list;
@@ -36,26 +36,26 @@ use super::{Batch, Copied, Damaged, Parts, ReadView, ScanRange, Storage};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::platform::StateFile;
-use manifest::Mark;
-pub(crate) use salvage::{Found, Remains};
+use manifest::Superblock;
+pub(crate) use salvage::{DamagedFile, Found};
 use state::State;
 
-/// See the head of the file.
+/// A [`Storage`] on a file of immutable segments.
 pub(super) struct Segments {
-    /// Held while the file is written to. Readers have their tables, and do not come here.
+    /// The writer's state, locked during writes. Readers use their own copy of the tables and do not need this lock.
     state: Mutex<State>,
-    /// What the state said after its last change.
+    /// Cached from `state` after each change, like `is_untidy`, so that reading it needs no lock.
     size: AtomicU64,
     is_untidy: AtomicBool,
 }
 
 impl Segments {
-    /// Whether the first two blocks of a file hold a mark.
+    /// Returns whether the first two blocks of a file contain a valid superblock.
     pub(super) fn owns(begin: &[u8]) -> bool {
-        Mark::copies(begin).iter().any(Option::is_some)
+        Superblock::copies(begin).iter().any(Option::is_some)
     }
 
-    /// Begins in an empty file. The file is no state before the first commit.
+    /// Initializes an empty file. The file is not a valid state file until the first commit.
     pub(super) fn begin(
         file: Box<dyn StateFile>,
         segment_bytes: usize,
@@ -63,7 +63,7 @@ impl Segments {
         State::begin(file.into(), segment_bytes as u64).map(Segments::of)
     }
 
-    /// Reads the manifest of a file.
+    /// Opens an existing file by reading its manifest.
     pub(super) fn open(
         file: Box<dyn StateFile>,
         segment_bytes: usize,
@@ -77,7 +77,7 @@ impl Segments {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("whoever panics here has left the store failed")
+        self.state.lock().expect("lock poisoned: the store failed in an earlier panic")
     }
 
     fn change<T>(
@@ -118,13 +118,13 @@ impl Parts for Segments {
         let tables = self.state().tables();
         let mut is_whole = true;
         for held in tables.from(range.0).take_while(|held| range.contains(&held.last)) {
-            if !held.segment.has_whole_outlines(&*tables.file)? {
+            if !held.segment.has_intact_outlines(&*tables.file)? {
                 self.state().note_damage(held.last);
                 is_whole = false;
             }
         }
         if range.1 == Bound::Unbounded {
-            is_whole &= self.state().has_whole_manifest()?;
+            is_whole &= self.state().has_intact_manifest()?;
         }
         Ok(is_whole)
     }
@@ -134,7 +134,7 @@ impl Parts for Segments {
         let mut left = bytes;
         for held in tables.from(from) {
             let unread = held.bytes_from(&*tables.file, from)?;
-            // What the walk has read of a segment stays in the cache.
+            // Do not evict a segment that the scan has already started to read.
             if let Some(label) = held.segment.label().filter(|_| unread == held.alive.bytes) {
                 label.extent().forget_cached(&*tables.file)?;
             }
@@ -175,8 +175,8 @@ impl Parts for Segments {
         self.change(|state| state.copy_next(from))
     }
 
-    fn is_much_read(&self) -> Result<bool, StoreError> {
-        self.change(|state| Ok(state.is_much_read()))
+    fn has_much_pinned(&self) -> Result<bool, StoreError> {
+        self.change(|state| Ok(state.has_much_pinned()))
     }
 
     fn give_back(&self) -> Result<u64, StoreError> {

@@ -1,4 +1,4 @@
-//! Reads the records of a damaged file. Only a mark and the manifest have to be intact.
+//! Reads the records of a damaged file. Only one superblock copy and the manifest have to be intact.
 //!
 //! A record's revision is stored in its outline only. Where the outlines are damaged, candidate revisions are tried
 //! against the record's checksum, which covers the revision.
@@ -7,55 +7,55 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::manifest::{Manifest, Mark};
-use super::segment::Label;
-use super::tables::Alive;
+use super::manifest::{Manifest, Superblock};
+use super::segment::Location;
+use super::tables::LiveRecords;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Outline, Record, Revision};
 use crate::platform::StateFile;
 
-/// How many revisions are tried for a record without an outline. Compaction leaves gaps between records.
+/// The maximum number of revisions tried for a record without an outline. Compaction leaves gaps between revisions.
 const GUESSES_MAX: usize = 1024;
 
-/// What became of a record, or of several.
+/// The salvage result for one record or a range of records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Found<'a> {
-    /// A sealed record that verifies.
+    /// A sealed record with a valid checksum.
     Intact(Revision, &'a [u8]),
     /// The verified outline of a damaged record.
     Damaged(Outline<'a>),
-    /// Records in this inclusive range of which not even the keys are known.
+    /// An inclusive range of lost records, whose keys are unknown too.
     Lost { first: Revision, last: Revision },
 }
 
 type Visit<'a> = dyn FnMut(Found<'_>) -> Result<(), StoreError> + 'a;
 
-/// A file and its manifest.
-pub(crate) struct Remains {
+/// A possibly damaged file with an intact manifest.
+pub(crate) struct DamagedFile {
     file: Box<dyn StateFile>,
     manifest: Manifest,
 }
 
-impl Remains {
-    pub(crate) fn open(file: Box<dyn StateFile>) -> Result<Remains, StoreError> {
-        let manifest = Mark::newest(&*file)?.manifest(&*file)?;
-        Ok(Remains { file, manifest })
+impl DamagedFile {
+    pub(crate) fn open(file: Box<dyn StateFile>) -> Result<DamagedFile, StoreError> {
+        let manifest = Superblock::newest(&*file)?.manifest(&*file)?;
+        Ok(DamagedFile { file, manifest })
     }
 
-    /// The sealed values by name.
+    /// Returns the sealed metadata values by name.
     pub(crate) fn meta(&self) -> &BTreeMap<String, Bytes> {
         &self.manifest.meta
     }
 
-    /// The sealed leases by id.
+    /// Reads the sealed leases by id.
     pub(crate) fn leases(&self) -> Result<BTreeMap<i64, Bytes>, StoreError> {
         match self.manifest.leases {
-            Some(blob) => blob.decode(&*self.file, "the leases"),
+            Some(blob) => blob.decode(&*self.file, "the lease table"),
             None => Ok(BTreeMap::new()),
         }
     }
 
-    /// Visits the records that are not removed, in the order of their revisions.
+    /// Visits the live records in revision order.
     pub(crate) fn records(&self, visit: &mut Visit<'_>) -> Result<(), StoreError> {
         let mut after = Revision { main: 1, sub: 0 };
         for (label, last, alive) in &self.manifest.segments {
@@ -67,10 +67,10 @@ impl Remains {
 
     fn segment(
         &self,
-        label: &Label,
+        label: &Location,
         mut previous: Revision,
         last: Revision,
-        alive: &Alive,
+        alive: &LiveRecords,
         visit: &mut Visit<'_>,
     ) -> Result<(), StoreError> {
         let blob = label.outlines();
@@ -113,7 +113,7 @@ impl Remains {
         Ok(())
     }
 
-    /// Bytes of the file, with zeros beyond its end.
+    /// Reads a byte range, padding with zeros beyond the end of the file.
     fn read(&self, begin: u64, len: u64) -> Result<Vec<u8>, StoreError> {
         let mut bytes = vec![0; len as usize];
         let size = self.file.size().map_err(StoreError::Storage)?;
@@ -125,7 +125,7 @@ impl Remains {
     }
 }
 
-/// The revision and the length of the record at the start of `bytes`, if the record verifies for a candidate.
+/// Returns the revision and length of the record at the start of `bytes`, if a candidate revision fits its checksum.
 fn identify(
     bytes: &[u8],
     mut candidates: impl Iterator<Item = Revision>,

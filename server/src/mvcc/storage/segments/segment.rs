@@ -1,7 +1,7 @@
-//! One segment: how its bytes lie, and how its records are found and read.
+//! The layout of one segment, and how its records are read and written.
 //!
-//! The sealed records lie one behind another. Behind them lies a blob with the [`Outline`] of each. Memory holds where
-//! each record ends, so a record costs one read.
+//! The sealed records are stored back to back, followed by a blob with the [`Outline`] of each. Record offsets are kept
+//! in memory, so fetching a record takes one read.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -10,72 +10,72 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::blob::{self, Blob};
-use super::places::Places;
+use super::places::Offsets;
 use super::space::{Extent, Space};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Outline, Revision};
 use crate::mvcc::storage::{Scanned, Visit};
 use crate::platform::StateFile;
 
-/// A walk reads so many bytes of records at a time, or one record.
+/// The maximum size of a coalesced read in bytes. A single record may exceed it.
 const READ_BYTES: u32 = 64 << 10;
-/// Copying so many bytes that nobody wants costs about as much as another read.
+/// The largest gap, in bytes, that a coalesced read spans. Copying this much costs about as much as another read.
 const GAP_BYTES: u32 = 2 << 10;
-/// A record of no more bytes is read in next to no time.
+/// The maximum size of a record that is read inline from the page cache, in bytes.
 const SMALL_BYTES: u32 = 16 << 10;
 
-/// Where a segment lies in the file.
+/// The location of a segment in the file.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Label {
-    /// Where the first record lies.
+pub(super) struct Location {
+    /// The file offset of the first record.
     begin: u64,
     outlines: Blob,
 }
 
-impl Label {
+impl Location {
     pub(super) fn extent(&self) -> Extent {
         Extent::covering(self.begin, self.outlines.end())
     }
 
-    /// The outlines, which follow the last record.
+    /// Returns the blob of outlines, which follows the last record.
     pub(super) fn outlines(&self) -> Blob {
         self.outlines
     }
 
-    /// Bytes of all records, removed ones too.
+    /// Returns the total size of the records in bytes, including removed ones.
     pub(super) fn record_bytes(&self) -> u64 {
         self.outlines.begin - self.begin
     }
 }
 
-/// See the head of the file.
+/// An immutable group of records in revision order.
 #[derive(Debug)]
 pub(super) enum Segment {
-    /// Records of one batch, which the file does not have yet.
-    Waiting(Places, Vec<Bytes>),
-    /// In the file. After a start the places are known from the first reading of the outlines on.
-    Written(OnceLock<Places>, Label),
+    /// The records of one batch, buffered in memory.
+    Buffered(Offsets, Vec<Bytes>),
+    /// A segment in the file. After a restart, its offsets are loaded when its outlines are first read.
+    Written(OnceLock<Offsets>, Location),
 }
 
 impl Segment {
-    pub(super) fn waiting(records: &[(Revision, Bytes)]) -> Segment {
-        let mut places = Places::default();
+    pub(super) fn buffered(records: &[(Revision, Bytes)]) -> Segment {
+        let mut places = Offsets::default();
         for (revision, sealed) in records {
             places.push(*revision, sealed.len());
         }
-        Segment::Waiting(places, records.iter().map(|(_, sealed)| sealed.clone()).collect())
+        Segment::Buffered(places, records.iter().map(|(_, sealed)| sealed.clone()).collect())
     }
 
-    pub(super) fn label(&self) -> Option<&Label> {
+    pub(super) fn label(&self) -> Option<&Location> {
         match self {
-            Segment::Waiting(..) => None,
+            Segment::Buffered(..) => None,
             Segment::Written(_, label) => Some(label),
         }
     }
 
-    pub(super) fn places(&self, file: &dyn StateFile) -> Result<&Places, StoreError> {
+    pub(super) fn places(&self, file: &dyn StateFile) -> Result<&Offsets, StoreError> {
         match self {
-            Segment::Waiting(places, _) => Ok(places),
+            Segment::Buffered(places, _) => Ok(places),
             Segment::Written(places, _) => {
                 if places.get().is_none() {
                     self.outlines(file, &mut |_, _| Ok(()))?;
@@ -85,7 +85,7 @@ impl Segment {
         }
     }
 
-    /// Shows every record's number and outline.
+    /// Visits the number and the outline of every record.
     pub(super) fn outlines(
         &self,
         file: &dyn StateFile,
@@ -93,18 +93,19 @@ impl Segment {
     ) -> Result<(), StoreError> {
         let (known, label) = match self {
             Segment::Written(known, label) => (known, label),
-            Segment::Waiting(places, records) => {
+            Segment::Buffered(places, records) => {
                 return records.iter().enumerate().try_for_each(|(number, sealed)| {
                     show(number, &Outline::of(places.revision(number), sealed)?)
                 });
             }
         };
-        let bytes = label.outlines.read(file, "the outlines of a segment")?;
-        let (mut rest, mut places) = (&bytes[..], Places::default());
+        let bytes = label.outlines.read(file, "a segment's record outlines")?;
+        let (mut rest, mut places) = (&bytes[..], Offsets::default());
         while !rest.is_empty() {
             let outline: Outline<'_>;
-            (outline, rest) = postcard::take_from_bytes(rest)
-                .map_err(|error| StoreError::Corrupt(format!("an outline: {error}")))?;
+            (outline, rest) = postcard::take_from_bytes(rest).map_err(|error| {
+                StoreError::Corrupt(format!("cannot decode a record outline: {error}"))
+            })?;
             show(places.len(), &outline)?;
             places.push(outline.revision, outline.len as usize);
         }
@@ -113,11 +114,11 @@ impl Segment {
         Ok(())
     }
 
-    pub(super) fn has_whole_outlines(&self, file: &dyn StateFile) -> Result<bool, StoreError> {
+    pub(super) fn has_intact_outlines(&self, file: &dyn StateFile) -> Result<bool, StoreError> {
         self.label().map_or(Ok(true), |label| label.outlines.is_whole(file))
     }
 
-    /// Whether a record is small, and would be read without waiting for the disk.
+    /// Returns whether a record is small and can be read without disk I/O.
     pub(super) fn is_cached(&self, file: &dyn StateFile, revision: Revision) -> bool {
         let Segment::Written(places, label) = self else { return false };
         let Some(places) = places.get() else { return false };
@@ -127,7 +128,7 @@ impl Segment {
         })
     }
 
-    /// Shows records by their numbers, which rise, until `visit` says that it has enough. `read` is memory for that.
+    /// Visits the records with the ascending `numbers`, until `visit` returns false. `read` is a scratch buffer.
     pub(super) fn read(
         &self,
         file: &dyn StateFile,
@@ -136,16 +137,16 @@ impl Segment {
         visit: &mut Visit<'_>,
     ) -> Scanned {
         let places = self.places(file)?;
-        // The bytes of the segment that were read last.
+        // The byte range of the segment that is currently in `read`.
         let mut held = 0..0;
         while let Some(number) = numbers.next() {
             let (bytes, revision) = (places.bytes(number), places.revision(number));
             let sealed = match self {
-                Segment::Waiting(_, records) => &records[number],
+                Segment::Buffered(_, records) => &records[number],
                 Segment::Written(_, label) => {
                     if bytes.end > held.end {
                         held =
-                            together(bytes.clone(), numbers.clone().map(|next| places.bytes(next)));
+                            coalesce(bytes.clone(), numbers.clone().map(|next| places.bytes(next)));
                         read.resize(held.len(), 0);
                         blob::read(file, label.begin + u64::from(held.start), read)?;
                     }
@@ -160,8 +161,8 @@ impl Segment {
     }
 }
 
-/// The bytes of a record, and of as many of the next ones as are worth being read with it.
-fn together(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Range<u32> {
+/// Extends a record's byte range over the following records that are close enough to fetch in the same read.
+fn coalesce(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Range<u32> {
     for next in next {
         if next.start - bytes.end > GAP_BYTES || next.end - bytes.start > READ_BYTES {
             break;
@@ -171,34 +172,34 @@ fn together(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Ra
     bytes
 }
 
-/// A segment that is being put together.
+/// A builder for a segment.
 #[derive(Default)]
-pub(super) struct Draft {
-    places: Places,
+pub(super) struct SegmentBuilder {
+    places: Offsets,
     records: Vec<u8>,
     outlines: Vec<u8>,
 }
 
-impl Draft {
-    /// Adds a record that is newer than the others.
+impl SegmentBuilder {
+    /// Appends a record, which must be newer than the others.
     pub(super) fn add(&mut self, outline: &Outline<'_>, sealed: &[u8]) {
         self.outlines = postcard::to_extend(outline, std::mem::take(&mut self.outlines))
-            .expect("values of ours always serialize");
+            .expect("an outline always serializes");
         self.records.extend_from_slice(sealed);
         self.places.push(outline.revision, sealed.len());
     }
 
-    /// How many records there are.
+    /// Returns the number of records.
     pub(super) fn count(&self) -> usize {
         self.places.len()
     }
 
-    /// Bytes of the records.
+    /// Returns the total size of the records in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.records.len() as u64
     }
 
-    /// Writes the segment, which has a record. The draft is empty then, and keeps its memory.
+    /// Writes the non-empty segment to the file, and resets the builder while keeping its buffers.
     pub(super) fn write(
         &mut self,
         file: &dyn StateFile,
@@ -208,7 +209,7 @@ impl Draft {
         self.records.append(&mut self.outlines);
         let written = space.write(file, &mut self.records).map(|begin| {
             let outlines = Blob::of(begin + record_bytes as u64, &self.records[record_bytes..]);
-            Label { begin, outlines }
+            Location { begin, outlines }
         });
         self.records.clear();
         places.shrink_to_fit();

@@ -1,7 +1,7 @@
-//! Which blocks of the file are free.
+//! The free-space allocator of the segment file.
 //!
-//! Free blocks are *spare* while the file system still keeps them, and a *hole* once they are given back. Spare blocks
-//! are used first, since a write there allocates nothing.
+//! A free block is *spare* while the file system still has it allocated, and a *hole* once it is released. Spare blocks
+//! are reused first, because writing to them needs no allocation.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,10 +10,10 @@ use crate::mvcc::StoreError;
 use crate::platform::StateFile;
 use crate::probe;
 
-/// What a drive writes as a whole, at most. No two writes share a block: a torn one damages nothing that was durable.
+/// The block size in bytes, at least a drive's write unit. Writes never share a block, so a torn write is harmless.
 pub(super) const BLOCK: u64 = 4096;
 
-/// Whole blocks, one behind another.
+/// A contiguous range of whole blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Extent {
     pub(super) begin: u64,
@@ -21,7 +21,7 @@ pub(super) struct Extent {
 }
 
 impl Extent {
-    /// The blocks of some bytes that begin a block.
+    /// Returns the blocks that cover a byte range with a block-aligned start.
     pub(super) fn covering(begin: u64, end: u64) -> Extent {
         Extent { begin, end: end.next_multiple_of(BLOCK) }
     }
@@ -30,16 +30,16 @@ impl Extent {
         self.end - self.begin
     }
 
-    /// The next read of these blocks comes from the medium.
+    /// Evicts these blocks from the page cache, so that the next read comes from the disk.
     pub(super) fn forget_cached(self, file: &dyn StateFile) -> Result<(), StoreError> {
         file.forget_cached(self.begin, self.len()).map_err(StoreError::Storage)
     }
 }
 
-/// Extents that do not touch each other.
+/// A set of extents in which adjacent ones are merged.
 #[derive(Debug, Default)]
 struct Extents {
-    /// By their begin.
+    /// The end offset of each extent, by start offset.
     ends: BTreeMap<u64, u64>,
     bytes: u64,
 }
@@ -48,14 +48,17 @@ impl Extents {
     fn add(&mut self, Extent { mut begin, mut end }: Extent) {
         self.bytes += end - begin;
         if let Some((before, its_end)) = self.ends.range(..end).next_back() {
-            assert!(*its_end <= begin, "{begin}..{end} is free, as {before}..{its_end} is");
+            assert!(
+                *its_end <= begin,
+                "double free: extent {begin}..{end} overlaps {before}..{its_end}"
+            );
             begin = if *its_end == begin { *before } else { begin };
         }
         end = self.ends.remove(&end).unwrap_or(end);
         self.ends.insert(begin, end);
     }
 
-    /// Takes so many bytes from the first extent that has them.
+    /// Takes `len` bytes from the first extent that is large enough.
     fn take_first(&mut self, len: u64) -> Option<Extent> {
         let (&begin, &end) = self.ends.iter().find(|(begin, end)| **end - **begin >= len)?;
         self.ends.remove(&begin);
@@ -66,7 +69,7 @@ impl Extents {
         Some(Extent { begin, end: begin + len })
     }
 
-    /// Takes at most so many bytes from the end of the last extent.
+    /// Takes up to `len_max` bytes from the end of the last extent.
     fn take_last(&mut self, len_max: u64) -> Option<Extent> {
         let (first, end) = self.ends.pop_last()?;
         let begin = first.max(end.saturating_sub(len_max));
@@ -86,25 +89,27 @@ impl Extents {
     }
 }
 
-/// See the head of the file.
+/// The file's free blocks.
 #[derive(Debug, Default)]
 pub(super) struct Space {
     spare: Extents,
     holes: Extents,
-    /// The file's length.
+    /// The file's length in bytes.
     end: u64,
-    /// The file system has said that it makes no holes.
+    /// Whether the file system turned out not to support hole punching.
     is_without_holes: bool,
 }
 
 impl Space {
-    /// Of a file of this length, with these extents in use. Whatever else lies there counts as spare.
+    /// Builds the free list of a file of `len` bytes. All blocks outside `used` count as spare.
     pub(super) fn around(mut used: Vec<Extent>, len: u64) -> Result<Space, StoreError> {
         used.sort_unstable();
         let (mut space, mut at) = (Space { end: len - len % BLOCK, ..Space::default() }, 0);
         for Extent { begin, end } in used {
             if begin < at || end > space.end {
-                let reason = format!("bytes {begin} to {end} are needed, it has {at} to {len}");
+                let reason = format!(
+                    "extent {begin}..{end} in the manifest is outside the available range {at}..{len}"
+                );
                 return Err(StoreError::Corrupt(reason));
             }
             space.free(Extent { begin: at, end: begin });
@@ -114,7 +119,7 @@ impl Space {
         Ok(space)
     }
 
-    /// Writes bytes into free blocks, and fills the last block with zeros. Says where they begin.
+    /// Writes `bytes` to free blocks, zero-padded to a whole block, and returns their offset.
     pub(super) fn write(&mut self, file: &dyn StateFile, bytes: &mut Vec<u8>) -> io::Result<u64> {
         let len = (bytes.len() as u64).next_multiple_of(BLOCK);
         let extent = match self.spare.take_first(len).or_else(|| self.holes.take_first(len)) {
@@ -135,14 +140,14 @@ impl Space {
         Ok(extent)
     }
 
-    /// Nobody needs these blocks any more, not after a crash either.
+    /// Frees blocks. Neither a reader nor crash recovery may still need them.
     pub(super) fn free(&mut self, extent: Extent) {
         if extent.len() > 0 {
             self.spare.add(extent);
         }
     }
 
-    /// Spare bytes that the file system would take back.
+    /// Returns the number of spare bytes that can be released to the file system.
     pub(super) fn returnable(&self) -> u64 {
         match self.spare.ends.last_key_value() {
             Some(_) if !self.is_without_holes => self.spare.bytes,
@@ -151,7 +156,7 @@ impl Space {
         }
     }
 
-    /// Gives about so many of those bytes back, the last ones first. A file that ends in free blocks is cut.
+    /// Releases about `bytes` spare bytes, last blocks first. Truncates the file if it ends in free blocks.
     pub(super) fn give_back(&mut self, file: &dyn StateFile, bytes: u64) -> io::Result<()> {
         let mut left = bytes.next_multiple_of(BLOCK);
         while left > 0 && self.returnable() > 0 {
@@ -172,20 +177,20 @@ impl Space {
         Ok(())
     }
 
-    /// Bytes that the file takes on the disk.
+    /// Returns the file's disk usage in bytes.
     pub(super) fn size(&self) -> u64 {
         self.end - self.holes.bytes
     }
 
-    /// Asserts that every block is in use, spare or in a hole, and only one of these.
+    /// Asserts that every block is in exactly one state: used, spare or hole.
     pub(super) fn check_invariants(&self, mut used: Vec<Extent>) {
         used.extend(self.spare.iter().chain(self.holes.iter()));
         used.sort_unstable();
         let mut at = 0;
         for Extent { begin, end } in used {
-            assert_eq!(begin, at, "an extent begins where the one before ends");
+            assert_eq!(begin, at, "extents overlap or leave a gap");
             at = end;
         }
-        assert_eq!(at, self.end, "the last extent ends with the file");
+        assert_eq!(at, self.end, "the last extent must end at the end of the file");
     }
 }

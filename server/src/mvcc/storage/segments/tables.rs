@@ -1,5 +1,4 @@
-//! The tables as of one moment: the segments in order, and which of their records are removed. Whoever holds the
-//! tables keeps their segments from being overwritten.
+//! A point-in-time view of the segment file: its segments and their removed records, the leases and the metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeBounds as _};
@@ -12,47 +11,47 @@ use super::list::List;
 use super::segment::Segment;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Record, Revision};
-use crate::mvcc::storage::{Batch, Damaged, ReadView, ScanRange, Scanned, ShowOutline, Visit};
+use crate::mvcc::storage::{Batch, Damaged, ReadView, ScanRange, Scanned, Visit, VisitOutline};
 use crate::platform::StateFile;
 
-/// A segment that waits takes no further record once it has so many bytes: places in a segment have 32 bits.
-const WAITING_BYTES: u64 = 1 << 30;
+/// The size in bytes at which a buffered segment is closed, because offsets within a segment are 32-bit.
+const BUFFERED_BYTES_MAX: u64 = 1 << 30;
 
-/// See the head of the file.
+/// One version of the tables. Holding it keeps its segments from being overwritten.
 #[derive(Clone)]
 pub(super) struct Tables {
     pub(super) file: Arc<dyn StateFile>,
-    /// In the order of their revisions. Each has a record that is not removed. Those that wait come last.
+    /// The segments in revision order, buffered ones last. Each has at least one live record.
     pub(super) segments: List,
     pub(super) leases: Arc<BTreeMap<i64, Bytes>>,
     pub(super) meta: Arc<BTreeMap<String, Bytes>>,
 }
 
-/// A segment of the tables.
+/// An entry in the segment list.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
-    /// The revision of its last record, removed or not.
+pub(super) struct SegmentEntry {
+    /// The revision of the segment's last record, even if that is removed.
     pub(super) last: Revision,
     pub(super) segment: Arc<Segment>,
-    pub(super) alive: Alive,
+    pub(super) alive: LiveRecords,
 }
 
-/// The records of a segment that are not removed.
+/// Tracks which records of a segment are live, that is, not removed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Alive {
+pub(super) struct LiveRecords {
     pub(super) count: usize,
     pub(super) bytes: u64,
-    /// Bytes of the others. A manifest leaves that to the label.
+    /// The size of the removed records in bytes. Not serialized: it is derived from the segment's size on load.
     #[serde(skip)]
     pub(super) removed_bytes: u64,
-    /// A bit for each record that is removed, up to the last such record.
+    /// A bitmap of removed records. It extends only to the last removed one.
     removed: Option<Arc<Vec<u8>>>,
 }
 
-impl Alive {
-    /// Nothing is removed of so many records and bytes.
-    pub(super) fn all(count: usize, bytes: u64) -> Alive {
-        Alive { count, bytes, removed_bytes: 0, removed: None }
+impl LiveRecords {
+    /// Returns the state of a new segment, in which all `count` records are live.
+    pub(super) fn all(count: usize, bytes: u64) -> LiveRecords {
+        LiveRecords { count, bytes, removed_bytes: 0, removed: None }
     }
 
     pub(super) fn has(&self, number: usize) -> bool {
@@ -70,8 +69,8 @@ impl Alive {
     }
 }
 
-impl Held {
-    /// Bytes of its records from a revision on that are not removed.
+impl SegmentEntry {
+    /// Returns the bytes of the segment's live records from revision `from` on.
     pub(super) fn bytes_from(
         &self,
         file: &dyn StateFile,
@@ -83,7 +82,7 @@ impl Held {
         Ok(numbers.map(|number| u64::from(places.bytes_of(number))).sum())
     }
 
-    /// Shows its records of a range that are not removed.
+    /// Visits the segment's live records in `range`.
     pub(super) fn scan(
         &self,
         file: &dyn StateFile,
@@ -95,7 +94,7 @@ impl Held {
         self.segment.read(file, numbers, &mut Vec::new(), visit)
     }
 
-    /// Its damaged records that are not removed. Damaged outlines of such records are an error.
+    /// Returns the segment's corrupt live records. Fails if there are any and the outlines are corrupt too.
     pub(super) fn damaged(&self, file: &dyn StateFile) -> Result<Vec<Damaged>, StoreError> {
         let (mut revisions, mut damaged) = (BTreeSet::new(), Vec::new());
         self.scan(file, (Bound::Unbounded, Bound::Unbounded), &mut |revision, sealed| {
@@ -118,13 +117,13 @@ impl Held {
 }
 
 impl Tables {
-    /// Changes the tables as the batch says. Returns the segments that have no record left.
-    pub(super) fn take(&mut self, batch: &Batch<'_>) -> Result<Vec<Held>, StoreError> {
+    /// Applies a batch to the tables, and returns the segments that have no live record left.
+    pub(super) fn take(&mut self, batch: &Batch<'_>) -> Result<Vec<SegmentEntry>, StoreError> {
         self.add(batch.records);
         let mut emptied = Vec::new();
         for revision in batch.removed {
             let at = self.segments.position(Bound::Included(*revision));
-            let Some(Held { segment, alive, .. }) = self.segments.get(at) else { continue };
+            let Some(SegmentEntry { segment, alive, .. }) = self.segments.get(at) else { continue };
             let places = segment.places(&*self.file)?;
             if let Some(number) = places.find(*revision).filter(|number| alive.has(*number)) {
                 let bytes = places.bytes_of(number);
@@ -142,33 +141,33 @@ impl Tables {
         Ok(emptied)
     }
 
-    /// Adds new records, in segments that wait.
+    /// Appends new records as buffered segments.
     fn add(&mut self, mut rest: &[(Revision, Bytes)]) {
         while let Some((first, _)) = rest.first() {
             let before = self.segments.last().map(|held| held.last);
-            assert!(before < Some(*first), "{first} follows {before:?}");
+            assert!(before < Some(*first), "revision {first} is not above {before:?}");
             let (mut count, mut bytes) = (0, 0);
-            while count < rest.len() && bytes < WAITING_BYTES {
+            while count < rest.len() && bytes < BUFFERED_BYTES_MAX {
                 bytes += rest[count].1.len() as u64;
                 count += 1;
             }
-            let (last, alive) = (rest[count - 1].0, Alive::all(count, bytes));
-            let segment = Arc::new(Segment::waiting(&rest[..count]));
-            self.segments.append(vec![Held { last, segment, alive }]);
+            let (last, alive) = (rest[count - 1].0, LiveRecords::all(count, bytes));
+            let segment = Arc::new(Segment::buffered(&rest[..count]));
+            self.segments.append(vec![SegmentEntry { last, segment, alive }]);
             rest = &rest[count..];
         }
     }
 
-    /// The first segment that ends at a revision or behind it, and all behind that one.
-    pub(super) fn from(&self, from: Bound<Revision>) -> impl Iterator<Item = &Held> {
+    /// Iterates over the segments, starting at the first whose last revision is not before `from`.
+    pub(super) fn from(&self, from: Bound<Revision>) -> impl Iterator<Item = &SegmentEntry> {
         self.segments.range(self.segments.position(from)..self.segments.len())
     }
 }
 
-/// Puts an entry or takes it away.
+/// Inserts an entry, or removes it if `sealed` is `None`.
 fn put<K: Ord + Clone>(map: &mut Arc<BTreeMap<K, Bytes>>, key: K, sealed: Option<Vec<u8>>) {
     match sealed {
-        // A buffer of the right size: these stay.
+        // Copy to an exact-size buffer, because these values are long-lived.
         Some(sealed) => Arc::make_mut(map).insert(key, Bytes::copy_from_slice(&sealed)),
         None => Arc::make_mut(map).remove(&key),
     };
@@ -178,7 +177,8 @@ impl ReadView for Tables {
     fn each(&self, mut revisions: &[Revision], visit: &mut Visit<'_>) -> Scanned {
         let mut read = Vec::new();
         while let Some(first) = revisions.first()
-            && let Some(Held { last, segment, alive }) = self.from(Bound::Included(*first)).next()
+            && let Some(SegmentEntry { last, segment, alive }) =
+                self.from(Bound::Included(*first)).next()
         {
             let here;
             (here, revisions) = revisions.split_at(revisions.partition_point(|at| at <= last));
@@ -213,7 +213,7 @@ impl ReadView for Tables {
         &self,
         after: Option<Revision>,
         enough: usize,
-        show: &mut ShowOutline<'_>,
+        show: &mut VisitOutline<'_>,
     ) -> Result<(), StoreError> {
         let mut shown = 0;
         for held in self.from(after.map_or(Bound::Unbounded, Bound::Excluded)) {

@@ -1,4 +1,4 @@
-//! A file of segments that is tidied, torn, set back and mended.
+//! Tests the segment backend under garbage collection, power loss, stale blocks and corruption.
 
 mod full;
 
@@ -48,7 +48,7 @@ fn open(disk: &Disk) -> Result<Segments, StoreError> {
     Segments::open(disk.file(), SEGMENT_BYTES)
 }
 
-/// The revisions of a view, as a start and a reader find them.
+/// Returns the revisions in a view, asserting that its outlines and its records agree.
 fn held(view: &dyn ReadView) -> Result<BTreeSet<i64>, StoreError> {
     let (mut outlined, mut read) = (Vec::new(), Vec::new());
     view.outlines(None, usize::MAX, &mut |outline| {
@@ -69,7 +69,7 @@ fn found(disk: &Disk) -> Result<BTreeSet<i64>, StoreError> {
     held(&*open(disk)?.view()?)
 }
 
-/// Tidies and commits as a member does, until nothing is left to do.
+/// Alternates commits and garbage collection, as a member does, until there is no work left.
 fn settle(file: &Segments) {
     for _ in 0..1000 {
         write(file, [], &[], true);
@@ -78,15 +78,15 @@ fn settle(file: &Segments) {
         }
         file.tidy().unwrap();
     }
-    panic!("the file is never tidy");
+    panic!("garbage collection did not finish in 1000 steps");
 }
 
 proptest! {
     #![proptest_config(cases(48))]
 
-    /// Power is lost before each sync, and after each step. Readers of earlier moments stay all the time.
+    /// Simulates a power loss before each fsync and after each step, while old read views stay open.
     #[test]
-    fn a_power_loss_leaves_the_last_commit_or_the_next_and_readers_keep_their_moment(
+    fn commits_are_atomic_under_power_loss_and_read_views_are_stable(
         steps in prop::collection::vec((0..30i64, any::<u64>(), 0..4u8), 1..25),
     ) {
         let disk = Disk::default();
@@ -128,7 +128,7 @@ proptest! {
 }
 
 #[test]
-fn space_returns_wherever_the_removed_records_lay() {
+fn space_is_reclaimed_for_any_removal_pattern() {
     let kinds: [fn(&i64) -> bool; 3] =
         [|main| *main < 1500, |main| *main > 500, |main| main % 4 > 0];
     for is_removed in kinds {
@@ -139,8 +139,11 @@ fn space_returns_wherever_the_removed_records_lay() {
         write(&file, [], &removed, false);
         settle(&file);
         let alive = (kept.len() * VALUE_BYTES) as u64;
-        assert!(file.size() < alive * 14 / 10 + 3 * SEGMENT_BYTES as u64, "{file:?} for {alive}");
-        assert!(disk.used_bytes() as u64 <= file.size(), "what is given back reads as zeros");
+        assert!(
+            file.size() < alive * 14 / 10 + 3 * SEGMENT_BYTES as u64,
+            "{file:?} for {alive} live bytes"
+        );
+        assert!(disk.used_bytes() as u64 <= file.size(), "released blocks must read as zeros");
         assert!(found(&disk).unwrap().into_iter().eq(kept));
     }
 }
@@ -170,7 +173,7 @@ fn a_write_copies_few_entries_of_the_list() {
 
 #[test]
 fn a_batch_may_have_more_than_four_gibibytes() {
-    // All records share their memory, and the tables do not look into it.
+    // All records share one buffer; the tables never inspect its contents.
     let shared = Bytes::from(vec![0; 1 << 20]);
     let records: Vec<_> = (0..5000).map(|main| (revision(main), shared.clone())).collect();
     let mut tables = Arc::unwrap_or_clone(begin(&Disk::default()).state().tables());
@@ -214,7 +217,7 @@ fn a_damaged_record_is_not_copied() {
 }
 
 #[test]
-fn a_start_reads_no_value() {
+fn startup_reads_no_values() {
     let disk = Disk::default();
     write(&begin(&disk), 1..100, &[], true);
     disk.flip_bit_of(&[77; VALUE_BYTES]);
@@ -226,14 +229,14 @@ fn a_start_reads_no_value() {
 }
 
 #[test]
-fn rot_in_what_only_a_start_reads_is_found_and_mended() {
+fn corrupt_metadata_is_detected_and_repaired() {
     let disk = Disk::default();
     let file = begin(&disk);
     let mut batch = Batch { leases: vec![(7, Some(b"a lease".to_vec()))], ..Batch::default() };
     batch.put("name", &"a value by name");
     file.write(&batch, false).unwrap();
     write(&file, 1..20, &[], true);
-    // An outline has the key's length before it, and no value's length behind it.
+    // This matches only the outline, where the key is followed by the create revision instead of the value length.
     let outline = b"key-5.\x0a\x02";
     for (part, stops_a_start) in
         [(&b"a value by name"[..], true), (outline, true), (b"a lease", true), (b"mettle-s", false)]
@@ -248,7 +251,7 @@ fn rot_in_what_only_a_start_reads_is_found_and_mended() {
 }
 
 #[test]
-fn a_block_that_is_set_back_is_found_or_harmless() {
+fn a_stale_block_is_detected_or_harmless() {
     let disk = Disk::default();
     let file = begin(&disk);
     (1..20).for_each(|main| write(&file, [main], &[main - 5], true));
@@ -263,12 +266,12 @@ fn a_block_that_is_set_back_is_found_or_harmless() {
             Err(_) => refused += 1,
         }
     }
-    assert!(refused >= 5, "{refused} blocks matter");
+    assert!(refused >= 5, "only {refused} stale blocks were detected");
 }
 
 #[test]
-#[should_panic(expected = "an extent begins where the one before ends")]
-fn a_block_has_one_use() {
+#[should_panic(expected = "extents overlap or leave a gap")]
+fn a_block_cannot_be_both_used_and_free() {
     let first = Extent { begin: 0, end: BLOCK };
     let mut space = Space::around(vec![first], 2 * BLOCK).unwrap();
     space.check_invariants(vec![first]);

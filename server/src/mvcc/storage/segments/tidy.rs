@@ -1,62 +1,66 @@
-//! Which segments are written anew next, so that the file holds few removed records and few small segments.
+//! The garbage collection policy: selects segments to rewrite, to limit removed records and small segments.
 
 use std::ops::Range;
 
 use super::list::List;
-use super::tables::Held;
+use super::tables::SegmentEntry;
 
-/// Removed records may take this part of what the others take. With the outlines and the spare blocks, a file of
-/// small records then stays within 1.3 times its records.
+/// Removed records may take up to 1/`REMOVED_PART` of the live bytes. Including outlines and spare blocks, a file of
+/// small records then stays within 1.3 times its live data.
 const REMOVED_PART: u64 = 6;
 
-/// There may be so many segments for the bytes of a full one, and [`FEW`] more.
-const SEGMENTS_FOR_A_FULL_ONE: u64 = 4;
-const FEW: u64 = 8;
+/// The number of segments allowed per full segment's worth of live bytes. [`EXTRA_SEGMENTS`] more are allowed in total.
+const SEGMENTS_PER_FULL_SEGMENT: u64 = 4;
+const EXTRA_SEGMENTS: u64 = 8;
 
-/// What makes a file untidy.
-pub(super) enum Flaw {
-    /// Too much of it is removed records.
+/// The reason why the file needs garbage collection.
+pub(super) enum GcReason {
+    /// Removed records take too much space.
     Removed,
-    /// It has too many segments for its records.
+    /// There are too many small segments.
     Small,
 }
 
-/// What is wrong with the written segments, if anything is. Every write asks, so this goes by the running sums.
+/// Returns why the written segments need garbage collection, if they do. Called on every write, so it uses the totals.
 ///
-/// A compaction is removing records from the segment at `spared`: what would be copied of it may go in a moment.
-pub(super) fn flaw(segments: &List, segment_bytes: u64, spared: Option<usize>) -> Option<Flaw> {
-    let (waiting, (mut alive, mut removed)) = (segments.waiting(), segments.bytes());
-    let written = waiting.start;
-    for held in segments.range(waiting) {
+/// The segment at `spared` is ignored: compaction is removing its records, so copying them now could be wasted work.
+pub(super) fn gc_reason(
+    segments: &List,
+    segment_bytes: u64,
+    spared: Option<usize>,
+) -> Option<GcReason> {
+    let (buffered, (mut alive, mut removed)) = (segments.buffered(), segments.bytes());
+    let written = buffered.start;
+    for held in segments.range(buffered) {
         alive -= held.alive.bytes;
         removed -= held.alive.removed_bytes;
     }
     removed -= spared.filter(|at| *at < written).map_or(0, |at| segments[at].alive.removed_bytes);
     if removed > alive / REMOVED_PART + segment_bytes / 16 {
-        Some(Flaw::Removed)
-    } else if written as u64 > FEW + SEGMENTS_FOR_A_FULL_ONE * alive / segment_bytes {
-        Some(Flaw::Small)
+        Some(GcReason::Removed)
+    } else if written as u64 > EXTRA_SEGMENTS + SEGMENTS_PER_FULL_SEGMENT * alive / segment_bytes {
+        Some(GcReason::Small)
     } else {
         None
     }
 }
 
-/// Neighbours among the written segments that are to become one, if the file has a [`flaw`].
+/// Selects adjacent written segments to rewrite as one, if [`gc_reason`] finds a reason.
 pub(super) fn next(
     segments: &List,
     segment_bytes: u64,
     spared: Option<usize>,
 ) -> Option<Range<usize>> {
-    let written = || segments.range(0..segments.waiting().start);
-    let chosen = match flaw(segments, segment_bytes, spared)? {
-        Flaw::Removed => {
-            let all = |held: &Held| held.alive.bytes + held.alive.removed_bytes;
+    let written = || segments.range(0..segments.buffered().start);
+    let chosen = match gc_reason(segments, segment_bytes, spared)? {
+        GcReason::Removed => {
+            let all = |held: &SegmentEntry| held.alive.bytes + held.alive.removed_bytes;
             let others = written().enumerate().filter(|(at, _)| Some(*at) != spared);
-            // Thousandths of it that have to be copied.
+            // Pick the segment with the smallest live fraction, in thousandths.
             let (at, _) = others.min_by_key(|&(_, held)| held.alive.bytes * 1000 / all(held))?;
             at..at + 1
         }
-        Flaw::Small => {
+        GcReason::Small => {
             // The smallest pair fills at most half a segment.
             let pairs = written().zip(written().skip(1)).enumerate();
             let (at, _) = pairs.min_by_key(|(_, (a, b))| a.alive.bytes + b.alive.bytes)?;
@@ -66,13 +70,14 @@ pub(super) fn next(
     Some(widened(chosen, segments, segment_bytes))
 }
 
-/// With the written neighbours that have room. None is larger than the rest together, so a record is copied few times.
+/// Extends `chosen` over written neighbours while the result fits in a segment. A neighbour is added only if it is no
+/// larger than the selection, which limits how often a record is copied.
 pub(super) fn widened(
     mut chosen: Range<usize>,
     segments: &List,
     segment_bytes: u64,
 ) -> Range<usize> {
-    let written = segments.waiting().start;
+    let written = segments.buffered().start;
     loop {
         let bytes = segments.bytes_of(chosen.clone());
         let room = bytes.min(segment_bytes.saturating_sub(bytes));

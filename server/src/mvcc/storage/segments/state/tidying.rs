@@ -1,5 +1,5 @@
-//! How the writer of the file wins space: it copies segments without their removed records, and gives blocks back.
-//! Such a copy also mends a segment.
+//! Garbage collection: rewrites segments without their removed records, and releases free blocks. Repairing a segment
+//! uses the same rewrite.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -11,20 +11,20 @@ use super::State;
 use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::mvcc::storage::Copied;
-use crate::mvcc::storage::segments::segment::Label;
+use crate::mvcc::storage::segments::segment::Location;
 use crate::mvcc::storage::segments::tidy;
 use crate::probe;
 
-/// The file may keep so many segments' worth of spare blocks, and this part of its size.
+/// The spare space that the file may keep: `SPARE_SEGMENTS` segments plus 1/`SPARE_PART` of its size.
 const SPARE_SEGMENTS: u64 = 2;
 const SPARE_PART: u64 = 64;
-/// One step gives back the bytes of so many segments.
+/// The space released per step, in segments.
 const RETURNED_SEGMENTS: u64 = 4;
-/// While readers keep so many segments' worth of retired records, a defragmentation waits and a full disk gets no copy.
+/// The retired space pinned by readers, in segments, at which defragmentation and rewrites on a full disk pause.
 const READ_SEGMENTS: u64 = 2;
 
 impl State {
-    /// The segment from which a compaction is removing records.
+    /// Returns the segment from which compaction is currently removing records.
     fn spared(&self) -> Option<usize> {
         self.removed.map(|revision| self.tables.segments.position(Bound::Included(revision)))
     }
@@ -34,16 +34,16 @@ impl State {
     }
 
     pub(crate) fn is_untidy(&self) -> bool {
-        // Whoever asked for the commit still held the tables from before it. A reader that stays is looked for again
-        // after each commit.
+        // The committing caller still held the old tables during the commit, so try to free them again. Long-lived
+        // readers are rechecked after each commit.
         let may_free = self.has_committed && !self.read.is_empty();
-        let flaw = tidy::flaw(&self.tables.segments, self.segment_bytes, self.spared());
-        may_free || self.has_much_spare() || flaw.is_some() && !self.is_full
+        let gc_reason = tidy::gc_reason(&self.tables.segments, self.segment_bytes, self.spared());
+        may_free || self.has_much_spare() || gc_reason.is_some() && !self.is_full
     }
 
-    /// Gives some spare blocks back, and writes about one segment anew.
+    /// Releases excess spare blocks, and rewrites about one segment.
     pub(crate) fn tidy(&mut self) -> Result<(), StoreError> {
-        self.free_unread();
+        self.free_unpinned();
         if self.has_much_spare() {
             self.give_back()?;
         }
@@ -55,37 +55,37 @@ impl State {
         Ok(())
     }
 
-    /// Gives some spare blocks back, and says how many bytes.
+    /// Releases some spare blocks, and returns the number of bytes released.
     pub(crate) fn give_back(&mut self) -> Result<u64, StoreError> {
-        self.free_unread();
+        self.free_unpinned();
         let (before, bytes) = (self.size(), RETURNED_SEGMENTS * self.segment_bytes);
         self.space.give_back(&*self.tables.file, bytes).map_err(StoreError::Storage)?;
         Ok(before - self.size())
     }
 
-    /// Writes the next segment anew that has a removed record, with its small neighbours.
+    /// Rewrites the next segment that has a removed record, merging it with small neighbours.
     pub(crate) fn copy_next(&mut self, from: Bound<Revision>) -> Result<Copied, StoreError> {
-        self.free_unread();
+        self.free_unpinned();
         self.copy(&BTreeMap::new(), |state| {
             let segments = &state.tables.segments;
-            let mut rest = segments.position(from)..segments.waiting().start;
+            let mut rest = segments.position(from)..segments.buffered().start;
             let at = rest.find(|at| segments[*at].alive.removed_bytes > 0)?;
             Some(tidy::widened(at..at + 1, segments, state.segment_bytes))
         })
     }
 
-    /// Writes the segment of these records anew, with them in the place of its own.
+    /// Rewrites the segment that contains the records in `whole`, using these replacements.
     pub(crate) fn mend(&mut self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
-        self.free_unread();
+        self.free_unpinned();
         self.copy(whole, |state| {
             let segments = &state.tables.segments;
             let at = segments.position(Bound::Included(*whole.keys().next()?));
-            (at < segments.waiting().start).then_some(at..at + 1)
+            (at < segments.buffered().start).then_some(at..at + 1)
         })
     }
 
-    /// Writes the segments anew that `choose` names, if the disk has room for that. The records of `whole` are not taken
-    /// from the file.
+    /// Rewrites the segments that `choose` selects, if there is enough disk space. Records in `whole` replace their
+    /// stored copies.
     fn copy(
         &mut self,
         whole: &BTreeMap<Revision, Bytes>,
@@ -95,16 +95,16 @@ impl State {
             self.is_full = true;
             return Ok(Copied::NoRoom);
         }
-        // A commit may have given the segments other numbers.
+        // Choose again, because a commit may have changed the segment indexes.
         let Some(old) = choose(self) else { return Ok(Copied::Nothing) };
         let last = self.tables.segments[old.end - 1].last;
         probe!("segments of the state written anew");
-        match self.write_anew_with(old, whole) {
+        match self.rewrite_with(old, whole) {
             Err(StoreError::Storage(error))
                 if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
             {
                 self.is_full = true;
-                // What was written of the copy took the last blocks of the disk.
+                // The partial copy used up the disk's last free blocks, so release them.
                 self.give_back()?;
                 Ok(Copied::NoRoom)
             }
@@ -112,21 +112,21 @@ impl State {
         }
     }
 
-    /// Frees the originals of earlier copies, and gives blocks back: the log and the next commit live on the same
-    /// reserve. False if readers keep too many originals for another copy.
+    /// Frees the originals of earlier rewrites and releases blocks, because the WAL and the next commit depend on the
+    /// same disk reserve. Returns false if readers pin too many originals to allow another rewrite.
     fn refill_reserve(&mut self) -> Result<bool, StoreError> {
         if !self.retired.is_empty() {
-            self.write_anew(self.tables.segments.waiting())?;
+            self.rewrite(self.tables.segments.buffered())?;
             self.commit()?;
         }
         self.give_back()?;
-        Ok(!self.is_much_read())
+        Ok(!self.has_much_pinned())
     }
 
-    /// Whether readers keep many segments that no manifest names any more.
-    pub(crate) fn is_much_read(&mut self) -> bool {
-        self.free_unread();
+    /// Returns whether readers pin many retired segments.
+    pub(crate) fn has_much_pinned(&mut self) -> bool {
+        self.free_unpinned();
         let labels = self.read.iter().filter_map(|segment| segment.label());
-        labels.map(Label::record_bytes).sum::<u64>() >= READ_SEGMENTS * self.segment_bytes
+        labels.map(Location::record_bytes).sum::<u64>() >= READ_SEGMENTS * self.segment_bytes
     }
 }

@@ -1,4 +1,4 @@
-//! A file of segments is tidied on a full disk.
+//! Tests segment garbage collection on a full disk.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -10,10 +10,10 @@ use crate::mvcc::storage::{Copied, Parts as _, Storage as _};
 use crate::mvcc::tests::disk::Disk;
 use crate::platform::StateFile;
 
-/// Blocks of a ballast of four segments.
+/// The ballast size in blocks: four segments.
 const BALLAST: u64 = 4 * SEGMENT_BYTES as u64 / BLOCK;
 
-/// A file on a disk that counts blocks. The first write that finds none gets those of the ballast.
+/// A file on a disk with a block quota. The first write that exceeds the quota releases the ballast.
 #[derive(Clone, Debug, Default)]
 struct Tight {
     disk: Disk,
@@ -28,7 +28,7 @@ struct Blocks {
 }
 
 impl Tight {
-    /// Blocks that the log could have.
+    /// Returns the number of blocks still available to the WAL.
     fn left(&self) -> u64 {
         let blocks = self.blocks.lock().unwrap();
         blocks.room + blocks.ballast - blocks.taken.len() as u64
@@ -82,7 +82,7 @@ impl StateFile for Tight {
     }
 }
 
-/// Every other record of fifty segments is removed. The disk has no block but those of the ballast.
+/// Returns a file of fifty segments with every other record removed, on a disk that is full except for the ballast.
 fn full(ballast: u64) -> (Tight, Segments) {
     let tight = Tight::default();
     tight.blocks.lock().unwrap().room = 1 << 20;
@@ -98,7 +98,7 @@ fn full(ballast: u64) -> (Tight, Segments) {
 }
 
 #[test]
-fn tidying_wins_space_and_leaves_half_of_the_ballast() {
+fn garbage_collection_reclaims_space_and_leaves_half_of_the_ballast() {
     let (tight, file) = full(BALLAST);
     let before = file.size();
     let tidy = || {
@@ -111,15 +111,15 @@ fn tidying_wins_space_and_leaves_half_of_the_ballast() {
     tidy();
     drop(reader);
     write(&file, [], &[], true);
-    // A record waits when the first commit comes.
+    // Leave a record buffered for the first commit that garbage collection triggers.
     write(&file, [2001], &[], false);
     tidy();
-    assert!(file.size() < before * 3 / 4, "{file:?} of {before}");
+    assert!(file.size() < before * 3 / 4, "{file:?}, initially {before} bytes");
     assert!(found(&tight.disk).unwrap().into_iter().eq((1..2002).step_by(2)));
 }
 
 #[test]
-fn a_copy_without_room_gives_back_what_it_took() {
+fn a_rewrite_on_a_full_disk_releases_its_blocks() {
     let (tight, file) = full(3);
     assert!(matches!(file.copy_next(Bound::Unbounded), Ok(Copied::NoRoom)));
     assert_eq!(tight.left(), 3);
