@@ -162,7 +162,7 @@ fn survey(
                 losses.has_gaps = true;
                 losses.warnings.push(format!(
                     "skipped unreadable changes to unknown keys in revisions {} to {}, and the earlier history of \
-                     those keys that changed again: any key may be missing or stale, or may reappear after its deletion",
+                     those keys that changed again: any key may be missing, stale, or back after its deletion",
                     first.main, last.main
                 ));
                 return Ok(());
