@@ -1,4 +1,4 @@
-//! The core of a member: state, start, ticks and status.
+//! The Raft state machine of one member: its state, construction, ticks and status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::random::Random;
 use super::read_index::Reads;
 use super::ready::Outbox;
 use super::stall::Stall;
-use super::talk::said;
+use super::talk::trace_sent;
 use super::transfer::Transfer;
 use super::types::{
     Config, Index, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
@@ -18,7 +18,7 @@ use super::types::{
 use crate::planted;
 use crate::probe::{Talk, talk};
 
-/// Answers given in an election so far.
+/// Responses received in an election so far: whether each member granted its vote.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
 
 /// A member's role, with the state that only this role has.
@@ -27,8 +27,8 @@ pub(super) enum RoleState {
     Follower,
     PreCandidate {
         votes: Votes,
-        /// The votes of a candidacy in this term that found no majority in its time. Slow disks answer
-        /// late, and the term is still this member's to win.
+        /// Votes from this member's timed-out candidacy in the current term. Voters with slow disks respond late, and
+        /// their votes can still win the term.
         late: Option<Votes>,
     },
     Candidate {
@@ -39,57 +39,56 @@ pub(super) enum RoleState {
 }
 
 impl RoleState {
-    /// What a leader keeps; asked only where this member is known to lead.
+    /// Returns the leader state. Panics if this member is not the leader.
     pub(super) fn expect_leader(&mut self) -> &mut Leader {
         match self {
             RoleState::Leader(leader) => leader,
-            other => panic!("{other:?} was asked for what only a leader keeps"),
+            other => panic!("expected the leader role, but the role is {other:?}"),
         }
     }
 }
 
-/// What a leader keeps beside the log.
+/// Volatile state that only a leader has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    /// Progress of everyone but the leader itself. Whoever has none here is not of the cluster, and
-    /// is not listened to.
+    /// Replication progress of every other member. Responses from members without an entry here are ignored.
     pub(super) progress: BTreeMap<NodeId, Progress>,
-    /// Reads on their way to being confirmed.
+    /// `ReadIndex` requests that await confirmation.
     pub(super) reads: Reads,
-    /// The first entry of the leader's term; its commit commits every entry before.
+    /// Index of the first entry of this leader's term. Committing it commits all earlier entries.
     pub(super) first_index: Index,
-    /// Something new to tell followers: entries, or a higher commit index.
+    /// Whether there are new entries or a higher commit index to send to followers.
     pub(super) needs_broadcast: bool,
-    /// To whom leadership is being handed over.
+    /// The leadership transfer in progress, if any.
     pub(super) transfer: Option<Transfer>,
-    /// The next change of membership is taken once this entry is applied.
+    /// Index that must be applied before the next membership change is accepted.
     pub(super) changes_after: Index,
-    /// Members that were removed and have not been told so. Their progress is kept as long.
+    /// Removed members that have not yet been sent the commit of their removal. They stay in `progress` until then.
     pub(super) leaving: BTreeSet<NodeId>,
-    /// This leader has left a joint membership, and has no vote in the new one.
+    /// Whether this leader must give up leadership because leaving joint consensus removed it from the voters.
     pub(super) is_retiring: bool,
 }
 
-/// Why a proposal was not taken.
+/// Reason why a proposal was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Nobody leads, as far as this member knows.
+    /// This member knows of no leader.
     #[error("no leader")]
     NoLeader,
-    /// This member is handing leadership over: ask again when somebody leads.
-    #[error("leadership is being handed over")]
+    /// A leadership transfer is in progress. Retry once it has finished.
+    #[error("leadership transfer in progress")]
     HandingOver,
-    /// This member does not lead, or a change of membership is going on.
+    /// This member is not the leader, or a membership change or leadership transfer is in progress.
     #[error("the membership cannot be changed now")]
     Changing,
 }
 
-/// The consensus of one member: give it events, then do what [`ready`](Core::ready) says.
+/// The Raft state machine of one member. Feed it events, then carry out the work that [`ready`](Core::ready) returns.
 #[derive(Clone, Debug)]
 pub struct Core {
     pub(super) config: Config,
     pub(super) membership: Membership,
-    /// The entry that brought it; 0 when it was there at the start.
+    /// Index of the entry that introduced `membership`, or 0 if the member started with it.
     pub(super) membership_at: Index,
     pub(super) term: Term,
     pub(super) vote: NodeId,
@@ -97,32 +96,32 @@ pub struct Core {
     pub(super) role_state: RoleState,
     pub(super) log: Log,
     pub(super) outbox: Outbox,
-    /// Reads passed on to the leader, and for how many ticks.
+    /// Reads forwarded to the leader: the age of each in ticks, by context.
     pub(super) forwarded: BTreeMap<Bytes, u32>,
-    /// Ticks since the leader was heard (for a leader: since the quorum was checked).
+    /// Ticks since the last message from the leader. On a leader, ticks since the last quorum check.
     pub(super) election_elapsed_ticks: u32,
-    /// Ticks since heartbeats were sent, or votes asked for again.
+    /// Ticks since heartbeats were last sent or, on a candidate, since vote requests were last sent.
     pub(super) heartbeat_elapsed_ticks: u32,
-    /// Ticks without a leader after which this member campaigns; drawn anew each time.
+    /// Current election timeout, in ticks. Redrawn whenever the election timer is reset.
     pub(super) randomized_timeout_ticks: u32,
     pub(super) random: Random,
-    /// The term in which this member last left an election to a rival.
-    pub(super) gave_way_in: Option<Term>,
-    /// How storage does.
+    /// Last term in which this member yielded an election to another pre-candidate.
+    pub(super) yielded_in_term: Option<Term>,
+    /// State of the disk and apply stall detection.
     pub(super) stall: Stall,
-    /// Events after which the invariants were checked.
+    /// Number of invariant checks so far, used to schedule the expensive ones.
     pub(super) events_checked: u32,
 }
 
 impl Core {
-    /// Starts a member from what storage had; applying goes on after `stored.applied`.
+    /// Creates a core from the state recovered from storage. Applying resumes after `stored.applied`.
     ///
-    /// `stored` comes from [`Stored::settle`]; anything else may panic here.
+    /// `stored` must come from [`Stored::settle`]; otherwise this function may panic.
     pub fn new(config: Config, stored: Stored) -> Self {
-        assert!(config.id != 0, "a member's number is never 0");
+        assert!(config.id != 0, "member ID must not be 0");
         assert!(
             0 < config.heartbeat_ticks && config.heartbeat_ticks < config.election_timeout_ticks,
-            "heartbeats every {} ticks do not fit into an election timeout of {}",
+            "heartbeat interval ({} ticks) must be positive and below the election timeout ({} ticks)",
             config.heartbeat_ticks,
             config.election_timeout_ticks,
         );
@@ -141,30 +140,30 @@ impl Core {
             heartbeat_elapsed_ticks: 0,
             randomized_timeout_ticks: 0,
             random: Random::new(config.seed, config.id),
-            gave_way_in: None,
+            yielded_in_term: None,
             stall: Stall::default(),
             events_checked: 0,
             config,
         };
-        // Committed and not applied yet.
+        // A membership change takes effect on commit, so use one that is committed but not yet applied.
         if let Some(membership) = core.log.committed_membership() {
             core.membership = membership.clone();
         }
         core.join();
-        core.restart_clock();
+        core.reset_election_timer();
         core
     }
 
-    /// One tick of time has passed.
+    /// Advances the logical clock by one tick, which drives elections, heartbeats and stall detection.
     pub fn tick(&mut self) {
         talk(|| Talk::Tick(self.own()));
         self.election_elapsed_ticks += 1;
         self.age_forwarded_reads();
-        self.watch_storage();
-        self.watch_state();
+        self.check_disk_stall();
+        self.check_apply_stall();
         self.heartbeat_elapsed_ticks += 1;
-        let is_time_to_speak = self.heartbeat_elapsed_ticks >= self.config.heartbeat_ticks;
-        if is_time_to_speak {
+        let is_heartbeat_due = self.heartbeat_elapsed_ticks >= self.config.heartbeat_ticks;
+        if is_heartbeat_due {
             self.heartbeat_elapsed_ticks = 0;
         }
         if matches!(self.role_state, RoleState::Leader(_)) {
@@ -175,47 +174,47 @@ impl Core {
             self.age_transfer();
             self.retire();
             self.leave_joint();
-            if is_time_to_speak {
+            if is_heartbeat_due {
                 self.send_heartbeats();
-                self.hand_over();
+                self.send_timeout_now();
             }
         } else if self.election_elapsed_ticks
-            >= self.randomized_timeout_ticks + self.stall.patience_ticks
+            >= self.randomized_timeout_ticks + self.stall.extension_ticks
             && !self.storage_hangs()
             && !self.is_vote_in_flight()
         {
             self.campaign();
-        } else if is_time_to_speak {
+        } else if is_heartbeat_due {
             self.request_votes();
         }
         self.check_after_event();
     }
 
-    /// Sends a message that may leave at once.
+    /// Queues a message to be sent without waiting for storage.
     pub(super) fn send(&mut self, to: NodeId, body: MessageBody) {
         self.send_in_term(to, self.term, body);
     }
 
-    /// Sends at once, in a term other than this member's (pre-votes).
+    /// Queues a message like `send`, but with an explicit term. Pre-votes carry a term that is not the sender's.
     pub(super) fn send_in_term(&mut self, to: NodeId, term: Term, body: MessageBody) {
-        self.outbox.messages.push(said(Message { from: self.config.id, to, term, body }));
+        self.outbox.messages.push(trace_sent(Message { from: self.config.id, to, term, body }));
     }
 
-    /// Sends a message once all that this member knows now is durable.
+    /// Queues a message to be sent once this member's current hard state and log are durable.
     pub(super) fn send_when_durable(&mut self, to: NodeId, body: MessageBody) {
-        let message = said(Message { from: self.config.id, to, term: self.term, body });
-        let forgets_vote =
-            planted!("C1") && matches!(message.body, MessageBody::VoteResponse { .. });
-        let forgets_entries =
-            planted!("C4") && matches!(message.body, MessageBody::AppendAccepted { .. });
-        if forgets_vote || forgets_entries {
-            self.release(message);
-        } else {
-            self.outbox.deferred.push(message);
+        let message = trace_sent(Message { from: self.config.id, to, term: self.term, body });
+        // Bug: votes without waiting for the fsync.
+        if planted!("C1") && matches!(message.body, MessageBody::VoteResponse { .. }) {
+            return self.release(message);
         }
+        // Bug: acknowledges entries without waiting for the fsync.
+        if planted!("C4") && matches!(message.body, MessageBody::AppendAccepted { .. }) {
+            return self.release(message);
+        }
+        self.outbox.deferred.push(message);
     }
 
-    /// What this member is now.
+    /// Returns this member's current role.
     pub fn role(&self) -> Role {
         match self.role_state {
             RoleState::Follower => Role::Follower,
@@ -225,28 +224,28 @@ impl Core {
         }
     }
 
-    /// Role, term, leader and commit index now.
+    /// Returns the current role, term, leader and commit index.
     pub fn status(&self) -> Status {
         let (role, commit) = (self.role(), self.log.commit());
         Status { role, term: self.term, leader: self.leader, commit }
     }
 
-    /// Who belongs to the cluster.
+    /// Returns the membership currently in effect on this member.
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
 
-    /// First index the log holds in memory.
+    /// Returns the first index of the in-memory log.
     pub fn first_index(&self) -> Index {
         self.log.first_index()
     }
 
-    /// Last index of the log, durable or not.
+    /// Returns the last index of the log, including entries that are not yet durable.
     pub fn last_index(&self) -> Index {
         self.log.last_index()
     }
 
-    /// Term of the entry at `index`; none when the log does not reach there.
+    /// Returns the term of the entry at `index`, or `None` if `index` is outside the in-memory log.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term_at(index)
     }

@@ -1,4 +1,4 @@
-//! Elections: pre-vote, vote, the leader's lease on votes, and the check of the quorum.
+//! Leader election: pre-vote, voting, protection against disruptive candidates, and check-quorum.
 
 use std::collections::BTreeSet;
 
@@ -6,49 +6,58 @@ use super::core::{Core, Leader, RoleState, Votes};
 use super::progress::Progress;
 use super::quorum::Tally;
 use super::read_index::Reads;
-use super::types::{Entry, Index, Membership, MessageBody, NodeId, Payload, Term};
+use super::types::{Entry, Index, MessageBody, NodeId, Payload, Term};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
 impl Core {
-    /// Asks for leadership, as when the leader was silent for too long: first whether an election
-    /// would be won, so that a member which was cut off does not disturb a healthy cluster.
+    /// Starts an election, as if the election timeout had expired. It begins with a pre-vote, so that a partitioned
+    /// member does not disrupt a healthy cluster (Raft thesis §9.6).
     pub fn campaign(&mut self) {
         if matches!(self.role_state, RoleState::Leader(_)) {
-            self.restart_clock();
+            self.reset_election_timer();
         } else if !self.may_campaign() {
-            // A learner asks for no votes, but a learner knows when it hears no leader.
-            if !planted!("S32") {
-                self.set_leader(0);
+            if planted!("S32") {
+                return self.reset_election_timer();
             }
-            self.restart_clock();
-        } else if planted!("C9") {
-            self.ask_for_votes(false);
+            // A learner cannot campaign, but it must still forget a leader that has gone silent.
+            self.set_leader(0);
+            self.reset_election_timer();
         } else {
-            self.ask_for_pre_votes();
+            // Bug: skips the pre-vote.
+            if planted!("C9") {
+                return self.become_candidate(false);
+            }
+            self.become_pre_candidate();
         }
     }
 
-    /// A member that is promoted in its log may campaign before it knows that committed: it may hold more than the
-    /// others, which then elect nobody else. Whose votes count is up to the membership in force.
+    /// Returns whether this member may start an election.
+    ///
+    /// A member whose log contains its promotion to voter may campaign before it knows that entry to be committed. Its
+    /// log may be the most up to date, in which case no other member can win. Votes are still counted against the
+    /// membership in effect.
     fn may_campaign(&self) -> bool {
-        let me = self.config.id;
-        let may_vote = |known: &Membership| {
-            known.is_voter(me) || planted!("M61") && known.learners.contains(&me)
-        };
-        !matches!(self.role_state, RoleState::Leader(_))
-            && (may_vote(&self.membership) || self.log.last_membership().is_some_and(may_vote))
+        if matches!(self.role_state, RoleState::Leader(_)) {
+            return false;
+        }
+        let (me, current) = (self.config.id, &self.membership);
+        let latest = self.log.last_membership().unwrap_or(current);
+        if planted!("M61") && (current.learners.contains(&me) || latest.learners.contains(&me)) {
+            return true;
+        }
+        current.is_voter(me) || latest.is_voter(me)
     }
 
-    /// The leader hands over: no pre-vote, and voters ignore that their leader is alive.
+    /// Handles `TimeoutNow`: starts a leadership transfer election, without a pre-vote (Raft thesis §3.10).
     pub(super) fn on_timeout_now(&mut self, from: NodeId) {
         if from == self.leader && self.may_campaign() && self.applies() {
             probe!("consensus leadership handed over");
-            self.ask_for_votes(true);
+            self.become_candidate(true);
         }
     }
 
-    fn ask_for_pre_votes(&mut self) {
+    fn become_pre_candidate(&mut self) {
         self.set_leader(0);
         let votes = Votes::from([(self.config.id, true)]);
         let late = match std::mem::replace(&mut self.role_state, RoleState::Follower) {
@@ -57,17 +66,17 @@ impl Core {
             RoleState::Follower | RoleState::Leader(_) => None,
         };
         self.role_state = RoleState::PreCandidate { votes, late };
-        self.restart_clock();
+        self.reset_election_timer();
         self.request_votes();
         self.count_pre_votes();
     }
 
-    /// Enters a new term and asks for votes in it.
+    /// Becomes a candidate in the next term and requests votes (Raft paper §5.2).
     ///
-    /// The requests wait until the vote for itself, and the log they speak of, are durable: a
-    /// member that crashed and came back with a shorter log must not win with answers given to
-    /// the longer one. The vote for itself travels the same way and is counted when released.
-    pub(super) fn ask_for_votes(&mut self, transfer: bool) {
+    /// The requests are sent only after the candidate's own vote and its log are durable. Otherwise a member could
+    /// crash, restart with a shorter log, and win with votes granted for the longer one. The candidate's own vote is a
+    /// deferred message too, so it counts only once it is durable.
+    pub(super) fn become_candidate(&mut self, transfer: bool) {
         if matches!(self.role_state, RoleState::Candidate { .. }) {
             probe!("consensus election without a winner");
         }
@@ -75,14 +84,14 @@ impl Core {
         self.term += 1;
         self.vote = self.config.id;
         self.role_state = RoleState::Candidate { votes: Votes::new(), transfer };
-        self.restart_clock();
+        self.reset_election_timer();
         self.send_when_durable(self.config.id, MessageBody::VoteResponse { granted: true });
         self.request_votes();
     }
 
-    /// Asks the members that have not answered; repeated, since questions and answers get lost.
+    /// Sends a vote or pre-vote request to every member that has not responded. Repeated because messages can be lost.
     ///
-    /// Learners are asked too: the tally counts the voters only, and another answer does no harm.
+    /// Learners get the request too. That is harmless, since the tally counts only voters.
     pub(super) fn request_votes(&mut self) {
         let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
         let (votes, wish) = match &self.role_state {
@@ -102,7 +111,7 @@ impl Core {
         }
     }
 
-    /// Grants if this member would vote for `from`; a pre-vote changes nothing at the voter.
+    /// Grants a pre-vote if this member would vote for `from`. The voter's term and vote stay unchanged.
     pub(super) fn on_pre_vote(
         &mut self,
         from: NodeId,
@@ -113,43 +122,44 @@ impl Core {
         let is_free = term > self.term || self.may_vote_for(from);
         if is_free && self.log.is_covered_by(last_index, last_term) {
             self.send_in_term(from, term, MessageBody::PreVoteResponse { granted: true });
-            self.give_way(from, last_index, last_term);
+            self.yield_election(from, last_index, last_term);
         } else {
             self.send(from, MessageBody::PreVoteResponse { granted: false });
         }
     }
 
-    /// Leaves the election to `rival`, whose pre-vote was just granted: two members that campaign
-    /// within a few message delays of each other would split the votes, again and again where a delay
-    /// is not short beside the election timeout.
+    /// Yields the election to `rival`, whose pre-vote this member has just granted.
     ///
-    /// Of two pre-candidates the one with the longer log stays, or the higher number. A rival may hear
-    /// no answers, or reach no quorum, so a member gives way once a term at most.
-    fn give_way(&mut self, rival: NodeId, last_index: Index, last_term: Term) {
+    /// Two members that campaign within a few message delays of each other split the vote, and do so repeatedly if the
+    /// delay is significant relative to the election timeout. Of two pre-candidates, the one with the more up-to-date
+    /// log continues, and the higher ID breaks a tie. A member yields at most once per term, because the rival may be
+    /// unable to receive responses or to reach a quorum.
+    fn yield_election(&mut self, rival: NodeId, last_index: Index, last_term: Term) {
+        if planted!("S16") {
+            return;
+        }
         let mine = (self.log.last_term(), self.log.last_index(), self.config.id);
         let stays = match self.role_state {
             RoleState::Leader(_) => true,
             RoleState::PreCandidate { .. } => (last_term, last_index, rival) < mine,
             RoleState::Follower | RoleState::Candidate { .. } => false,
         };
-        if stays || self.gave_way_in == Some(self.term) || planted!("S16") {
+        if stays || self.yielded_in_term == Some(self.term) {
             return;
         }
-        self.gave_way_in = Some(self.term);
+        self.yielded_in_term = Some(self.term);
         if matches!(self.role_state, RoleState::Candidate { .. }) {
-            self.restart_clock();
+            self.reset_election_timer();
         } else {
             self.become_follower(self.term, 0);
         }
     }
 
-    /// Grants the vote of this term to a candidate whose log is at least as up to date (Raft, section
-    /// 5.4.1): any two quorums share a member, so a candidate that lacks a committed entry finds no
-    /// quorum of votes.
+    /// Grants this term's vote if the candidate's log is at least as up to date as this member's (Raft paper §5.4.1).
+    /// Any two quorums intersect, so a candidate that lacks a committed entry cannot win.
     ///
-    /// A learner votes too, on purpose: the entry that makes this member a voter may not have arrived
-    /// here yet, and the cluster may need the vote. The candidate's membership decides whose votes
-    /// count.
+    /// A learner deliberately votes too: it may not have received its own promotion yet, and the cluster may need its
+    /// vote (Raft thesis §4.1). The candidate's membership determines which votes count.
     pub(super) fn on_vote(&mut self, from: NodeId, last_index: Index, last_term: Term) {
         if self.may_vote_for(from) && self.log.is_covered_by(last_index, last_term) {
             self.vote = from;
@@ -160,13 +170,13 @@ impl Core {
         }
     }
 
-    /// One vote a term, and none beside a leader this member already follows.
+    /// Returns whether this member has voted for `candidate` in this term, or has neither voted nor seen a leader.
     fn may_vote_for(&self, candidate: NodeId) -> bool {
         self.vote == candidate || (self.vote == 0 && self.leader == 0)
     }
 
-    /// Whether a leader was heard within the shortest election timeout: then nobody else is
-    /// elected with this member's vote, which is what lets a leader trust its check of the quorum.
+    /// Returns whether the leader has been in contact within the minimum election timeout. If so, this member ignores
+    /// other candidates (Raft thesis §4.2.3), which is what lets a leader rely on check-quorum.
     pub(super) fn is_leader_alive(&self) -> bool {
         self.leader != 0 && self.election_elapsed_ticks < self.config.election_timeout_ticks
     }
@@ -182,8 +192,8 @@ impl Core {
     }
 
     pub(super) fn on_vote_response(&mut self, from: NodeId, granted: bool) {
-        if granted && from != self.config.id && !planted!("S33") {
-            self.vote_came();
+        if granted && from != self.config.id {
+            self.on_peer_vote();
         }
         let (votes, is_late) = match &mut self.role_state {
             RoleState::Candidate { votes, .. } => (votes, false),
@@ -206,7 +216,7 @@ impl Core {
     fn count_pre_votes(&mut self) {
         if let RoleState::PreCandidate { votes, .. } = &self.role_state {
             match self.membership.deciding(&self.log).tally(|id| votes.get(&id).copied()) {
-                Tally::Won => self.ask_for_votes(false),
+                Tally::Won => self.become_candidate(false),
                 Tally::Lost => {
                     probe!("consensus pre-vote refused by a quorum");
                     self.become_follower(self.term, 0);
@@ -230,12 +240,12 @@ impl Core {
             is_retiring: false,
         });
         self.leader = self.config.id;
-        self.restart_clock();
+        self.reset_election_timer();
         self.log.push(Entry { term: self.term, index: last + 1, payload: Payload::Empty });
         fact(Fact::BecameLeader { term: self.term });
     }
 
-    /// Follows `leader` (0: waits for one) in `term`.
+    /// Becomes a follower of `leader` in `term`. A `leader` of 0 means that the leader is unknown.
     pub(super) fn become_follower(&mut self, term: Term, leader: NodeId) {
         let led = self.term;
         if term != self.term {
@@ -248,10 +258,10 @@ impl Core {
             self.drop_reads_of(leader.reads);
         }
         self.set_leader(leader);
-        self.restart_clock();
+        self.reset_election_timer();
     }
 
-    /// Notes who leads; reads passed on to someone else will not be answered.
+    /// Records the current leader. If it changed, drops the reads that were forwarded to the previous one.
     fn set_leader(&mut self, leader: NodeId) {
         if self.leader != leader {
             self.leader = leader;
@@ -259,38 +269,46 @@ impl Core {
         }
     }
 
-    /// A leader that has not heard from a quorum for an election timeout steps down: another may
-    /// lead already, and its clients should look for it.
+    /// Steps down if no quorum has responded within the last election timeout (Raft thesis §6.2). Another leader may
+    /// have been elected, and clients should fail over to it.
     pub(super) fn check_quorum(&mut self) {
-        let resigns = planted!("M01") && self.random.below(8) == 0;
-        let leader = self.role_state.expect_leader();
-        let progress = &leader.progress;
-        let is_active = |id| progress.get(&id).is_none_or(|follower| follower.active);
-        let learners = &self.membership.learners;
-        let resigns = resigns || planted!("M52") && !learners.iter().all(|id| is_active(*id));
-        if resigns || !self.membership.deciding(&self.log).quorum_is(is_active) && !planted!("C8") {
+        let progress = &self.role_state.expect_leader().progress;
+        let is_active = |id: NodeId| progress.get(&id).is_none_or(|follower| follower.active);
+        let has_quorum = self.membership.deciding(&self.log).quorum_is(is_active);
+        let has_quorum = if planted!("C8") { true } else { has_quorum };
+        // Bug: steps down at random.
+        let has_quorum =
+            if planted!("M01") { self.random.below(8) != 0 && has_quorum } else { has_quorum };
+        // Bug: steps down if a learner is unresponsive.
+        let has_quorum = if planted!("M52") {
+            has_quorum && self.membership.learners.iter().all(|id| is_active(*id))
+        } else {
+            has_quorum
+        };
+        if !has_quorum {
             probe!("consensus leader without a quorum stepped down");
             return self.become_follower(self.term, 0);
         }
-        self.give_up_leaving();
+        self.drop_removed_members();
         for follower in self.role_state.expect_leader().progress.values_mut() {
             follower.active = false;
         }
     }
 
-    /// Restarts the wait for a leader, with a patience drawn anew.
-    pub(super) fn restart_clock(&mut self) {
+    /// Resets the election and heartbeat timers, and draws a new randomized election timeout (Raft paper §5.2).
+    pub(super) fn reset_election_timer(&mut self) {
         self.election_elapsed_ticks = 0;
         self.heartbeat_elapsed_ticks = 0;
-        self.stall.patience_ticks = 0;
+        self.stall.extension_ticks = 0;
         let shortest = self.config.election_timeout_ticks;
-        let spread = if planted!("M02") { 1 } else { shortest };
+        let spread = shortest;
+        let spread = if planted!("M02") { 1 } else { spread };
         self.randomized_timeout_ticks = shortest + self.random.below(spread);
         fact(Fact::Waits { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
-        self.tell_members();
+        self.report_membership();
     }
 
-    /// Everyone but this member, in rising order.
+    /// Returns the IDs of all other members, in ascending order.
     pub(super) fn others(&self) -> Vec<NodeId> {
         let mut all = self.membership.everyone();
         all.retain(|&id| id != self.config.id);

@@ -1,29 +1,29 @@
-//! What must hold of a core between two events, and when the core looks.
+//! Invariants of the Raft core that are asserted after every event.
 //!
-//! The parts look after themselves: [`Log`](super::log::Log), [`Progress`](super::progress::Progress)
-//! and the outbox each assert their own invariants. Here are those between the parts:
+//! [`Log`](super::log::Log), [`Progress`](super::progress::Progress) and the outbox assert their own invariants. This
+//! module asserts those that span components:
 //!
-//! - A leader and a candidate voted for themselves; nobody but a leader calls itself the leader.
-//! - The log holds no entry of a term above this member's.
-//! - Of the changes of membership in the log at most one is not committed.
-//! - Only its exit follows a joint membership, and only a leader without a vote retires.
-//! - A leader holds the first entry of its term, or has compacted it.
-//! - No follower holds more of the leader's log than there is, nor was told of a higher commit index.
-//! - The leader keeps the progress of everyone else in the cluster, and of members that were removed and have
-//!   not heard of it.
-//! - Passed-on reads wait only while somebody else leads.
-//! - Every batch that storage works on has its claim on the log, and the messages that wait for it.
+//! - A leader or candidate has voted for itself. Only a leader records itself as the leader.
+//! - No log entry has a term above the current term.
+//! - At most one membership change in the log is uncommitted.
+//! - A joint membership is followed only by the entry that leaves it. Only a leader that is not a voter is retiring.
+//! - A leader has the first entry of its term, unless it has compacted that entry.
+//! - No follower's match index exceeds the leader's last index, and no follower was sent a commit index above the
+//!   leader's.
+//! - The leader tracks the progress of all other members, and of removed members that have not been notified yet.
+//! - Forwarded reads are pending only while another member is the leader.
+//! - The log and the outbox track the same number of batches in flight.
 //!
-//! The checks run where debug assertions are on: in tests, and in the simulator's build.
+//! The checks run in builds with debug assertions, such as tests, and in the simulator.
 
 use super::core::{Core, Leader, RoleState};
 use super::progress::ProgressState;
 
-/// The whole log is looked at after this many events.
+/// Number of events between two full scans of the log.
 const SCAN_EVENTS: u32 = 256;
 
 impl Core {
-    /// Asserts the invariants after an event, the expensive ones now and then.
+    /// Asserts the cheap invariants after every event, and the expensive ones every `SCAN_EVENTS` events.
     pub(super) fn check_after_event(&mut self) {
         if cfg!(any(debug_assertions, madsim)) {
             self.events_checked = self.events_checked.wrapping_add(1);
@@ -34,43 +34,54 @@ impl Core {
         }
     }
 
-    /// Asserts what costs little to look at.
+    /// Asserts the invariants that are cheap to check.
     pub(super) fn check_invariants(&self) {
         self.log.check_invariants();
         self.outbox.check_invariants();
         self.check_role();
         self.check_joint();
         let (me, last_term) = (self.config.id, self.log.last_term());
-        assert!(last_term <= self.term, "log of term {last_term} in term {}", self.term);
+        assert!(
+            last_term <= self.term,
+            "last log term {last_term} exceeds current term {}",
+            self.term
+        );
         let shortest = self.config.election_timeout_ticks;
         let drawn = self.randomized_timeout_ticks;
         assert!(
             (shortest..2 * shortest).contains(&drawn),
-            "election timeout of {drawn} ticks drawn from [{shortest}, {})",
+            "election timeout of {drawn} ticks is outside [{shortest}, {})",
             2 * shortest
         );
         assert!(
             self.forwarded.is_empty() || (self.leader != 0 && self.leader != me),
-            "{} reads passed on while {:x} leads",
+            "{} forwarded reads are pending, but the leader is {:x} (none or this member)",
             self.forwarded.len(),
             self.leader
         );
-        let (claims, batches) = (self.log.claims(), self.outbox.in_flight.len());
-        assert_eq!(claims, batches, "claims on the log and batches in flight");
+        let (pending_batches, batches) = (self.log.pending_batches(), self.outbox.in_flight.len());
+        assert_eq!(
+            pending_batches, batches,
+            "log and outbox disagree on the number of batches in flight"
+        );
         let before = self.outbox.prev_hard_state();
-        assert!(before.term <= self.term, "term {} after {}", self.term, before.term);
+        assert!(before.term <= self.term, "term decreased to {} from {}", self.term, before.term);
         let commit = self.log.commit();
-        assert!(before.commit <= commit, "commit index {commit} after {}", before.commit);
+        assert!(
+            before.commit <= commit,
+            "commit index decreased to {commit} from {}",
+            before.commit
+        );
     }
 
-    /// Asserts what takes a look at every entry and every member.
+    /// Asserts the invariants that require a scan of all entries or all members.
     pub(super) fn scan_invariants(&self) {
         self.log.scan_entries();
         self.log.check_changes();
         if let RoleState::Leader(leader) = &self.role_state {
             let followers = leader.progress.keys().copied();
             let followers: Vec<_> = followers.filter(|id| !leader.leaving.contains(id)).collect();
-            assert_eq!(followers, self.others(), "progress is kept of everyone else");
+            assert_eq!(followers, self.others(), "leader must track exactly the other members");
         }
     }
 
@@ -78,19 +89,22 @@ impl Core {
         let (me, role) = (self.config.id, self.role());
         match &self.role_state {
             RoleState::Follower => {
-                assert_ne!(self.leader, me, "a follower calls itself the leader");
+                assert_ne!(self.leader, me, "a follower must not record itself as the leader");
             }
             RoleState::PreCandidate { late, .. } => {
-                assert_eq!(self.leader, 0, "a {role:?} knows a leader");
-                assert!(late.is_none() || self.vote == me, "votes came for a vote of {me:x} alone");
+                assert_eq!(self.leader, 0, "a {role:?} must not have a leader");
+                assert!(
+                    late.is_none() || self.vote == me,
+                    "member {me:x} counts late votes but did not vote for itself"
+                );
             }
             RoleState::Candidate { .. } => {
-                assert_eq!(self.leader, 0, "a {role:?} knows a leader");
-                assert_eq!(self.vote, me, "a {role:?} voted for itself");
+                assert_eq!(self.leader, 0, "a {role:?} must not have a leader");
+                assert_eq!(self.vote, me, "a {role:?} must have voted for itself");
             }
             RoleState::Leader(leader) => {
-                assert_eq!(self.leader, me, "a leader knows that it leads");
-                assert_eq!(self.vote, me, "a leader voted for itself");
+                assert_eq!(self.leader, me, "a leader must record itself as the leader");
+                assert_eq!(self.vote, me, "a leader must have voted for itself");
                 self.check_leader(leader);
             }
         }
@@ -101,24 +115,30 @@ impl Core {
         let (first, first_held) = (leader.first_index, self.log.first_index());
         assert!(
             first < first_held || self.log.term_at(first) == Some(self.term),
-            "entry {first} is not of the leader's term {}",
+            "the leader's first entry {first} is not from its term {}",
             self.term
         );
         leader.reads.check_invariants(commit >= first);
         for (id, follower) in &leader.progress {
             follower.check_invariants(self.config.inflight_max);
             let (matched, next) = (follower.matched, follower.next);
-            assert!(matched <= last, "{id:x} holds {matched} of a log that ends at {last}");
-            assert!(next <= last + 1, "{id:x} gets {next} next of a log that ends at {last}");
+            assert!(
+                matched <= last,
+                "follower {id:x}: match index {matched} exceeds last index {last}"
+            );
+            assert!(
+                next <= last + 1,
+                "follower {id:x}: next index {next} exceeds last index {last} + 1"
+            );
             assert!(
                 follower.sent_commit <= commit,
-                "{id:x} was told of commit index {}, it is {commit}",
+                "follower {id:x} was sent commit index {}, but the leader's is {commit}",
                 follower.sent_commit
             );
             assert!(
                 !matches!(follower.state, ProgressState::Snapshot { .. })
                     || matched + 1 < first_held,
-                "{id:x} holds {matched} and waits for a snapshot of a log from {first_held}"
+                "follower {id:x} at match index {matched} awaits a snapshot, but the log starts at {first_held}"
             );
         }
     }

@@ -1,24 +1,23 @@
-//! Joint consensus: several voters change at once, by way of a membership that needs the old majority and the new.
+//! Joint consensus: changes several voters at once through a membership that requires both the old and new majority.
 //!
-//! The leader writes three entries, each when the one before is committed:
+//! The leader appends three entries, each after the previous one has committed:
 //!
-//! 1. The *joint* membership. The old majority commits it, and it is in force from its commit, as any change is.
-//! 2. An empty entry, the *barrier*. Both majorities commit it, and whoever holds it knows the joint membership
-//!    committed. So a member that still goes by the old voters lacks the barrier, and finds no majority among them.
-//!    The first entry of a leader that finds itself in a joint membership is such a barrier.
-//! 3. The new membership, the *exit*. It has no command. The new majority decides at a member as soon as the log of
-//!    that member holds the exit.
+//! 1. The *joint* membership. The old majority commits it, and like any change it takes effect on commit.
+//! 2. An empty entry, the *barrier*. Both majorities commit it, and any member that has it knows that the joint
+//!    membership is committed. A member that still uses the old voters therefore lacks the barrier and cannot win a
+//!    majority of them. If a leader is elected during joint consensus, its initial no-op entry is the barrier.
+//! 3. The new membership, the *exit* entry, which has no command. A member uses the new majority alone as soon as the
+//!    exit entry is in its log.
 //!
-//! The exit cannot wait for its commit. An outgoing voter stops for good when it applies the exit. The new voters may
-//! not have heard of that commit, and would wait for the old majority for ever. The barrier makes the early exit
-//! safe: without it the old voters and the new could each elect a leader of one term.
+//! The exit entry cannot wait for its commit to take effect. An outgoing voter shuts down permanently when it applies
+//! that entry, so new voters that missed the commit would wait for the old majority forever. The barrier makes the
+//! early switch safe: without it, the old and the new voters could each elect a leader in the same term.
 //!
-//! An outgoing voter stays a member until the exit is committed: it gets entries, votes and may lead. A leader that
-//! has no vote after that hands over, and steps down if nobody takes the office.
+//! An outgoing voter remains a member until the exit entry commits: it receives entries, votes, and may be the leader.
+//! A leader that is then no longer a voter transfers leadership, and steps down if the transfer fails.
 //!
 //! # Source
-//! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", section 6. There every membership is
-//! in force from its append, and no barrier is needed.
+//! Raft paper §6. There, every membership takes effect when it is appended, so no barrier is needed.
 
 use bytes::Bytes;
 
@@ -27,35 +26,35 @@ use super::log::Log;
 use super::types::{Membership, Payload};
 
 impl Membership {
-    /// Whether two majorities decide together.
+    /// Returns whether this is a joint membership, which requires both the old and the new majority.
     pub(super) fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// The joint membership that leads from this one to `wanted`.
+    /// Returns the joint membership for the transition from this membership to `wanted`.
     pub(super) fn joint_with(&self, wanted: Membership) -> Membership {
-        assert!(!wanted.voters.is_empty(), "nobody would vote after {self:?}");
+        assert!(!wanted.voters.is_empty(), "the change from {self:?} would leave no voters");
         Membership { outgoing: self.voters.clone(), ..wanted }
     }
 
-    /// The membership that follows this joint one.
+    /// Returns the new membership that takes effect when this joint membership is left.
     fn exit(&self) -> Membership {
         Membership { outgoing: Vec::new(), ..self.clone() }
     }
 
-    /// Whose majorities count: those of this membership, or those of its exit once `log` holds that.
+    /// Returns the membership that quorums are computed from: this one, or the new one once `log` has the exit entry.
     pub(super) fn deciding<'a>(&'a self, log: &'a Log) -> &'a Membership {
-        if self.is_joint() { log.open_membership().unwrap_or(self) } else { self }
+        if self.is_joint() { log.uncommitted_membership().unwrap_or(self) } else { self }
     }
 }
 
 impl Core {
-    /// A joint membership came into force at this leader: it writes the barrier.
+    /// Appends the barrier entry. Called on the leader when a joint membership takes effect.
     pub(super) fn begin_joint(&mut self) {
         self.append_change(Payload::Empty);
     }
 
-    /// A leader in a joint membership writes the exit once the barrier is committed. It waits while it hands over.
+    /// On the leader, appends the entry that leaves joint consensus once the barrier is committed and no transfer runs.
     pub(super) fn leave_joint(&mut self) {
         let RoleState::Leader(leader) = &self.role_state else { return };
         let is_due = leader.transfer.is_none() && leader.changes_after <= self.log.commit();
@@ -65,7 +64,7 @@ impl Core {
         }
     }
 
-    /// The exit came into force at this leader: it hands over if it has no vote any more.
+    /// Starts a leadership transfer if leaving joint consensus has removed this leader from the voters.
     pub(super) fn end_joint(&mut self) {
         if self.membership.is_voter(self.config.id) {
             return;
@@ -76,7 +75,7 @@ impl Core {
         }
     }
 
-    /// A leader without a vote steps down when nobody has taken the office from it.
+    /// Makes a leader that is no longer a voter step down once no leadership transfer is in progress.
     pub(super) fn retire(&mut self) {
         let RoleState::Leader(leader) = &self.role_state else { return };
         if leader.is_retiring && leader.transfer.is_none() {
@@ -84,18 +83,21 @@ impl Core {
         }
     }
 
-    /// Asserts that only its exit follows a joint membership, and that only a leader without a vote retires.
+    /// Asserts that a joint membership is followed only by its exit entry, and that a retiring leader is not a voter.
     pub(super) fn check_joint(&self) {
         let membership = &self.membership;
         if let RoleState::Leader(leader) = &self.role_state {
             let votes = membership.is_voter(self.config.id);
-            assert!(!(leader.is_retiring && votes), "a voter of {membership:?} retires");
+            assert!(
+                !(leader.is_retiring && votes),
+                "retiring leader is still a voter of {membership:?}"
+            );
         }
         if membership.is_joint() {
-            // A newcomer goes by the joint membership before it knows that committed.
+            // A joining member adopts the joint membership before it commits, so `next` may be that same membership.
             let next = membership.deciding(&self.log);
             let fits = next == membership || *next == membership.exit();
-            assert!(fits, "{next:?} follows the joint {membership:?}");
+            assert!(fits, "unexpected {next:?} follows the joint {membership:?}");
         }
     }
 }

@@ -1,17 +1,17 @@
-//! Raft's log in memory, and how far each part of its way has come.
+//! The in-memory Raft log, and the indexes that track each entry from append to apply.
 //!
-//! An entry is given to storage (*in progress*), becomes durable here (*stable*), is *committed* by
-//! a quorum, is given to the state machine (*applying*), and is *applied*.
+//! An entry is submitted to storage (*in progress*), becomes locally durable (*stable*), is *committed* by a quorum,
+//! is handed to the state machine (*applying*), and is finally *applied*.
 //!
-//! Invariants
+//! Invariants:
 //! - `start <= applied <= applying <= commit <= last`, and `stable <= in_progress <= last`.
-//! - An entry is named by (index, term); entries of one term come from one leader.
-//! - `stable` counts only what lies on disk *now, in this form*: cutting the log takes the cut
-//!   entries away from every batch still in progress, even if the same entry is written again later.
-//! - Entries at or below `commit` are never cut.
-//! - `applying` never passes `stable`, but for what an installed snapshot brought: what the state
-//!   machine sees survives a power loss.
-//! - Claims on the log come in the order of their tokens, and a later one never ends earlier.
+//! - Index and term identify an entry, because all entries of a term come from one leader (Raft paper §5.3).
+//! - `stable` covers only entries whose current version is on disk. Truncation removes the truncated entries from
+//!   every batch in flight, even if an identical entry is appended again later.
+//! - Entries at or below `commit` are never truncated.
+//! - `applying` never exceeds `stable`, except through an installed snapshot, so every entry that the state machine
+//!   sees survives a power loss.
+//! - Batches in flight are ordered by token, and their last indexes never decrease.
 
 use std::collections::VecDeque;
 
@@ -20,47 +20,47 @@ use super::types::{
 };
 use crate::{planted, probe};
 
-/// Names an entry: no two entries of any logs have the same index and term and differ.
+/// Index and term of an entry. Together they identify it across all members' logs (Log Matching, Raft paper §5.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct EntryId {
     pub(super) index: Index,
     pub(super) term: Term,
 }
 
-/// A batch given to storage: when `token` is persisted, the log is durable up to `last`.
+/// A batch submitted to storage. Once `token` is persisted, the log is durable up to `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Claim {
+struct PendingBatch {
     token: AppendToken,
     last: Index,
 }
 
-/// See the head of the file.
+/// The in-memory Raft log. The module documentation describes its indexes and invariants.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Log {
-    /// The entry just before the first one held.
+    /// The entry that precedes the first one in `entries`.
     start: EntryId,
     entries: VecDeque<Entry>,
-    /// Bytes that the entries take in memory.
+    /// Memory used by `entries`, in bytes.
     bytes: usize,
     commit: Index,
     applying: Index,
     applied: Index,
     in_progress: Index,
     stable: Index,
-    claims: VecDeque<Claim>,
-    /// Up to here the state machine's state came with a snapshot.
+    pending_batches: VecDeque<PendingBatch>,
+    /// Index up to which the state machine's state came from an installed snapshot.
     installed: Index,
 }
 
 impl Log {
-    /// Takes up what storage had.
+    /// Creates the log from the state recovered from storage.
     pub(super) fn new(stored: Stored) -> Self {
         let start = EntryId { index: stored.snapshot.index, term: stored.snapshot.term };
         let last = start.index + stored.entries.len() as Index;
         let commit = stored.hard_state.commit.max(stored.applied);
         assert!(
             start.index <= stored.applied && commit <= last,
-            "log [{}, {last}] does not hold what is applied ({}) and committed ({commit})",
+            "recovered log [{}, {last}] does not cover applied index {} and commit index {commit}",
             start.index,
             stored.applied,
         );
@@ -73,7 +73,7 @@ impl Log {
             applied: stored.applied,
             in_progress: last,
             stable: last,
-            claims: VecDeque::new(),
+            pending_batches: VecDeque::new(),
             installed: 0,
         }
     }
@@ -98,12 +98,12 @@ impl Log {
         self.stable
     }
 
-    /// The entry at `index`, when it is held.
+    /// Returns the entry at `index`, if it is in memory.
     pub(super) fn entry(&self, index: Index) -> Option<&Entry> {
         self.entries.get(index.checked_sub(self.first_index())? as usize)
     }
 
-    /// The term at `index`; known from just before the first entry to the last.
+    /// Returns the term at `index`, which is known from `first_index() - 1` to `last_index()`.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.start.index {
             return Some(self.start.term);
@@ -111,15 +111,18 @@ impl Log {
         self.entry(index).map(|entry| entry.term)
     }
 
-    /// Whether a log that ends at (`last_index`, `last_term`) is at least as up to date as this log.
+    /// Returns whether a log ending at (`last_index`, `last_term`) is at least as up to date (Raft paper §5.4.1).
     pub(super) fn is_covered_by(&self, last_index: Index, last_term: Term) -> bool {
+        // Bug: accepts a longer log regardless of its last term.
+        if planted!("M03") && last_index >= self.last_index() {
+            return true;
+        }
         (last_term, last_index) >= (self.last_term(), self.last_index())
-            || planted!("M03") && last_index >= self.last_index()
     }
 
-    /// The last entry whose index and term are at most those of `bound`.
+    /// Returns the last entry whose index and term are both at most those of `bound`.
     ///
-    /// Both sides of a rejected append use it, to skip whole terms at a time.
+    /// After a rejected append, follower and leader both use this to backtrack by whole terms (Raft paper §5.3).
     pub(super) fn last_at_or_below(&self, bound: EntryId) -> EntryId {
         let mut at = bound.index.min(self.last_index());
         while let Some(found) = self.term_at(at) {
@@ -131,7 +134,7 @@ impl Log {
         EntryId { index: at, term: 0 }
     }
 
-    /// Copies entries from `from` on, at least one if there is one, up to `bytes_max` of payload.
+    /// Returns up to `bytes_max` bytes of entries, starting at index `from`. The first entry may exceed the limit.
     pub(super) fn slice(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
         let skip = from.saturating_sub(self.first_index()) as usize;
         let skip = skip.min(self.entries.len());
@@ -144,18 +147,20 @@ impl Log {
         self.entries.range(skip..).take_while(fits).cloned().collect()
     }
 
-    /// Appends a leader's own entry.
+    /// Appends an entry, which must have the next index.
     pub(super) fn push(&mut self, entry: Entry) {
-        assert_eq!(entry.index, self.last_index() + 1, "a leader's entry follows its log");
+        assert_eq!(entry.index, self.last_index() + 1, "appended entry must have the next index");
         self.bytes += entry.held_bytes();
         self.entries.push_back(entry);
     }
 
-    /// Takes a leader's entries, which follow an entry that matches; cuts what conflicts.
+    /// Appends entries from the leader, truncating the log at the first conflict (Raft paper §5.3). The caller has
+    /// checked that the preceding entry matches.
     pub(super) fn splice(&mut self, entries: Vec<Entry>) -> Result<(), Broken> {
         let last = entries.last().map_or(Index::MAX, |entry| entry.index);
+        // Bug: a delayed append truncates the entries that follow it.
         if planted!("C5") && (self.commit..self.last_index()).contains(&last) {
-            self.cut(last + 1);
+            self.truncate(last + 1);
         }
         for entry in entries {
             match self.term_at(entry.index) {
@@ -166,7 +171,7 @@ impl Log {
                 }
                 Some(_) => {
                     probe!("consensus conflicting entries cut");
-                    self.cut(entry.index);
+                    self.truncate(entry.index);
                     self.push(entry);
                 }
                 None => self.push(entry),
@@ -175,19 +180,19 @@ impl Log {
         Ok(())
     }
 
-    /// Cuts the log from `index` on; nothing from there on is durable any more.
-    fn cut(&mut self, index: Index) {
+    /// Removes the entries from `index` on, and lowers the durable and in-flight indexes to match.
+    fn truncate(&mut self, index: Index) {
         let keep = index - 1;
         let gone = self.entries.drain((keep - self.start.index) as usize..);
         self.bytes -= gone.map(|entry| entry.held_bytes()).sum::<usize>();
         self.in_progress = self.in_progress.min(keep);
         self.stable = self.stable.min(keep);
-        for claim in &mut self.claims {
-            claim.last = claim.last.min(keep);
+        for batch in &mut self.pending_batches {
+            batch.last = batch.last.min(keep);
         }
     }
 
-    /// Raises the commit index; returns the entries that became committed.
+    /// Advances the commit index and returns the newly committed entries.
     pub(super) fn commit_to(&mut self, index: Index) -> impl Iterator<Item = &Entry> {
         let from = self.commit;
         let to = index.min(self.last_index());
@@ -195,70 +200,73 @@ impl Log {
         (from + 1..=to).filter_map(|index| self.entry(index))
     }
 
-    /// Whether some entries are not given to storage yet.
+    /// Returns whether any entry has not been submitted to storage yet.
     pub(super) fn has_next_unstable(&self) -> bool {
         self.in_progress < self.last_index()
     }
 
-    /// Gives all new entries to storage; they are durable once `token` is persisted.
+    /// Returns the entries not yet submitted to storage, and marks them as in flight under `token`.
     pub(super) fn take_next_unstable(&mut self, token: AppendToken) -> Vec<Entry> {
         let entries = self.slice(self.in_progress + 1, usize::MAX);
         self.in_progress = self.last_index();
-        self.claims.push_back(Claim { token, last: self.in_progress });
+        self.pending_batches.push_back(PendingBatch { token, last: self.in_progress });
         entries
     }
 
-    /// Storage has made everything up to `token` durable.
+    /// Marks all batches up to and including `token` as durable.
     pub(super) fn persisted(&mut self, token: AppendToken) {
-        while let Some(claim) = self.claims.pop_front_if(|claim| claim.token <= token) {
-            self.stable = self.stable.max(claim.last);
+        while let Some(batch) = self.pending_batches.pop_front_if(|batch| batch.token <= token) {
+            self.stable = self.stable.max(batch.last);
         }
     }
 
-    /// The last index that the state machine may be given.
+    /// Returns the highest index that may be applied: it must be both committed and locally durable.
     fn appliable(&self) -> Index {
-        if planted!("R2") { self.commit } else { self.commit.min(self.stable) }
+        if planted!("R2") {
+            return self.commit;
+        }
+        self.commit.min(self.stable)
     }
 
-    /// Whether entries wait to be applied.
+    /// Returns whether there are entries to hand to the state machine.
     pub(super) fn has_committed(&self) -> bool {
         self.applying < self.appliable()
     }
 
-    /// Whether the state machine works on entries.
+    /// Returns whether the state machine has been handed entries that it has not applied yet.
     pub(super) fn is_applying(&self) -> bool {
         self.applied < self.applying
     }
 
-    /// Gives what is committed and durable to the state machine, each entry once.
+    /// Returns the committed, locally durable entries that the state machine has not been handed yet.
     pub(super) fn take_committed(&mut self) -> Vec<Entry> {
         let (from, to) = (self.applying + 1, self.appliable());
         self.applying = self.applying.max(to);
         (from..=to).filter_map(|index| self.entry(index).cloned()).collect()
     }
 
-    /// The state machine has applied up to `index`.
+    /// Records that the state machine has applied all entries up to `index`.
     pub(super) fn applied(&mut self, index: Index) {
         self.applied = self.applied.max(index.min(self.applying));
     }
 
-    /// Drops entries up to `index`, as far as they are applied and durable.
+    /// Discards entries up to `index`, but none that is not yet applied and durable.
     pub(super) fn compact(&mut self, index: Index) {
         let index = index.min(self.applied).min(self.stable);
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= index) {
             self.start = EntryId { index: entry.index, term: entry.term };
             self.bytes -= entry.held_bytes();
         }
-        // The room of a log that was long for a while is given back.
+        // Release excess capacity left over from a temporarily long log.
         self.entries.shrink_to(4 * self.entries.len());
     }
 
-    /// Bytes that the entries take in memory.
+    /// Returns the memory used by the entries, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The entry after which the log takes at most so many bytes.
+    /// Returns the lowest index such that the entries after it use at most `bytes_max` bytes of memory.
     pub(super) fn place_of_tail(&self, bytes_max: usize) -> Index {
         let mut bytes = self.bytes;
         let too_many = self.entries.iter().take_while(|entry| {
@@ -269,14 +277,14 @@ impl Log {
         self.start.index + too_many.count() as Index
     }
 
-    /// The state machine stands at `mark` already, and this log agrees with it.
+    /// Advances the applied index to an installed snapshot that matches this log. The entries are kept.
     pub(super) fn skip_to(&mut self, mark: &SnapshotMark) {
         self.applying = self.applying.max(mark.index);
         self.applied = self.applied.max(mark.index);
         self.installed = mark.index;
     }
 
-    /// Starts afresh after an installed snapshot.
+    /// Discards all entries and restarts the log after an installed snapshot.
     pub(super) fn restart_at(&mut self, mark: &SnapshotMark) {
         self.start = EntryId { index: mark.index, term: mark.term };
         self.entries.clear();
@@ -287,22 +295,22 @@ impl Log {
         self.in_progress = mark.index;
         self.stable = mark.index;
         self.installed = mark.index;
-        for claim in &mut self.claims {
-            claim.last = 0;
+        for batch in &mut self.pending_batches {
+            batch.last = 0;
         }
     }
 
-    /// How many batches storage works on.
-    pub(super) fn claims(&self) -> usize {
-        self.claims.len()
+    /// Returns the number of batches in flight to storage.
+    pub(super) fn pending_batches(&self) -> usize {
+        self.pending_batches.len()
     }
 
-    /// The state machine has applied up to here.
+    /// Returns the index of the last entry that the state machine has applied.
     pub(super) fn applied_index(&self) -> Index {
         self.applied
     }
 
-    /// The changes of membership that are not applied, the last one first.
+    /// Returns the unapplied membership changes with their indexes, newest first.
     fn memberships(&self) -> impl Iterator<Item = (Index, &Membership)> {
         let entries = self.entries.iter().rev().take_while(|entry| entry.index > self.applied);
         entries.filter_map(|entry| match &entry.payload {
@@ -311,71 +319,82 @@ impl Log {
         })
     }
 
-    /// The last change of membership that is not applied.
+    /// Returns the newest unapplied membership change, if any.
     pub(super) fn last_membership(&self) -> Option<&Membership> {
         self.memberships().next().map(|(_, membership)| membership)
     }
 
-    /// The change of membership that is not committed.
-    pub(super) fn open_membership(&self) -> Option<&Membership> {
+    /// Returns the uncommitted membership change, if any. The log has at most one.
+    pub(super) fn uncommitted_membership(&self) -> Option<&Membership> {
         let last = self.memberships().next();
         last.filter(|(index, _)| *index > self.commit).map(|(_, membership)| membership)
     }
 
-    /// The last one that is committed, and not applied.
+    /// Returns the newest membership change that is committed but not yet applied, if any.
     pub(super) fn committed_membership(&self) -> Option<&Membership> {
         let mut committed = self.memberships().filter(|(index, _)| *index <= self.commit);
         committed.next().map(|(_, membership)| membership)
     }
 
-    /// The first membership with this member. A leader sends that member nothing before.
+    /// Returns the oldest unapplied membership that includes `id`. No leader replicates to `id` before that entry.
     pub(super) fn first_membership_of(&self, id: NodeId) -> Option<&Membership> {
         let all = self.memberships().filter(|(_, membership)| membership.everyone().contains(&id));
         all.last().map(|(_, membership)| membership)
     }
 
-    /// Asserts the invariants that cost little to look at.
+    /// Asserts the log invariants that are cheap to check.
     pub(super) fn check_invariants(&self) {
         let Log { commit, applying, applied, in_progress, stable, .. } = *self;
         let (start, last) = (self.start.index, self.last_index());
-        assert!(start <= applied, "start {start} <= applied {applied}");
-        assert!(applied <= applying, "applied {applied} <= applying {applying}");
-        assert!(applying <= commit, "applying {applying} <= commit {commit}");
-        assert!(commit <= last, "commit {commit} <= last {last}");
-        assert!(start <= stable, "start {start} <= stable {stable}");
-        assert!(stable <= in_progress, "stable {stable} <= in progress {in_progress}");
-        assert!(in_progress <= last, "in progress {in_progress} <= last {last}");
+        assert!(start <= applied, "expected start {start} <= applied {applied}");
+        assert!(applied <= applying, "expected applied {applied} <= applying {applying}");
+        assert!(applying <= commit, "expected applying {applying} <= commit {commit}");
+        assert!(commit <= last, "expected commit {commit} <= last {last}");
+        assert!(start <= stable, "expected start {start} <= stable {stable}");
+        assert!(stable <= in_progress, "expected stable {stable} <= in progress {in_progress}");
+        assert!(in_progress <= last, "expected in progress {in_progress} <= last {last}");
+        let durable = stable.max(self.installed);
+        // Disables the assertion, so that the simulator's checkers have to find the bug.
+        let durable = if planted!("R2") { applying } else { durable };
         assert!(
-            applying <= stable.max(self.installed) || planted!("R2"),
-            "applying {applying} <= stable {stable} (installed {})",
+            applying <= durable,
+            "expected applying {applying} <= stable {stable} or installed snapshot index {}",
             self.installed
         );
-        for (claim, next) in self.claims.iter().zip(self.claims.iter().skip(1)) {
-            assert!(claim.token < next.token, "{claim:?} before {next:?}");
-            assert!(claim.last <= next.last, "{claim:?} ends after {next:?}");
+        for (batch, next) in self.pending_batches.iter().zip(self.pending_batches.iter().skip(1)) {
+            assert!(batch.token < next.token, "batch tokens out of order: {batch:?}, {next:?}");
+            assert!(batch.last <= next.last, "{batch:?} ends after the next batch {next:?}");
         }
-        let claimed = self.claims.back().map_or(0, |claim| claim.last);
-        assert!(claimed <= in_progress, "claimed {claimed} <= in progress {in_progress}");
+        let pending = self.pending_batches.back().map_or(0, |batch| batch.last);
+        assert!(
+            pending <= in_progress,
+            "expected last batch's end {pending} <= in progress {in_progress}"
+        );
     }
 
-    /// Asserts that of the changes of membership at most one is not committed.
+    /// Asserts that at most one membership change is uncommitted (Raft thesis §4.1).
     pub(super) fn check_changes(&self) {
         let memberships = self.memberships().map(|(index, _)| index);
         let open: Vec<Index> = memberships.take_while(|index| *index > self.commit).collect();
-        assert!(open.len() <= 1, "entries {open:?} change the membership, and none is committed");
+        assert!(
+            open.len() <= 1,
+            "more than one uncommitted membership change, at indexes {open:?}"
+        );
     }
 
-    /// Asserts that the entries join, and that no term is followed by an older one.
+    /// Scans the whole log and asserts that indexes are consecutive, terms never decrease, and the byte count is right.
     pub(super) fn scan_entries(&self) {
         let bytes: usize = self.entries.iter().map(Entry::held_bytes).sum();
-        assert_eq!(self.bytes, bytes, "bytes counted and bytes of the entries");
+        assert_eq!(self.bytes, bytes, "tracked log size differs from the sum of its entries");
         let mut before = self.start;
         for entry in &self.entries {
             let EntryId { index, term } = before;
-            assert_eq!(entry.index, index + 1, "an entry follows entry {index}");
+            assert_eq!(entry.index, index + 1, "gap in the log after entry {index}");
+            // Disables the assertion, so that the simulator's checkers have to find the bug.
+            let term = if planted!("C6") { 0 } else { term };
             assert!(
-                term <= entry.term || planted!("C6"),
-                "entry {} of term {} follows one of term {term}",
+                term <= entry.term,
+                "term decreases in the log: entry {} of term {} follows one of term {term}",
                 entry.index,
                 entry.term
             );

@@ -1,20 +1,19 @@
-//! Changes of membership: one member at a time, each in force at a member once that member knows it committed.
+//! Single-server membership changes (Raft thesis §4.1).
 //!
-//! The majorities before and after such a change share a member, so no two of them elect leaders of one term, and
-//! what one has committed the other finds. The next change is taken only when the leader has applied everything up
-//! to the last one, and an entry of its own term: whoever holds the next change then knows the last one committed,
-//! since an append says the commit index with its entries and both become durable together. So a member that is two
-//! changes behind lacks the second, and finds no majority.
+//! A change takes effect on a member once that member knows it to be committed. In the thesis it takes effect when it
+//! is appended, and in etcd's `raft` library when it is applied. Taking effect on append would require the new member
+//! to commit its own addition. That member is started only after the request returns, so a single-member cluster could
+//! never grow.
 //!
-//! A change in force at its append would need the new member for its own commit. That member is started only when
-//! the change is answered: a cluster of one could never grow.
+//! Any majority before a change intersects any majority after it. So they cannot elect two leaders in one term, and
+//! each sees the entries that the other committed. The leader accepts the next change only after it has applied the
+//! previous one and an entry of its own term. An append carries the commit index with its entries, and both become
+//! durable together, so a member that has a change in its log knows that the previous one is committed. A member whose
+//! membership is two changes behind therefore lacks the second change and cannot win an election.
 //!
-//! A member that is removed still hears that its removal is committed, and then nothing more.
+//! The leader sends a removed member the commit of its removal, and then stops replicating to it.
 //!
-//! A change of several voters takes such steps too: into a joint membership, and out of it (`joint`).
-//!
-//! # Source
-//! Raft's dissertation, section 4.1; etcd's `raft` brings changes into force when they are applied.
+//! A change of several voters consists of two such steps: entering and leaving joint consensus (`joint`).
 
 use std::collections::BTreeSet;
 
@@ -25,23 +24,23 @@ use super::progress::Progress;
 use super::types::{Entry, Index, Membership, NodeId, Payload};
 use crate::{planted, probe};
 
-/// A change of one member.
+/// A membership change that concerns a single member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// A new member that votes.
+    /// Adds a voter.
     AddVoter(NodeId),
-    /// A new member that receives entries and does not vote.
+    /// Adds a learner, which receives entries but does not count towards a quorum.
     AddLearner(NodeId),
-    /// A learner votes from now on.
+    /// Promotes a learner to voter.
     Promote(NodeId),
-    /// A member is no longer one.
+    /// Removes a voter or learner.
     Remove(NodeId),
-    /// A member is the whole cluster.
+    /// Removes all other members, leaving this one as the only voter.
     Alone(NodeId),
 }
 
 impl Membership {
-    /// The membership after a change.
+    /// Returns the membership that results from applying `change` to this one.
     #[must_use]
     pub fn with(&self, change: MembershipChange) -> Membership {
         let mut voters: BTreeSet<NodeId> = self.voters.iter().copied().collect();
@@ -53,8 +52,9 @@ impl Membership {
                 learners.remove(&id);
                 voters.insert(id);
             }
-            MembershipChange::Remove(_) if planted!("M49") => {}
             MembershipChange::Remove(id) => {
+                // Bug: the member stays in the membership, since no member has ID 0.
+                let id = if planted!("M49") { 0 } else { id };
                 learners.remove(&id);
                 voters.remove(&id);
             }
@@ -69,15 +69,15 @@ impl Membership {
         }
     }
 
-    /// CRC32C of voters and learners, and of the outgoing voters of a joint membership.
+    /// Returns a CRC32C over the voters, the learners and, during joint consensus, the outgoing voters.
     pub(super) fn checksum(&self) -> u32 {
         let ids = self.voters.iter().chain(&[0]).chain(&self.learners);
         let outgoing = self.is_joint().then_some(&0).into_iter().chain(&self.outgoing);
         ids.chain(outgoing).fold(0, |crc, id| crc32c::crc32c_append(crc, &id.to_le_bytes()))
     }
 
-    /// Voters that only one of the two memberships has.
-    pub(super) fn voters_apart(&self, other: &Membership) -> usize {
+    /// Returns the number of members that are voters in exactly one of the two memberships.
+    pub(super) fn voter_difference(&self, other: &Membership) -> usize {
         let apart = |a: &Membership, b: &Membership| {
             a.voters.iter().filter(|id| !b.voters.contains(id)).count()
         };
@@ -86,7 +86,7 @@ impl Membership {
 }
 
 impl Core {
-    /// Whether this member leads, and would take a change of membership now.
+    /// Returns whether this member is the leader and would accept a membership change now.
     pub fn may_change_membership(&self) -> bool {
         match &self.role_state {
             RoleState::Leader(leader) => {
@@ -98,13 +98,13 @@ impl Core {
         }
     }
 
-    /// Proposes a membership, with the command that asks for it.
+    /// Proposes a new membership, together with the command that requested it.
     ///
-    /// If more than one voter changes, the entry holds a joint membership. The leader leaves that by itself, with an
-    /// entry whose command is empty.
+    /// If more than one voter changes, the entry holds a joint membership. The leader then leaves joint consensus
+    /// automatically, with an entry whose command is empty.
     ///
     /// # Errors
-    /// When this member does not lead, hands over, or the last change is not complete and applied here.
+    /// If this member is not the leader, is transferring leadership, or has not fully applied the previous change.
     pub fn propose_membership(
         &mut self,
         membership: Membership,
@@ -113,15 +113,15 @@ impl Core {
         if !self.may_change_membership() {
             return Err(ProposeError::Changing);
         }
-        assert!(!membership.is_joint(), "{membership:?} is proposed, and is joint");
-        let is_one_step = self.membership.voters_apart(&membership) <= 1;
+        assert!(!membership.is_joint(), "proposed membership must not be joint: {membership:?}");
+        let is_one_step = self.membership.voter_difference(&membership) <= 1;
         let next = if is_one_step { membership } else { self.membership.joint_with(membership) };
         self.append_change(Payload::Membership { membership: Box::new(next), command });
         self.check_after_event();
         Ok(())
     }
 
-    /// A leader appends an entry for which the next change has to wait.
+    /// Appends an entry on the leader and blocks further membership changes until that entry is applied.
     pub(super) fn append_change(&mut self, payload: Payload) {
         let (term, index) = (self.term, self.log.last_index() + 1);
         let leader = self.role_state.expect_leader();
@@ -133,15 +133,15 @@ impl Core {
         }
     }
 
-    /// Tells the observer which members are in force here.
-    pub(super) fn tell_members(&self) {
+    /// Reports the membership in effect on this member to the simulator's observer.
+    pub(super) fn report_membership(&self) {
         if probe::is_heard() {
             let (commit, members) = (self.log.commit(), self.membership.checksum());
             probe::fact(probe::Fact::GoesBy { commit, members });
         }
     }
 
-    /// A member that joins goes by the first membership that has it.
+    /// On a joining member that has no membership yet, adopts the first membership in the log that includes it.
     pub(super) fn join(&mut self) {
         if self.membership == Membership::default()
             && let Some(membership) = self.log.first_membership_of(self.config.id)
@@ -151,7 +151,7 @@ impl Core {
         }
     }
 
-    /// A membership is committed: it counts from now on.
+    /// Puts a committed membership into effect. A leader also starts tracking the progress of new members.
     pub(super) fn begin_membership(&mut self, membership: Membership) {
         probe!("consensus membership changed");
         let before = std::mem::replace(&mut self.membership, membership);
@@ -167,12 +167,12 @@ impl Core {
         } else if before.is_joint() {
             self.end_joint();
         }
-        // A smaller quorum may have answered.
+        // The new membership may have a smaller quorum, which may already have confirmed pending reads.
         self.confirm_reads();
     }
 
-    /// Forgets the members that were removed and have been told so.
-    pub(super) fn let_go(&mut self) {
+    /// Stops tracking removed members that have been sent the commit of their removal.
+    pub(super) fn drop_notified_members(&mut self) {
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let removed_at: Index = leader.changes_after;
         let progress = &mut leader.progress;
@@ -186,8 +186,8 @@ impl Core {
         });
     }
 
-    /// Forgets the members that were removed and are silent.
-    pub(super) fn give_up_leaving(&mut self) {
+    /// Stops tracking removed members that could not be sent the commit of their removal by the next quorum check.
+    pub(super) fn drop_removed_members(&mut self) {
         let leader = self.role_state.expect_leader();
         for id in std::mem::take(&mut leader.leaving) {
             probe!("consensus removed follower given up");
@@ -195,7 +195,7 @@ impl Core {
         }
     }
 
-    /// Up to which entry of the log another member holds it, where this member leads.
+    /// Returns the match index of peer `id`, if this member is the leader.
     pub fn matched(&self, id: NodeId) -> Option<Index> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         leader.progress.get(&id).map(|follower| follower.matched)

@@ -1,4 +1,4 @@
-//! The messages members exchange.
+//! Raft messages exchanged between members.
 
 use std::fmt;
 
@@ -7,122 +7,122 @@ use serde::{Deserialize, Serialize};
 
 use super::types::{Entry, Index, NodeId, SnapshotMark, Term};
 
-/// One message between members.
+/// A Raft message from one member to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// Who says it.
+    /// ID of the sender.
     pub from: NodeId,
-    /// Whom to.
+    /// ID of the recipient.
     pub to: NodeId,
-    /// The sender's term (for pre-votes: the term it would campaign in).
+    /// The sender's term. In a pre-vote request, the term in which the sender would campaign.
     pub term: Term,
-    /// What it says.
+    /// Message type and payload.
     pub body: MessageBody,
 }
 
-/// The kinds of messages.
+/// Type and payload of a Raft message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum MessageBody {
-    /// Would you vote for me? Changes nothing at the receiver.
+    /// Pre-vote request (Raft thesis §9.6). It changes neither the recipient's term nor its vote.
     PreVote {
-        /// Where the asker's log ends.
+        /// Index of the pre-candidate's last log entry.
         last_index: Index,
-        /// Term of its last entry.
+        /// Term of the pre-candidate's last log entry.
         last_term: Term,
     },
-    /// Answer to a pre-vote; `term` is the campaign's when granted, the voter's own when refused.
+    /// Response to `PreVote`. The message carries the request's term if granted, and the voter's own term if not.
     PreVoteResponse {
-        /// Whether a vote would be given.
+        /// Whether the voter would grant its vote.
         granted: bool,
     },
-    /// Vote for me.
+    /// Vote request: the `RequestVote` RPC (Raft paper §5.2).
     Vote {
-        /// Where the candidate's log ends.
+        /// Index of the candidate's last log entry.
         last_index: Index,
-        /// Term of its last entry.
+        /// Term of the candidate's last log entry.
         last_term: Term,
-        /// The leader wishes it: no matter that the leader is alive.
+        /// Whether this election is a leadership transfer, in which voters may vote although their leader is alive.
         transfer: bool,
     },
-    /// Answer to a vote.
+    /// Response to `Vote`.
     VoteResponse {
-        /// Whether the vote is given.
+        /// Whether the vote is granted.
         granted: bool,
     },
-    /// Entries after `prev_index`.
+    /// Replicates the entries after `prev_index`: the `AppendEntries` RPC (Raft paper §5.3).
     Append {
-        /// The entry before them.
+        /// Index of the entry that precedes `entries`.
         prev_index: Index,
-        /// That entry's term.
+        /// Term of the entry at `prev_index`.
         prev_term: Term,
-        /// The entries, without gaps; none to ask whether the log matches so far.
+        /// Consecutive entries. Empty if the leader only probes whether the logs match up to `prev_index`.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
     },
-    /// More is committed. Only a follower that does not hold the log up to `last_index` answers.
+    /// Announces a new commit index. A follower responds only if its log does not match at `last_index`.
     Committed {
-        /// The last entry that was sent to the receiver.
+        /// Index of the last entry that the leader has sent to this follower.
         last_index: Index,
-        /// That entry's term.
+        /// Term of the entry at `last_index`.
         last_term: Term,
         /// The leader's commit index.
         commit: Index,
     },
-    /// The log now matches the leader's up to `index`, durably.
+    /// Acknowledges that the follower's log is durable and matches the leader's up to `index`.
     AppendAccepted {
-        /// The last index that matches.
+        /// The follower's match index.
         index: Index,
     },
-    /// The append did not fit; try after `hint_index`, or below if the terms there differ.
+    /// Rejects an append that failed the consistency check. The leader retries from `hint_index` or earlier.
     AppendRejected {
-        /// The `prev_index` that did not match.
+        /// The `prev_index` of the rejected append.
         rejected: Index,
-        /// Where the logs may match at best.
+        /// Highest index at which the two logs could match.
         hint_index: Index,
-        /// The term of that entry here.
+        /// Term of the follower's entry at `hint_index`.
         hint_term: Term,
     },
-    /// The leader is alive.
+    /// Leader heartbeat. It also carries the commit index and confirms pending reads.
     Heartbeat {
-        /// What is committed, as far as the receiver is known to hold it.
+        /// The leader's commit index, capped at the follower's match index.
         commit: Index,
-        /// The round of reads to be confirmed; empty for none.
+        /// Number of the heartbeat round that pending reads wait for. Empty if no read is pending.
         context: Bytes,
     },
-    /// Answer to a heartbeat.
+    /// Response to `Heartbeat`.
     HeartbeatResponse {
-        /// The heartbeat's context.
+        /// The heartbeat's `context`, echoed back.
         context: Bytes,
     },
-    /// A snapshot is on its way at this mark; the event loop sends the bytes beside it and hands the
-    /// receiver's core this message only once they are installed and durable.
+    /// Describes a snapshot from the leader. The event loop transfers the data separately, and passes this message to
+    /// the recipient's core only after the snapshot is installed and durable.
     Snapshot {
-        /// Where the snapshot stands.
+        /// Last index, term and membership of the snapshot.
         mark: SnapshotMark,
     },
-    /// A follower passes on a proposal.
+    /// A proposal that a follower forwards to the leader.
     Propose {
-        /// The command.
+        /// The proposed state machine command.
         command: Bytes,
     },
-    /// A follower asks for a read index.
+    /// A follower's request for a read index (Raft thesis §6.4).
     ReadIndex {
-        /// Names the attempt.
+        /// Unique ID of this read attempt.
         context: Bytes,
     },
-    /// The leader's answer.
+    /// The leader's response to `ReadIndex`.
     ReadIndexResponse {
-        /// The attempt's name.
+        /// The `context` of the request.
         context: Bytes,
-        /// Serve the read when this is applied.
+        /// The read index. The read may be served once this index is applied.
         index: Index,
     },
-    /// Campaign now: leadership is handed to you.
+    /// Instructs the target of a leadership transfer to start an election immediately (Raft thesis §3.10).
     TimeoutNow,
 }
 
-/// As a line of a log has it: `Append 41@7..+3 commit 40` brings three entries after entry 41 of term 7.
+/// Formats a message for logs. `Append 41@7..+3 commit 40` carries three entries that follow entry 41 of term 7.
 impl fmt::Display for MessageBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let granted = |granted: bool| if granted { "granted" } else { "refused" };

@@ -1,67 +1,68 @@
-//! Consensus: the members agree on one log of commands, though a minority of them may fail.
+//! Raft consensus: replicates one log of commands across the cluster and tolerates the failure of a minority.
 //!
-//! This is Raft, as etcd's own library does it, written as a state machine without input and
-//! output: the same events in the same order give the same results. It never waits, reads no
-//! clock, touches no disk and no network. The event loop (`node`) gives the core events, and does what
-//! the core says.
+//! The design follows etcd's `raft` library. [`Core`] is a deterministic state machine without I/O: it never blocks,
+//! reads no clock, and touches neither disk nor network. The event loop (`node`) feeds it events and carries out the
+//! work it returns. See `docs/design/raft.md`.
 //!
-//! # The protocol
+//! Throughout this module, "Raft paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm"
+//! (extended version), and "Raft thesis" is Ongaro, "Consensus: Bridging Theory and Practice".
 //!
-//! Time is cut into *terms*, each with at most one *leader*. Only the leader takes commands: it
-//! appends them to its log, sends them to its followers, and once a quorum holds an entry durably,
-//! the entry is *committed*: no later leader can lack it, and every member applies it.
+//! # Protocol
 //!
-//! **Elections.** A follower that hears no leader for a drawn number of ticks first asks whether
-//! it would be elected (*pre-vote*, which changes nothing anywhere), and only then enters the next
-//! term and asks for votes. A voter gives one vote a term, to a log at least as complete as its
-//! own, and none while it hears a leader: so a member that was cut off disturbs nobody when it
-//! returns. A leader that hears no quorum for an election timeout steps down (*check-quorum*), and so does
-//! one whose disk a quorum has left behind.
+//! Each *term* has at most one *leader*. The leader appends commands to its log and replicates them to its followers.
+//! An entry is *committed* once it is durable on a quorum: every later leader has it, and every member applies it.
 //!
-//! **Replication.** An append names the entry before it; a follower that does not hold that entry
-//! refuses and hints at where the logs may agree, skipping whole terms. What conflicts with the
-//! leader's log is cut. Once the logs meet, appends leave ahead of the answers, up to a window.
-//! A follower that lags behind the beginning of the leader's log gets a snapshot.
+//! **Elections** (paper §5.2). When its randomized election timeout expires, a follower first runs a *pre-vote*
+//! (thesis §9.6), which changes no term or vote. Only if it wins does it increment its term and request votes. A voter
+//! grants one vote per term, only to a log at least as up to date as its own (paper §5.4.1), and none while its leader
+//! is alive (thesis §4.2.3), so a member that returns from a partition does not disrupt the cluster. A leader steps
+//! down after an election timeout without contact to a quorum (*check-quorum*, thesis §6.2), or if its disk stalls
+//! while a quorum makes progress.
 //!
-//! **Reads.** A linearizable read takes no entry: the leader notes its commit index, has a round
-//! of heartbeats confirm that it still leads, and the read is served when that index is applied.
-//! A follower asks the leader for such an index and serves the read itself.
+//! **Replication** (paper §5.3). An append carries the index and term of the preceding entry. A follower without that
+//! entry rejects the append, with a hint that lets the leader skip whole terms. Conflicting entries are truncated.
+//! Once the logs match, appends are pipelined up to a window. A follower that needs compacted entries gets a snapshot
+//! (paper §7).
 //!
-//! **Membership.** One member is added, promoted or removed at a time, through the log (`membership`).
-//! Several voters change at once by way of a joint membership, which needs the old majority and the new (`joint`).
+//! **Reads** (thesis §6.4). A linearizable read writes no entry. The leader records its commit index and confirms its
+//! leadership with a round of heartbeats; the read is served once that index is applied. A follower requests the read
+//! index from the leader and serves the read itself.
 //!
-//! # What the event loop owes
+//! **Membership** (thesis §4.1). A log entry adds, promotes or removes one member at a time (`membership`). A change
+//! of several voters uses joint consensus (paper §6), which requires both the old and the new majority (`joint`).
 //!
-//! Call [`Core::tick`], [`Core::step`], [`Core::propose`], [`Core::read_index`] as things happen;
-//! while [`Core::has_ready`], take a [`Ready`] and
+//! # Contract with the event loop
 //!
-//! 1. send `messages`: they may leave at once, also before `append` is durable;
-//! 2. give `append` to storage, in order; several may be on their way. When one is durable, call
-//!    [`Core::persisted`]: that releases the messages that waited for it;
-//! 3. apply `committed`, in order, and report with [`Core::applied`];
-//! 4. serve each of `reads` when its index is applied; ask again, under a new name, for
-//!    `dropped_reads`;
-//! 5. send the state to `snapshots_to`, and report with [`Core::snapshot_sent`]. A snapshot that
-//!    arrives is installed and made durable first, and only then stepped as a message;
-//! 6. stop the member when it is `broken`.
+//! Call [`Core::tick`], [`Core::step`], [`Core::propose`] and [`Core::read_index`] as events occur. While
+//! [`Core::has_ready`] is true, take a [`Ready`] and:
 //!
-//! At boot, [`Stored::settle`] brings log and state in line and refuses what cannot be trusted.
+//! 1. Send `messages`. They need not wait for `append` to become durable.
+//! 2. Submit `append` to storage, in order; several batches may be in flight. When one is durable, call
+//!    [`Core::persisted`], which releases the messages that were waiting for it.
+//! 3. Apply `committed` in order, and report progress with [`Core::applied`].
+//! 4. Serve each of `reads` once its index is applied. Retry `dropped_reads` with a new context.
+//! 5. Send a snapshot to each of `snapshots_to`, and report the result with [`Core::snapshot_sent`]. Install a
+//!    received snapshot and make it durable before stepping its message.
+//! 6. Stop the member if `broken` is set.
+//!
+//! At startup, [`Stored::settle`] reconciles the log with the state machine and rejects inconsistent storage.
 //!
 //! # Invariants
 //!
-//! - At most one leader a term; a leader holds everything committed in earlier terms.
-//! - A vote, and the acceptance of an append, leave a member only when what they speak of is
-//!   durable. A leader counts itself only as far as its own disk has come.
-//! - A request for votes leaves only when the log it speaks of is durable.
-//! - Only an entry of the leader's own term is committed by counting; all before it go with it.
-//! - `committed` holds only entries durable here, each once, in order.
-//! - A committed entry is never cut; if it would have to be, the member stops.
-//! - A read is confirmed only by a round that began after it was asked, in the same term, at a
+//! - A term has at most one leader, and that leader has every entry committed in earlier terms.
+//! - A granted vote or an append acknowledgement is sent only after the vote or the entries are durable. A leader
+//!   counts itself towards a quorum only up to its own durable index.
+//! - A vote request is sent only after the log it describes is durable.
+//! - Only entries of the leader's own term are committed by counting replicas; earlier entries commit with them
+//!   (paper §5.4.2).
+//! - `committed` yields each entry once, in order, and only after it is locally durable.
+//! - A committed entry is never truncated. The member stops instead.
+//! - A read is confirmed only by a heartbeat round that started after the read was requested, in the same term, on a
 //!   leader that has committed an entry of that term.
 //!
-//! # Deliberately absent
+//! # Deliberately not implemented
 //!
-//! Reads by clock alone, limits on what is not committed yet (the event loop's business).
+//! Lease-based reads, and limits on uncommitted entries (the event loop applies backpressure).
 
 pub mod types;
 

@@ -1,13 +1,13 @@
-//! What a leader knows of one follower, and how fast it may send.
+//! A leader's replication progress and flow control for one follower, like `Progress` in etcd's `raft` library.
 //!
-//! - *Probe*: the follower's log is unknown; one append at a time, then wait for an answer or a
-//!   heartbeat's answer.
-//! - *Replicate*: the logs match; appends leave ahead of the answers, up to a window of appends and of bytes.
-//! - *Snapshot*: the follower needs what the log no longer holds; no appends until it is there.
+//! - *Probe*: the follower's match index is unknown. The leader sends one append, then waits for an append or heartbeat
+//!   response.
+//! - *Replicate*: the logs match. Appends are pipelined, up to a limit on their number and size (Raft thesis §10.2.2).
+//! - *Snapshot*: the follower needs compacted entries. No appends are sent until the snapshot transfer ends.
 //!
-//! Invariants
-//! - `matched < next`: what the follower holds is not sent again.
-//! - `inflight` rises, holds no more than a window, and lies above `matched` and below `next`.
+//! Invariants:
+//! - `matched < next`: acknowledged entries are not sent again.
+//! - `inflight` fits in the window, and its indexes are increasing and strictly between `matched` and `next`.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,49 +15,49 @@ use std::ops::Range;
 use super::types::{Config, Index};
 use crate::probe;
 
-/// The usual [`Config::inflight_bytes_max`].
+/// Default for [`Config::inflight_bytes_max`].
 ///
-/// That has to be well below what may wait for a peer. With more, the appends for a follower that is far behind would be
-/// dropped, and made again after each of its answers.
+/// It must be well below the capacity of a peer's send queue. Otherwise appends to a follower that is far behind would
+/// be dropped from the queue and rebuilt after each response.
 pub const INFLIGHT_BYTES_MAX: usize = 8 << 20;
 
-/// How appends are sent.
+/// The mode in which the leader replicates to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ProgressState {
-    /// One at a time; `paused` while one is out.
+    /// Sends one append at a time, to find where the logs match.
     Probe {
-        /// An append is out and unanswered.
+        /// Whether an append is in flight.
         paused: bool,
     },
-    /// Ahead of the answers; `inflight` holds the last index of each unanswered append.
+    /// Pipelines appends without waiting for responses.
     Replicate {
-        /// Last indexes, rising; each with where its bytes lie among those of all appends.
+        /// For each unacknowledged append, oldest first: its last index, and its range in a running count of bytes.
         inflight: VecDeque<(Index, Range<u64>)>,
     },
-    /// A snapshot is on its way.
+    /// A snapshot is being sent, and appends are paused.
     Snapshot {
-        /// It holds the state after this entry, or a later one.
+        /// Lower bound for the last index that the snapshot includes.
         after: Index,
     },
 }
 
-/// One follower as the leader sees it.
+/// A leader's view of one follower's replication state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
-    /// The follower's log is durable and equal to the leader's up to here.
+    /// Match index: the follower's log is durable and equal to the leader's up to this index.
     pub(super) matched: Index,
-    /// The next entry to send.
+    /// Index of the next entry to send.
     pub(super) next: Index,
-    /// How to send.
+    /// Current replication mode.
     pub(super) state: ProgressState,
-    /// Whether it spoke since the last check of the quorum.
+    /// Whether the follower has responded since the last quorum check.
     pub(super) active: bool,
-    /// Highest commit index it was told.
+    /// Highest commit index sent to the follower.
     pub(super) sent_commit: Index,
 }
 
 impl Progress {
-    /// A follower at the start of a term, of which nothing is known.
+    /// Creates the progress of a follower whose log is unknown. Probing starts at the leader's `last_index`.
     pub(super) fn new(last_index: Index) -> Self {
         Self {
             matched: 0,
@@ -68,12 +68,12 @@ impl Progress {
         }
     }
 
-    /// Whether appends leave ahead of the answers.
+    /// Returns whether appends to the follower are pipelined.
     pub(super) fn is_replicating(&self) -> bool {
         matches!(self.state, ProgressState::Replicate { .. })
     }
 
-    /// Whether nothing may be sent now.
+    /// Returns whether flow control currently forbids sending an append.
     pub(super) fn is_paused(&self, config: &Config) -> bool {
         match &self.state {
             ProgressState::Probe { paused } => *paused,
@@ -82,7 +82,7 @@ impl Progress {
         }
     }
 
-    /// Entries of so many bytes up to `last` were sent (none when `last` is below `next`).
+    /// Records that an append with `bytes` bytes of entries up to index `last` was sent. It is empty if `last < next`.
     pub(super) fn sent(&mut self, last: Index, bytes: usize) {
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = true,
@@ -97,13 +97,15 @@ impl Progress {
         }
     }
 
-    /// The follower holds everything up to `index`; returns whether that is news.
+    /// Records that the follower acknowledged entries up to `index`. Returns whether the match index advanced.
     pub(super) fn accepted(&mut self, index: Index, first_index: Index) -> bool {
-        let is_news = index > self.matched;
+        let has_advanced = index > self.matched;
         self.matched = self.matched.max(index);
         self.next = self.next.max(index + 1);
         match &mut self.state {
-            ProgressState::Probe { .. } if is_news || index == self.matched => self.replicate(),
+            ProgressState::Probe { .. } if has_advanced || index == self.matched => {
+                self.replicate();
+            }
             ProgressState::Snapshot { .. } if self.matched + 1 >= first_index => {
                 probe!("consensus follower is back from a snapshot");
                 self.replicate();
@@ -115,11 +117,11 @@ impl Progress {
             }
             _ => {}
         }
-        is_news
+        has_advanced
     }
 
-    /// The append after `rejected` did not fit; try after `hint` at most. Returns false when the
-    /// answer is an old one.
+    /// Records that the follower rejected the append with previous index `rejected`, and backs up to `hint` or
+    /// earlier. Returns false if the rejection is stale.
     pub(super) fn rejected(&mut self, rejected: Index, hint: Index) -> bool {
         match &mut self.state {
             ProgressState::Replicate { .. } if rejected > self.matched => {
@@ -138,8 +140,8 @@ impl Progress {
         true
     }
 
-    /// An answer to a heartbeat: one more append may go.
-    pub(super) fn heard(&mut self, config: &Config) {
+    /// Records a heartbeat response: marks the follower as active and allows one more append if it was paused.
+    pub(super) fn record_heartbeat_response(&mut self, config: &Config) {
         self.active = true;
         match &mut self.state {
             ProgressState::Probe { paused } => *paused = false,
@@ -151,28 +153,34 @@ impl Progress {
         }
     }
 
-    /// Sends one at a time, from `next`.
+    /// Switches to probing, starting at index `next`.
     pub(super) fn probe(&mut self, next: Index) {
         self.next = next;
         self.state = ProgressState::Probe { paused: false };
     }
 
-    /// Asserts the invariants at the head of the file.
+    /// Asserts the invariants listed in the module documentation.
     pub(super) fn check_invariants(&self, inflight_max: usize) {
         let Progress { matched, next, .. } = *self;
-        assert!(matched < next, "matched {matched} < next {next}");
+        assert!(matched < next, "expected match index {matched} < next index {next}");
         let ProgressState::Replicate { inflight } = &self.state else { return };
         assert!(
             inflight.len() <= inflight_max,
-            "{} appends in flight, at most {inflight_max}",
+            "{} appends in flight exceed the limit of {inflight_max}",
             inflight.len()
         );
         let mut before = matched;
         for &(last, _) in inflight {
-            assert!(before < last, "an append up to {last} is in flight after {before}");
+            assert!(
+                before < last,
+                "in-flight append ends at index {last}, expected above {before}"
+            );
             before = last;
         }
-        assert!(before < next, "an append up to {before} is in flight, next is {next}");
+        assert!(
+            before < next,
+            "in-flight append ends at index {before}, expected below next index {next}"
+        );
     }
 
     fn replicate(&mut self) {
@@ -181,7 +189,7 @@ impl Progress {
     }
 }
 
-/// Whether the window has no room for another append.
+/// Returns whether the appends in flight have reached the count limit or the byte limit.
 fn is_full(inflight: &VecDeque<(Index, Range<u64>)>, config: &Config) -> bool {
     let bytes =
         inflight.front().zip(inflight.back()).map_or(0, |(first, last)| last.1.end - first.1.start);

@@ -1,28 +1,28 @@
-//! Arithmetic of majorities, plain and joint; it knows nothing of logs or elections.
+//! Quorum arithmetic for simple and joint memberships, independent of logs and elections.
 //!
-//! A joint configuration (`outgoing` not empty) decides only what both majorities decide.
-//! The answers of learners are never counted.
+//! A joint membership (`outgoing` is not empty) requires a majority of both voter sets (Raft paper §6). Learners never
+//! count.
 
 use super::types::{Membership, NodeId};
 
-/// How a vote stands.
+/// Outcome of counting votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tally {
-    /// A quorum said yes.
+    /// A quorum granted the vote.
     Won,
-    /// A quorum can no longer be reached.
+    /// So many voters denied the vote that a quorum is impossible.
     Lost,
-    /// Neither yet.
+    /// The outcome depends on voters that have not responded yet.
     Open,
 }
 
 impl Membership {
-    /// Whether `id` votes, in either half.
+    /// Returns whether `id` is a voter, including an outgoing voter of a joint membership.
     pub(super) fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Everyone a leader replicates to, in rising order, itself included.
+    /// Returns the IDs of all voters, outgoing voters and learners, in ascending order.
     pub fn everyone(&self) -> Vec<NodeId> {
         let mut all = [&self.voters[..], &self.outgoing[..], &self.learners[..]].concat();
         all.sort_unstable();
@@ -30,15 +30,15 @@ impl Membership {
         all
     }
 
-    /// Returns the highest value that a quorum has reached, given what each voter has reached.
+    /// Returns the highest value, such as a match index, that a quorum has reached. `reached` gives each voter's value.
     pub(super) fn reached_by_quorum(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
-        self.halves().map(|voters| majority_reached(voters, &reached)).min().unwrap_or(0)
+        self.voter_sets().map(|voters| majority_reached(voters, &reached)).min().unwrap_or(0)
     }
 
-    /// Counts a vote; `None` is a voter who has not answered.
+    /// Counts votes. `answer` returns each voter's vote, or `None` if it has not responded.
     pub(super) fn tally(&self, answer: impl Fn(NodeId) -> Option<bool>) -> Tally {
         let mut result = Tally::Won;
-        for voters in self.halves() {
+        for voters in self.voter_sets() {
             match majority_tally(voters, &answer) {
                 Tally::Lost => return Tally::Lost,
                 Tally::Open => result = Tally::Open,
@@ -48,31 +48,31 @@ impl Membership {
         result
     }
 
-    /// Whether a quorum satisfies `is`.
+    /// Returns whether the predicate `is` holds for a quorum of voters.
     pub(super) fn quorum_is(&self, is: impl Fn(NodeId) -> bool) -> bool {
         self.tally(|id| Some(is(id))) == Tally::Won
     }
 
-    /// The voter sets that must each agree; an empty `outgoing` has no say.
-    fn halves(&self) -> impl Iterator<Item = &[NodeId]> {
+    /// Returns the voter sets that each need a majority: `voters`, and also `outgoing` during joint consensus.
+    fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
         let outgoing = (!self.outgoing.is_empty()).then_some(&self.outgoing[..]);
         std::iter::once(&self.voters[..]).chain(outgoing)
     }
 }
 
-/// Votes that make a majority of `voters`.
+/// Returns the size of a majority of `voters` voters.
 fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// The highest value that a majority of `voters` has reached; 0 when there are none.
+/// Returns the highest value that a majority of `voters` has reached, or 0 if there are no voters.
 fn majority_reached(voters: &[NodeId], reached: &impl Fn(NodeId) -> u64) -> u64 {
     let mut values: Vec<u64> = voters.iter().map(|&id| reached(id)).collect();
     values.sort_unstable_by(|a, b| b.cmp(a));
     values.get(majority(voters.len()) - 1).copied().unwrap_or(0)
 }
 
-/// Counts the vote of one half.
+/// Counts the votes of a single voter set.
 fn majority_tally(voters: &[NodeId], answer: &impl Fn(NodeId) -> Option<bool>) -> Tally {
     let yes = voters.iter().filter(|&&id| answer(id) == Some(true)).count();
     let no = voters.iter().filter(|&&id| answer(id) == Some(false)).count();

@@ -1,14 +1,16 @@
-//! Linearizable reads without a log entry: note the commit index, prove leadership, answer.
+//! `ReadIndex`: linearizable reads without a log entry (Raft thesis §6.4).
 //!
-//! A read is confirmed by a *round* of heartbeats that began after it was asked. Rounds are
-//! numbered within the leader's term, and answers of other terms never arrive here, so an answer
-//! can confirm nothing that was asked after its round began (etcd 20418: an answer delayed from an
-//! earlier attempt confirmed a later one, at a leader deposed in between).
-//! A follower's question confirms itself as far as that follower goes: it was asked in the leader's term, after
-//! the read began, by a member that had not voted for a later leader. Of three members that is a majority, and
-//! needs no round.
-//! A leader that has not committed an entry of its own term does not know the commit index yet; it
-//! holds reads until it does.
+//! The leader records its commit index, then confirms its leadership with a *round* of heartbeats that starts after the
+//! read was requested. Rounds are numbered within a term, and responses from other terms never reach this module, so a
+//! response cannot confirm a read requested after its round started. Compare etcd issue 20418, where a delayed response
+//! to an earlier attempt confirmed a later one on a leader that had been deposed in between.
+//!
+//! A follower's request counts as that follower's confirmation: it was sent in the leader's term, after the read began,
+//! by a member that had not voted for a later leader. In a three-member cluster, leader and follower form a quorum, so
+//! no round is needed.
+//!
+//! A new leader does not know the true commit index until it has committed an entry of its own term, and holds reads
+//! until then (Raft paper §8).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,74 +21,88 @@ use super::types::{Index, MessageBody, NodeId, ReadState};
 use crate::probe::{Talk, talk};
 use crate::{planted, probe};
 
-/// Who asked, and the name of the question.
-type Question = (NodeId, Bytes);
+/// The requesting member and the context that identifies its read.
+type ReadRequest = (NodeId, Bytes);
 
-/// A read that waits for its round.
+/// A read that waits for a quorum to acknowledge heartbeat round `round`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Asked {
-    question: Question,
+struct PendingRead {
+    request: ReadRequest,
     index: Index,
     round: u64,
 }
 
-/// The reads of a leader's term.
+/// A leader's unconfirmed reads in its current term.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Reads {
-    /// Asked before the first commit of the term.
-    held: Vec<Question>,
-    /// Asked, in the order of their rounds.
-    asked: VecDeque<Asked>,
-    /// The latest round begun.
+    /// Reads held until the first commit of the term.
+    held: Vec<ReadRequest>,
+    /// Reads that wait for a heartbeat round, ordered by round.
+    pending: VecDeque<PendingRead>,
+    /// Number of the latest heartbeat round started.
     round: u64,
-    /// The latest round each follower answered.
-    answered: BTreeMap<NodeId, u64>,
+    /// Latest round that each follower has acknowledged.
+    acknowledged: BTreeMap<NodeId, u64>,
 }
 
 impl Reads {
-    /// Whether a read waits for a round that has not begun.
+    /// Returns whether a read is waiting for a heartbeat round that has not started yet.
     pub(super) fn wants_round(&self) -> bool {
-        self.asked.back().is_some_and(|read| read.round > self.round)
+        self.pending.back().is_some_and(|read| read.round > self.round)
     }
 
-    /// What heartbeats carry while reads wait; empty when none do.
+    /// Returns the heartbeat context: the current round number while reads are pending, and empty otherwise.
     pub(super) fn context(&self) -> Bytes {
-        if self.asked.is_empty() {
+        if self.pending.is_empty() {
             Bytes::new()
         } else {
             Bytes::copy_from_slice(&self.round.to_be_bytes())
         }
     }
 
-    /// Asserts that reads wait in the order of their rounds, none is answered that waits for a round
-    /// to come, and none is held once the term has its first commit.
+    /// Asserts that pending reads are ordered by round, that no follower has acknowledged a future round, and that no
+    /// read is still held after the first commit of the term.
     pub(super) fn check_invariants(&self, has_committed: bool) {
         let held = self.held.len();
         assert!(held == 0 || !has_committed, "{held} reads held after the term's first commit");
         let mut before = 0;
-        for read in &self.asked {
-            assert!(before <= read.round, "{read:?} waits behind round {before}");
+        for read in &self.pending {
+            assert!(
+                before <= read.round,
+                "reads out of order: {read:?} is queued after round {before}"
+            );
             before = read.round;
         }
-        assert!(before <= self.round + 1, "a read waits for round {before} after {}", self.round);
-        for (id, &answered) in &self.answered {
-            assert!(answered <= self.round, "{id:x} answered round {answered} of {}", self.round);
+        assert!(
+            before <= self.round + 1,
+            "a read waits for round {before}, but the current round is {}",
+            self.round
+        );
+        for (id, &acknowledged) in &self.acknowledged {
+            assert!(
+                acknowledged <= self.round,
+                "member {id:x} acknowledged round {acknowledged}, but the current round is {}",
+                self.round
+            );
         }
     }
 
-    fn ask(&mut self, question: Question, index: Index) {
-        let round = match self.asked.back() {
-            Some(last) if planted!("R17") => last.round,
-            _ => self.round + 1,
+    fn enqueue(&mut self, request: ReadRequest, index: Index) {
+        let round = self.round + 1;
+        // Bug: joins the previous read's round, which may have started already.
+        let round = if planted!("R17") {
+            self.pending.back().map_or(round, |last| last.round)
+        } else {
+            round
         };
-        self.asked.push_back(Asked { question, index, round });
+        self.pending.push_back(PendingRead { request, index, round });
     }
 }
 
 impl Core {
-    /// Asks for an index at which a linearizable read may be served.
+    /// Requests a read index for a linearizable read.
     ///
-    /// `context` names the attempt and must never be used again. The answer comes as
+    /// `context` identifies this attempt and must never be reused. The result is reported in
     /// [`reads`](super::Ready::reads) or [`dropped_reads`](super::Ready::dropped_reads).
     pub fn read_index(&mut self, context: Bytes) {
         if matches!(self.role_state, RoleState::Leader(_)) {
@@ -99,14 +115,17 @@ impl Core {
         }
     }
 
-    /// A read arrived, from here or from a follower.
+    /// Handles a read index request from this member or from a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
         talk(|| Talk::Asked(self.own(), (from, &context[..])));
         let commit = self.log.commit();
-        // The follower's question comes late: this member stepped down in the same term. The
-        // follower asks again when it knows another leader, or after an election timeout.
+        // This member may have stepped down within the same term since the follower sent its request. The follower
+        // retries when it learns of a new leader, or after an election timeout.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
-        if commit < leader.first_index && !planted!("C3") {
+        let first_index = leader.first_index;
+        // Bug: serves reads before the first commit of the term.
+        let first_index = if planted!("C3") { 0 } else { first_index };
+        if commit < first_index {
             probe!("consensus read held until the term's first commit");
             leader.reads.held.push((from, context));
         } else if self
@@ -114,61 +133,59 @@ impl Core {
             .deciding(&self.log)
             .quorum_is(|id| id == self.config.id || id == from)
         {
-            self.answer_read(from, context, commit);
+            self.respond_to_read(from, context, commit);
         } else {
-            leader.reads.ask((from, context), commit);
+            leader.reads.enqueue((from, context), commit);
         }
     }
 
-    /// The commit index rose: reads that were held may be asked now.
-    pub(super) fn ask_held_reads(&mut self) {
+    /// Queues the held reads for confirmation once the first entry of the term is committed.
+    pub(super) fn release_held_reads(&mut self) {
         let commit = self.log.commit();
         let leader = self.role_state.expect_leader();
         if commit >= leader.first_index {
-            for question in std::mem::take(&mut leader.reads.held) {
-                leader.reads.ask(question, commit);
+            for request in std::mem::take(&mut leader.reads.held) {
+                leader.reads.enqueue(request, commit);
             }
         }
     }
 
-    /// Begins one round for all reads asked since the last.
+    /// Starts one heartbeat round for all reads requested since the previous round.
     pub(super) fn begin_round(&mut self) {
         self.role_state.expect_leader().reads.round += 1;
         self.send_heartbeats();
         self.confirm_reads();
     }
 
-    /// A follower answered a round of this term.
-    pub(super) fn on_round_answered(&mut self, from: NodeId, context: &[u8]) {
-        // A heartbeat without a round of reads has an empty context.
+    /// Records that follower `from` acknowledged the heartbeat round in `context`.
+    pub(super) fn on_round_acknowledged(&mut self, from: NodeId, context: &[u8]) {
+        // The context is empty if no read was pending when the heartbeat was sent.
         let Ok(bytes) = <[u8; 8]>::try_from(context) else { return };
         let leader = self.role_state.expect_leader();
-        let latest = leader.reads.answered.entry(from).or_default();
+        let latest = leader.reads.acknowledged.entry(from).or_default();
         *latest = u64::from_be_bytes(bytes).max(*latest);
         self.confirm_reads();
     }
 
-    /// Answers the reads whose round a quorum has answered.
+    /// Responds to every read whose heartbeat round a quorum has acknowledged.
     pub(super) fn confirm_reads(&mut self) {
         let me = self.config.id;
         let reads = &mut self.role_state.expect_leader().reads;
         let confirmed = self.membership.deciding(&self.log).reached_by_quorum(|id| {
-            if id == me || planted!("C7") {
-                reads.round
-            } else {
-                reads.answered.get(&id).copied().unwrap_or(0)
-            }
+            if id == me { reads.round } else { reads.acknowledged.get(&id).copied().unwrap_or(0) }
         });
-        let mut answers = Vec::new();
-        while let Some(read) = reads.asked.pop_front_if(|read| read.round <= confirmed) {
-            answers.push(read);
+        // Bug: confirms reads without waiting for a quorum.
+        let confirmed = if planted!("C7") { reads.round } else { confirmed };
+        let mut confirmed_reads = Vec::new();
+        while let Some(read) = reads.pending.pop_front_if(|read| read.round <= confirmed) {
+            confirmed_reads.push(read);
         }
-        for Asked { question: (to, context), index, .. } in answers {
-            self.answer_read(to, context, index);
+        for PendingRead { request: (to, context), index, .. } in confirmed_reads {
+            self.respond_to_read(to, context, index);
         }
     }
 
-    fn answer_read(&mut self, to: NodeId, context: Bytes, index: Index) {
+    fn respond_to_read(&mut self, to: NodeId, context: Bytes, index: Index) {
         talk(|| Talk::Confirms(self.own(), (to, &context[..]), index));
         if to == self.config.id {
             self.outbox.reads.push(ReadState { context, index });
@@ -177,7 +194,7 @@ impl Core {
         }
     }
 
-    /// The leader answered a read that was passed on; an answer to a dropped one is ignored.
+    /// Handles the leader's response to a forwarded read. A response to a read that was already dropped is ignored.
     pub(super) fn on_read_index_response(&mut self, context: Bytes, index: Index) {
         if self.forwarded.remove(&context).is_some() {
             let index = if planted!("M06") { self.log.commit() } else { index };
@@ -187,8 +204,8 @@ impl Core {
         }
     }
 
-    /// Gives up on passed-on reads that were not answered for an election timeout: the question
-    /// or the answer was lost.
+    /// Ages the forwarded reads by one tick, and drops those older than an election timeout: the request or the
+    /// response was probably lost.
     pub(super) fn age_forwarded_reads(&mut self) {
         let limit = self.config.election_timeout_ticks;
         let dropped = &mut self.outbox.dropped_reads;
@@ -202,17 +219,17 @@ impl Core {
         });
     }
 
-    /// The leader changed: passed-on reads will not be answered.
+    /// Drops all forwarded reads after a leader change, since no response will arrive.
     pub(super) fn drop_forwarded_reads(&mut self) {
         for context in std::mem::take(&mut self.forwarded).into_keys() {
             self.drop_read(context);
         }
     }
 
-    /// Leadership is lost: this member's own reads are dropped, followers drop theirs themselves.
+    /// Drops this member's own pending reads when it loses leadership. Followers drop their forwarded reads themselves.
     pub(super) fn drop_reads_of(&mut self, reads: Reads) {
-        let asked = reads.asked.into_iter().map(|read| read.question);
-        for (from, context) in reads.held.into_iter().chain(asked) {
+        let pending = reads.pending.into_iter().map(|read| read.request);
+        for (from, context) in reads.held.into_iter().chain(pending) {
             if from == self.config.id {
                 self.drop_read(context);
             } else {
@@ -231,20 +248,20 @@ impl Core {
 mod tests {
     use super::*;
 
-    /// Two rounds begun, the second one not answered yet; a read waits for it, one for the next.
+    /// Returns two pending reads: one waits for round 2, which has started but is unacknowledged, and one for round 3.
     fn reads() -> Reads {
         let mut reads = Reads { round: 1, ..Reads::default() };
-        reads.ask((1, Bytes::from_static(b"a")), 5);
+        reads.enqueue((1, Bytes::from_static(b"a")), 5);
         reads.round = 2;
-        reads.ask((1, Bytes::from_static(b"b")), 5);
-        reads.answered.insert(2, 1);
+        reads.enqueue((1, Bytes::from_static(b"b")), 5);
+        reads.acknowledged.insert(2, 1);
         reads.check_invariants(true);
         reads
     }
 
     #[test]
     #[should_panic(expected = "1 reads held after the term's first commit")]
-    fn a_read_held_for_nothing_is_noticed() {
+    fn a_read_held_after_the_first_commit_is_detected() {
         let mut reads = reads();
         reads.held.push((1, Bytes::new()));
         reads.check_invariants(false);
@@ -252,26 +269,26 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "waits behind round 3")]
-    fn reads_out_of_order_are_noticed() {
+    #[should_panic(expected = "is queued after round 3")]
+    fn reads_out_of_order_are_detected() {
         let mut reads = reads();
-        reads.asked.swap(0, 1);
+        reads.pending.swap(0, 1);
         reads.check_invariants(true);
     }
 
     #[test]
-    #[should_panic(expected = "a read waits for round 9 after 2")]
-    fn a_read_of_a_round_that_nobody_begins_is_noticed() {
+    #[should_panic(expected = "a read waits for round 9, but the current round is 2")]
+    fn a_read_waiting_for_a_skipped_round_is_detected() {
         let mut reads = reads();
-        reads.asked[1].round = 9;
+        reads.pending[1].round = 9;
         reads.check_invariants(true);
     }
 
     #[test]
-    #[should_panic(expected = "2 answered round 3 of 2")]
-    fn an_answer_to_a_round_to_come_is_noticed() {
+    #[should_panic(expected = "2 acknowledged round 3, but the current round is 2")]
+    fn an_ack_for_a_future_round_is_detected() {
         let mut reads = reads();
-        reads.answered.insert(2, 3);
+        reads.acknowledged.insert(2, 3);
         reads.check_invariants(true);
     }
 }

@@ -1,9 +1,9 @@
-//! What leaves the core: messages that may go, batches for storage, entries to apply.
+//! Builds `Ready`, the core's output: messages to send, batches to persist and entries to apply.
 //!
-//! Storage is asynchronous. A message that speaks of what is not durable yet joins the batch that
-//! makes it so (or, with nothing new to write, the last batch in flight) and leaves when that is
-//! persisted. Messages to this member itself travel the same way: a candidate's vote for itself
-//! counts only when it is durable.
+//! Storage is asynchronous. A message that depends on state that is not yet durable is attached to the batch that
+//! persists this state (or to the last batch in flight, if there is nothing new to write), and is released once that
+//! batch is durable. Messages from a member to itself take the same path, so a candidate's own vote counts only once
+//! it is durable.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ use super::types::{
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
-/// Leader and role: reported to the event loop, and not kept on disk (etcd's SoftState).
+/// Role, term and leader as reported to the event loop. Not persisted, like `SoftState` in etcd's `raft` library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SoftState {
     role: Role,
@@ -25,33 +25,33 @@ struct SoftState {
     leader: NodeId,
 }
 
-/// Gathers what the next [`Ready`] gives out.
+/// Accumulates the output for the next [`Ready`].
 ///
-/// Invariants
-/// - Batches are in flight in the order of their tokens, and the next token is above them all.
-/// - What waits to be durable waits for a batch: between two `ready` it may wait for the next one.
+/// Invariants:
+/// - Batches in flight are ordered by token, and `next_token` is greater than all of their tokens.
+/// - After each call to `ready`, every message that waits for durability is attached to a batch in flight.
 #[derive(Clone, Debug)]
 pub(super) struct Outbox {
-    /// May leave now.
+    /// Messages that can be sent immediately.
     pub(super) messages: Vec<Message>,
-    /// Wait for everything known now to be durable.
+    /// Messages that must wait until the current hard state and log are durable, and are not yet attached to a batch.
     pub(super) deferred: Vec<Message>,
-    /// Batches that storage works on, and the messages that wait for each batch.
+    /// Batches in flight to storage, each with the messages to release once it is durable.
     pub(super) in_flight: VecDeque<(AppendToken, Vec<Message>)>,
-    /// What storage was given, and the batch with which each is durable.
+    /// Hard states in flight to storage, each with the token of its batch.
     new_states: VecDeque<(AppendToken, HardState)>,
-    /// That with which this member would start again.
+    /// The last durable hard state, which this member would recover after a crash.
     durable: HardState,
     pub(super) reads: Vec<ReadState>,
     pub(super) dropped_reads: Vec<Bytes>,
     pub(super) snapshots_to: Vec<NodeId>,
-    /// An installed snapshot that storage has not heard of.
+    /// An installed snapshot that has not yet been included in a batch for storage.
     pub(super) snapshot: Option<SnapshotMark>,
     pub(super) broken: Option<Broken>,
     next_token: AppendToken,
-    /// The hard state storage was given last.
+    /// The hard state most recently submitted to storage.
     prev_hard_state: HardState,
-    /// What the event loop was told last.
+    /// The soft state most recently reported to the event loop.
     reported: SoftState,
     is_broken_reported: bool,
 }
@@ -76,20 +76,23 @@ impl Outbox {
         }
     }
 
-    /// The hard state storage was given last.
+    /// Returns the hard state most recently submitted to storage.
     pub(super) fn prev_hard_state(&self) -> HardState {
         self.prev_hard_state
     }
 
-    /// Asserts the invariants.
+    /// Asserts that batch tokens are strictly increasing.
     pub(super) fn check_invariants(&self) {
         let mut before = AppendToken(0);
         for &(token, _) in &self.in_flight {
-            assert!(before < token, "batch {token:?} is in flight after {before:?}");
+            assert!(
+                before < token,
+                "tokens out of order: batch {token:?} is in flight after {before:?}"
+            );
             before = token;
         }
         let next = self.next_token;
-        assert!(before < next, "the next batch is {next:?}, in flight is {before:?}");
+        assert!(before < next, "next token {next:?} is not above in-flight token {before:?}");
     }
 
     fn has_something(&self) -> bool {
@@ -103,7 +106,7 @@ impl Outbox {
 }
 
 impl Core {
-    /// Whether [`ready`](Core::ready) would give anything to do.
+    /// Returns whether [`ready`](Core::ready) has any work to return.
     pub fn has_ready(&self) -> bool {
         self.outbox.has_something()
             || self.needs_batch()
@@ -112,7 +115,7 @@ impl Core {
             || self.outbox.reported != self.soft_state()
     }
 
-    /// Returns what the event loop must do next; each thing is said once.
+    /// Returns the pending work for the event loop. Each item is returned only once.
     pub fn ready(&mut self) -> Ready {
         loop {
             self.broadcast();
@@ -144,7 +147,7 @@ impl Core {
         ready
     }
 
-    /// Everything up to `token` is durable. Tokens come in order; one may stand for those before.
+    /// Reports that all batches up to and including `token` are durable. Tokens must increase, but may be skipped.
     pub fn persisted(&mut self, token: AppendToken) {
         self.log.persisted(token);
         while let Some((_, messages)) = self.outbox.in_flight.pop_front_if(|sent| sent.0 <= token) {
@@ -152,40 +155,40 @@ impl Core {
                 self.release(message);
             }
         }
-        let told = self.told_commit();
+        let told = self.advertised_commit();
         while let Some((_, state)) = self.outbox.new_states.pop_front_if(|given| given.0 <= token) {
             self.outbox.durable = state;
         }
-        let is_news = told < self.told_commit();
+        let has_advanced = told < self.advertised_commit();
         if let RoleState::Leader(leader) = &mut self.role_state {
-            leader.needs_broadcast |= is_news;
+            leader.needs_broadcast |= has_advanced;
         }
         self.advance_commit();
         self.check_after_event();
     }
 
-    /// The term with which this member would start again.
+    /// Returns the last durable term, which this member would recover after a crash.
     pub fn durable_term(&self) -> Term {
         self.outbox.durable.term
     }
 
-    /// The commit index that others are told: a change of membership only when this member would remember it.
-    pub(super) fn told_commit(&self) -> Index {
+    /// Returns the commit index to send to followers. It omits a membership change until its commit is durable here.
+    pub(super) fn advertised_commit(&self) -> Index {
         let commit = self.log.commit();
-        if self.remembers_membership() { commit } else { commit.min(self.membership_at - 1) }
+        if self.is_membership_durable() { commit } else { commit.min(self.membership_at - 1) }
     }
 
-    /// Whether this member would start again with the membership that is in force.
-    pub(super) fn remembers_membership(&self) -> bool {
+    /// Returns whether the commit of the current membership is durable, so that a restart would recover it.
+    pub(super) fn is_membership_durable(&self) -> bool {
         self.outbox.durable.commit >= self.membership_at
     }
 
-    /// What `message` speaks of is durable: it leaves, or is taken here if it is to this member.
+    /// Sends a deferred message now that the state it depends on is durable, or steps it if it is addressed to self.
     pub(super) fn release(&mut self, message: Message) {
         if message.body == (MessageBody::VoteResponse { granted: true }) {
             fact(Fact::Voted { term: message.term, candidate: message.to });
             probe!("consensus vote given");
-            self.vote_leaves(&message);
+            self.on_vote_durable(&message);
         }
         if let MessageBody::AppendAccepted { index } = message.body {
             fact(Fact::Acknowledged { term: message.term, index });
@@ -197,9 +200,10 @@ impl Core {
         }
     }
 
-    /// A leader sends one round of heartbeats and one append a follower for all events since the
-    /// last `ready`.
+    /// On a leader, sends the pending appends and starts a pending heartbeat round for reads. Doing this once per
+    /// `ready` batches all events since the previous call.
     fn broadcast(&mut self) {
+        // Bug: commits without waiting for the local fsync.
         if planted!("R2") {
             self.advance_commit();
         }
@@ -224,16 +228,18 @@ impl Core {
 
     fn needs_batch(&self) -> bool {
         let (now, before) = (self.hard_state(), self.outbox.prev_hard_state);
-        // The commit index alone is not worth a write: it rides along with the next one. But whoever remains of
-        // two members must remember that he is alone.
+        // Bug: does not persist a vote unless something else changed too.
+        let now = if planted!("M05") { HardState { vote: before.vote, ..now } } else { now };
+        // A new commit index alone does not justify a write; it is saved with the next batch. The exception is the
+        // commit of a membership change: the survivor of a two-member cluster must remember that it is the only voter.
         before.commit < self.membership_at
             || self.log.has_next_unstable()
             || self.outbox.snapshot.is_some()
             || now.term != before.term
-            || now.vote != before.vote && !planted!("M05")
+            || now.vote != before.vote
     }
 
-    /// Makes the next batch for storage; without one, the deferred messages join the last.
+    /// Builds the next batch for storage. If there is nothing to write, attaches deferred messages to the last batch.
     fn make_batch(&mut self) -> Option<AppendBatch> {
         let deferred = std::mem::take(&mut self.outbox.deferred);
         if !self.needs_batch() {
@@ -260,7 +266,8 @@ impl Core {
     }
 
     fn hard_state(&self) -> HardState {
-        let vote = if planted!("C1") { 0 } else { self.vote };
+        let vote = self.vote;
+        let vote = if planted!("C1") { 0 } else { vote };
         HardState { term: self.term, vote, commit: self.log.commit() }
     }
 

@@ -1,22 +1,22 @@
-//! Replication: a leader sends its log, followers make theirs equal, a quorum commits.
+//! Log replication and commitment (Raft paper §5.3), on both the leader and the follower.
 
 use bytes::Bytes;
 
 use super::core::{Core, ProposeError, RoleState};
 use super::log::EntryId;
 use super::progress::ProgressState;
-use super::talk::said;
+use super::talk::trace_sent;
 use super::types::{Broken, Entry, Index, Message, MessageBody, NodeId, Payload};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
 impl Core {
-    /// Proposes a command: takes it when leading, else passes it on to the leader.
+    /// Proposes a command. A leader appends it to its log; a follower forwards it to the leader.
     ///
-    /// Whether it is ever committed shows only in [`committed`](super::Ready::committed).
+    /// Success does not imply a commit. Only [`committed`](super::Ready::committed) shows that the command committed.
     ///
     /// # Errors
-    /// When nobody leads, or this member is handing over; then it certainly is never committed.
+    /// If no leader is known or a leadership transfer is in progress. The command is then guaranteed not to commit.
     pub fn propose(&mut self, command: Bytes) -> Result<(), ProposeError> {
         if self.hands_over() {
             return Err(ProposeError::HandingOver);
@@ -31,10 +31,10 @@ impl Core {
         Ok(())
     }
 
-    /// A command arrived, from here or from a follower; only a leader takes it.
+    /// Appends a local or forwarded proposal to the log, if this member is the leader.
     pub(super) fn on_propose(&mut self, command: Bytes) {
-        // A follower's proposal may come late, when this member has stepped down in the same term: it
-        // is lost, as any message may be, and its client hears nothing until its time is over.
+        // This member may have stepped down within the same term since the follower forwarded the proposal. The
+        // proposal is then dropped like a lost message, and its client times out.
         if let RoleState::Leader(leader) = &mut self.role_state {
             leader.needs_broadcast = true;
             let (term, index) = (self.term, self.log.last_index() + 1);
@@ -42,7 +42,7 @@ impl Core {
         }
     }
 
-    /// Takes the leader's entries when they follow something this log agrees with.
+    /// Handles an append: accepts the entries if this log contains `prev`, and rejects them otherwise.
     pub(super) fn on_append(&mut self, prev: EntryId, entries: Vec<Entry>, commit: Index) {
         if prev.index < self.log.commit() {
             probe!("consensus append from before the commit index");
@@ -50,8 +50,11 @@ impl Core {
             self.send_when_durable(self.leader, MessageBody::AppendAccepted { index });
             return;
         }
-        let skips_check = planted!("C6") && prev.index <= self.log.last_index();
-        if self.log.term_at(prev.index) != Some(prev.term) && !skips_check {
+        let prev_matches = self.log.term_at(prev.index) == Some(prev.term);
+        // Bug: ignores the term in the consistency check.
+        let prev_matches =
+            if planted!("C6") { prev.index <= self.log.last_index() } else { prev_matches };
+        if !prev_matches {
             return self.reject(prev);
         }
         let index = prev.index + entries.len() as Index;
@@ -64,8 +67,8 @@ impl Core {
         self.send_when_durable(self.leader, MessageBody::AppendAccepted { index });
     }
 
-    /// Takes the leader's word for what is committed, as far as this log is the leader's. What was sent may not
-    /// have come.
+    /// Handles a `Committed` message. It is rejected like an append if this log does not contain `last`, since earlier
+    /// appends may have been lost.
     pub(super) fn on_committed(&mut self, last: EntryId, commit: Index) {
         if last.index < self.log.commit() {
             probe!("consensus commit notice out of date");
@@ -78,12 +81,13 @@ impl Core {
         self.commit_held(commit, last.index);
     }
 
-    /// Commits what the leader says, as far as this log is known to be the leader's.
+    /// Advances to the leader's commit index, but not past `held`, the last index known to match the leader's log.
     fn commit_held(&mut self, commit: Index, held: Index) {
-        self.commit_to(if planted!("M04") { commit } else { commit.min(held) });
+        let held = if planted!("M04") { commit } else { held };
+        self.commit_to(commit.min(held));
     }
 
-    /// Tells the leader that this log has no such entry, and where the two may agree.
+    /// Reports to the leader that this log does not contain `prev`, with a hint at where the two logs may match.
     fn reject(&mut self, prev: EntryId) {
         let hint = self.log.last_at_or_below(prev);
         let body = MessageBody::AppendRejected {
@@ -94,7 +98,7 @@ impl Core {
         self.send(self.leader, body);
     }
 
-    /// The leader is alive; it says only what this member has acknowledged to be committed.
+    /// Handles a heartbeat. `commit` never exceeds what this member acknowledged, so a shorter log has lost entries.
     pub(super) fn on_heartbeat(&mut self, commit: Index, context: Bytes) {
         let last = self.log.last_index();
         if commit > last {
@@ -108,29 +112,29 @@ impl Core {
 
     pub(super) fn on_accepted(&mut self, from: NodeId, index: Index) {
         let first_index = self.log.first_index();
-        // The answer comes late: this member stepped down in the same term. Or it answers a snapshot
-        // that was sent by the leader of an earlier term.
+        // This member may have stepped down within the same term, or the response may acknowledge a snapshot that it
+        // sent as the leader of an earlier term.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(follower) = leader.progress.get_mut(&from) else { return };
         follower.active = true;
-        // A leader's log never shrinks in its term and holds all that is committed: nobody can hold
-        // more of it. An answer that says so (a promise was broken somewhere) is not believed.
+        // A leader's log contains every committed entry and never shrinks during its term, so no follower can match
+        // beyond its end. Such a response means that safety was violated elsewhere; ignore it.
         if index > self.log.last_index() {
             return;
         }
-        let is_news = follower.accepted(index, first_index);
-        if is_news {
+        let has_advanced = follower.accepted(index, first_index);
+        if has_advanced {
             self.advance_commit();
         }
         self.replicate_to(from, false);
-        if is_news {
-            self.hand_over();
+        if has_advanced {
+            self.send_timeout_now();
         }
     }
 
     pub(super) fn on_rejected(&mut self, from: NodeId, rejected: Index, hint: EntryId) {
         probe!("consensus append rejected");
-        // The answer comes late: this member stepped down in the same term.
+        // This member may have stepped down within the same term since it sent the append.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(follower) = leader.progress.get_mut(&from) else { return };
         follower.active = true;
@@ -141,23 +145,25 @@ impl Core {
     }
 
     pub(super) fn on_heartbeat_response(&mut self, from: NodeId, context: &[u8]) {
-        // The answer comes late: this member stepped down in the same term. Or it has just stepped
-        // down because the answer is of a higher term.
+        // This member may have stepped down within the same term, or just now because this response has a higher term.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(follower) = leader.progress.get_mut(&from) else { return };
-        follower.heard(&self.config);
+        follower.record_heartbeat_response(&self.config);
         let is_probed = matches!(follower.state, ProgressState::Probe { .. });
         let is_behind = follower.matched < self.log.last_index();
-        self.on_round_answered(from, context);
-        if (is_probed || is_behind) && !planted!("M34") {
-            // An append may have been lost, with nothing behind it to show the gap: ask again.
+        self.on_round_acknowledged(from, context);
+        if planted!("M34") {
+            return;
+        }
+        if is_probed || is_behind {
+            // The last append may have been lost, with no later one to reveal the gap. Force another append.
             self.replicate_to(from, true);
         }
     }
 
-    /// Messages to `node` were lost: stop sending ahead of its answers.
+    /// Reports that messages to `node` were lost. A leader stops pipelining appends to it and falls back to probing.
     pub fn unreachable(&mut self, node: NodeId) {
-        // Not only leaders send, and a leader may have stepped down since its message was handed out.
+        // Non-leaders send messages too, and a leader may have stepped down since it sent the lost message.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         if let Some(follower) = leader.progress.get_mut(&node)
             && follower.is_replicating()
@@ -167,39 +173,39 @@ impl Core {
         }
     }
 
-    /// Tells every follower that the leader is alive, what is committed, and which round of reads
-    /// waits for an answer.
+    /// Sends every follower a heartbeat with the commit index and, if reads are pending, the current round number.
     pub(super) fn send_heartbeats(&mut self) {
-        let committed = self.told_commit();
-        // The check of the quorum in the same tick may have ended the leadership.
+        let committed = self.advertised_commit();
+        // Check-quorum may have made this member step down earlier in the same tick.
         let RoleState::Leader(leader) = &self.role_state else { return };
         let context = leader.reads.context();
-        let last = leader.progress.keys().next_back().filter(|_| planted!("M41"));
         for (&to, follower) in &leader.progress {
-            if last == Some(&to) {
+            // Bug: never sends heartbeats to the follower with the highest ID.
+            if planted!("M41") && leader.progress.keys().next_back() == Some(&to) {
                 continue;
             }
-            let commit = if planted!("M63") { 0 } else { follower.matched.min(committed) };
+            let commit = follower.matched.min(committed);
+            let commit = if planted!("M63") { 0 } else { commit };
             let body = MessageBody::Heartbeat { commit, context: context.clone() };
             let message = Message { from: self.config.id, to, term: self.term, body };
-            self.outbox.messages.push(said(message));
+            self.outbox.messages.push(trace_sent(message));
         }
     }
 
-    /// Tells every follower what is new, as far as its window allows.
+    /// Sends new entries and the commit index to every follower, subject to flow control.
     pub(super) fn broadcast_appends(&mut self) {
         let leader = self.role_state.expect_leader();
         leader.needs_broadcast = false;
         for to in leader.progress.keys().copied().collect::<Vec<_>>() {
             self.replicate_to(to, false);
         }
-        self.let_go();
+        self.drop_notified_members();
     }
 
-    /// Sends `to` what it lacks. When it lacks nothing, it hears what is committed, and an append without entries
-    /// only if `force`d: that one is answered.
+    /// Sends follower `to` the entries it lacks or, if there are none, just a new commit index. With `force`, sends an
+    /// append even if it is empty, to elicit a response.
     pub(super) fn replicate_to(&mut self, to: NodeId, mut force: bool) {
-        let (commit, remembers) = (self.told_commit(), self.remembers_membership());
+        let (commit, remembers) = (self.advertised_commit(), self.is_membership_durable());
         let leader = self.role_state.expect_leader();
         let Some(follower) = leader.progress.get_mut(&to) else { return };
         while !follower.is_paused(&self.config) {
@@ -214,8 +220,9 @@ impl Core {
             };
             let mut entries = self.log.slice(follower.next, self.config.append_bytes_max);
             if !remembers {
-                // A new voter that is not told of its vote yet never campaigns. With entries that this member could
-                // still lose it would refuse its own vote, too, and nobody could ever lead.
+                // A newly promoted voter that has not learned of its promotion never campaigns. If it had entries that
+                // this leader then lost in a crash, it would also deny this member its vote, and no leader could be
+                // elected. So send only locally durable entries until the membership's commit is durable.
                 entries.retain(|entry| entry.index <= self.log.stable());
             }
             if entries.is_empty() && !force && follower.sent_commit >= commit {
@@ -232,34 +239,39 @@ impl Core {
                 MessageBody::Committed { last_index: prev_index, last_term: prev_term, commit }
             };
             let message = Message { from: self.config.id, to, term: self.term, body };
-            self.outbox.messages.push(said(message));
+            self.outbox.messages.push(trace_sent(message));
         }
     }
 
-    /// Commits what a quorum holds durably, if it is of this term: an older entry may be held by a
-    /// quorum and still be overwritten (Raft, figure 8); it is committed by what follows it.
+    /// Commits the highest index that is durable on a quorum, if that entry is from the current term.
+    ///
+    /// An entry from an earlier term can be overwritten even though a quorum has it, so it commits only together with
+    /// a later entry (Raft paper §5.4.2, figure 8).
     pub(super) fn advance_commit(&mut self) {
-        // Called whenever something became durable, whatever this member is; only a leader counts.
+        // Every role calls this after a batch becomes durable, but only a leader counts replicas.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
-        let own = if planted!("R2") { self.log.last_index() } else { self.log.stable() };
+        // The leader writes in parallel with its followers, and counts only its durable entries (Raft thesis §10.2.1).
+        let own = self.log.stable();
+        let own = if planted!("R2") { self.log.last_index() } else { own };
         let (me, progress) = (self.config.id, &leader.progress);
         let reached = self.membership.deciding(&self.log).reached_by_quorum(|id| {
             if id == me { own } else { progress.get(&id).map_or(0, |follower| follower.matched) }
         });
         let is_own_term = self.log.term_at(reached) == Some(self.term);
-        if reached > self.log.commit() && (is_own_term || planted!("C2")) {
+        let is_own_term = if planted!("C2") { true } else { is_own_term };
+        if reached > self.log.commit() && is_own_term {
             leader.needs_broadcast = true;
             let has_changed = self.commit_to(reached);
-            self.ask_held_reads();
+            self.release_held_reads();
             if has_changed {
-                // A smaller quorum may hold more.
+                // The new membership may have a smaller quorum, which may have replicated more entries.
                 self.advance_commit();
             }
             self.leave_joint();
         }
     }
 
-    /// Raises the commit index, and says so entry by entry. Whether the membership changed with it.
+    /// Advances the commit index and puts any newly committed membership into effect. Returns whether there was one.
     pub(super) fn commit_to(&mut self, index: Index) -> bool {
         let mut changed = None;
         for entry in self.log.commit_to(index) {

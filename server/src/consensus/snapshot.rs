@@ -1,4 +1,4 @@
-//! Snapshots and compaction: the log forgets its beginning, and laggards get the state instead.
+//! Log compaction, and snapshots for followers that need compacted entries (Raft paper §7).
 
 use super::core::{Core, RoleState};
 use super::progress::{Progress, ProgressState};
@@ -6,42 +6,51 @@ use super::types::{Index, MessageBody, NodeId, SnapshotMark, Term};
 use crate::{planted, probe};
 
 impl Core {
-    /// The state machine has applied up to `index`.
+    /// Reports that the state machine has applied all entries up to `index`.
     pub fn applied(&mut self, index: Index) {
         self.log.applied(index);
     }
 
-    /// The last entry that a leader can do without: all followers hold it that are waited for, or get it with a snapshot.
-    /// What comes after it is on its way to one of them, or will be; cut off, it could only come as a snapshot.
+    /// Returns the highest index up to which the log can be compacted without forcing a new snapshot on a follower.
+    ///
+    /// Considers the followers for which `is_waited_for` is true, and those that are receiving a snapshot. Returns
+    /// `Index::MAX` if there are none, or if this member is not the leader.
     pub fn held_by_all(&self, is_waited_for: impl Fn(NodeId) -> bool) -> Index {
         let RoleState::Leader(leader) = &self.role_state else { return Index::MAX };
-        let needs = leader.progress.iter().filter_map(|(id, follower)| match follower.state {
-            ProgressState::Snapshot { after } => Some(after),
-            _ if planted!("S5") => None,
-            _ => is_waited_for(*id).then_some(follower.matched),
-        });
-        needs.min().unwrap_or(Index::MAX)
+        let mut held = Index::MAX;
+        for (id, follower) in &leader.progress {
+            // Bug: compacts entries that a healthy follower still needs.
+            if planted!("S5") && !matches!(follower.state, ProgressState::Snapshot { .. }) {
+                continue;
+            }
+            if let ProgressState::Snapshot { after } = follower.state {
+                held = held.min(after);
+            } else if is_waited_for(*id) {
+                held = held.min(follower.matched);
+            }
+        }
+        held
     }
 
-    /// Bytes that the log takes in memory.
+    /// Returns the memory used by the log, in bytes.
     pub fn log_bytes(&self) -> usize {
         self.log.bytes()
     }
 
-    /// The entry after which the log takes at most so many bytes.
+    /// Returns the lowest index such that the entries after it use at most `bytes_max` bytes of memory.
     pub fn place_of_tail(&self, bytes_max: usize) -> Index {
         self.log.place_of_tail(bytes_max)
     }
 
-    /// Forgets entries up to `index`, which the state machine's durable state covers.
+    /// Discards the in-memory entries up to `index`, which the state machine's durable state must cover.
     ///
-    /// A follower that lags behind `index` then needs a snapshot: keep some entries for laggards.
+    /// A follower that is behind `index` then needs a snapshot, so callers should keep some entries for slow followers.
     pub fn compact(&mut self, index: Index) {
         self.log.compact(index);
     }
 
-    /// A member comes back without its log: what it acknowledged is on its disk no more, and counts for
-    /// no commit from now on.
+    /// Resets the replication progress of a member that has rejoined without its log. The entries it acknowledged
+    /// earlier are no longer on its disk and must not count towards a commit.
     pub fn forget(&mut self, member: NodeId) {
         let last_index = self.log.last_index();
         let RoleState::Leader(leader) = &mut self.role_state else { return };
@@ -52,13 +61,13 @@ impl Core {
         self.check_after_event();
     }
 
-    /// Sending a snapshot to `to` came to an end; `ok` when `to` has installed it.
+    /// Reports that the snapshot transfer to `to` has ended. `ok` is true if `to` installed the snapshot.
     ///
-    /// Either way the follower is asked whether it holds what the log begins after: it may have
-    /// got there though the answer was lost, and would then refuse every further snapshot.
+    /// In both cases the leader next probes the follower at the start of the log. The snapshot may have been installed
+    /// even if its acknowledgement was lost, and the follower would then reject any further snapshot.
     pub fn snapshot_sent(&mut self, to: NodeId, ok: bool) {
         let first_index = self.log.first_index();
-        // The snapshot was on its way for a while: this member may have stepped down since.
+        // A snapshot transfer takes time, so this member may have stepped down in the meantime.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(follower) = leader.progress.get_mut(&to) else { return };
         if matches!(follower.state, ProgressState::Snapshot { .. }) {
@@ -66,17 +75,17 @@ impl Core {
             if ok {
                 self.replicate_to(to, true);
             } else {
-                // Not before the follower is heard again.
+                // Do not retry until the follower responds to a heartbeat.
                 probe!("consensus snapshot failed");
                 follower.state = ProgressState::Probe { paused: true };
             }
         }
     }
 
-    /// The state of `mark` was installed here and is durable: the log follows.
+    /// Updates the log after the snapshot `mark` has been installed and made durable.
     ///
-    /// What a snapshot holds is committed, whoever sent it and in whatever term; so an old term is
-    /// no reason to refuse, and the sender is not taken for the leader.
+    /// A snapshot contains only committed entries, regardless of its sender and term. So it is accepted even from a
+    /// stale term, and the sender is not assumed to be the leader.
     pub(super) fn install(&mut self, from: NodeId, term: Term, mark: SnapshotMark) {
         if term > self.term {
             probe!("consensus snapshot of a later term");
@@ -85,7 +94,7 @@ impl Core {
         if mark.index <= self.log.commit() {
             probe!("consensus snapshot older than the log");
         } else if self.log.term_at(mark.index) == Some(mark.term) {
-            // Entries after the mark may have been acknowledged: they stay.
+            // Keep the entries after the snapshot: this member may have acknowledged them (Raft paper §7).
             probe!("consensus snapshot within the log");
             self.commit_to(mark.index);
             self.log.skip_to(&mark);
@@ -95,7 +104,7 @@ impl Core {
             self.membership = mark.membership.clone();
             self.outbox.snapshot = Some(mark);
         }
-        self.tell_members();
+        self.report_membership();
         let index = self.log.commit();
         self.send_when_durable(from, MessageBody::AppendAccepted { index });
     }

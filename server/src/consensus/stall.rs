@@ -1,160 +1,183 @@
-//! Storage that hangs: a member leads only as long as no other could do better.
+//! Stall detection: a leader with a stalled disk or state machine gives up leadership if another member can do better.
 //!
-//! Heartbeats and their answers never touch the disk, so a leader whose disk hangs would lead for ever:
-//! its followers commit, and the clients at the leader wait. Such a leader steps down when a quorum has
-//! held for an election timeout what its own disk lacks, and for as long as the quorum needed to get there.
-//! Where all disks are slow nobody could do better, and the leader stays: for three election timeouts at
-//! most, since a quorum may have been late for another reason, such as a member that was stopped. Whoever needs the
-//! state from that disk would do better too, if another sent it.
+//! **Disk stalls.** Heartbeats never touch the disk, so a leader with a stalled disk would keep its leadership forever.
+//! Its followers would commit entries while its own clients wait. Such a leader steps down once a quorum has been ahead
+//! of its disk for an election timeout, and for at least as long as the quorum took to get ahead. The second condition
+//! keeps the leader in place when all disks are equally slow. It is capped at three election timeouts, because the
+//! quorum may have been late for another reason, such as a paused member. A follower that waits for a snapshot from the
+//! stalled disk counts as ahead, because another leader could send that snapshot.
 //!
-//! The state may lie on another disk than the log, and a member that writes its state anew applies nothing
-//! meanwhile. A leader that applies nothing soon takes no more writes, whoever asks. So it hands over, if another
-//! applies what is committed: whose own state stands still, too, does not take the office.
+//! **Apply stalls.** The state machine may be on a different disk than the WAL, and it applies nothing while it is
+//! being defragmented. A leader that stops applying soon rejects all writes, including forwarded ones, so it transfers
+//! leadership to an up-to-date follower. A follower whose own state machine is stalled ignores the transfer.
 //!
-//! Elections wait for disks too. A vote leaves when it is durable: until then its time does not run, and
-//! whoever asked for votes waits longer by what its own vote took, since those of the others take as long; once one
-//! of them has come, no longer than that one took.
+//! **Elections on slow disks.** A vote is sent only once it is durable, and the voter's election timer restarts at that
+//! point. A candidate extends its timeout according to how long its own vote took to persist, since the other votes
+//! probably take as long. The first vote from another member caps the extension at the time that vote took.
 
 use super::core::{Core, RoleState};
-use super::progress::ProgressState;
+use super::progress::{Progress, ProgressState};
 use super::types::{AppendToken, Index, Message, MessageBody, NodeId};
 use crate::{planted, probe};
 
-/// The most election timeouts for which a leader lacks what a quorum holds, and the least between two attempts to step
-/// aside.
-const MOST_PATIENCE: u32 = 3;
+/// In election timeouts: the longest that a leader's disk may lag behind a quorum, and the minimum interval between two
+/// leadership transfers caused by an apply stall.
+const MAX_STALL_TIMEOUTS: u32 = 3;
 
-/// How long the oldest batch has been with storage.
+/// Timers that detect a stalled disk or state machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Stall {
+    /// The oldest batch in flight to storage.
     oldest: Option<AppendToken>,
+    /// Ticks for which `oldest` has been the oldest batch in flight.
     ticks: u32,
-    /// Those of the ticks in which a quorum held more than this disk.
+    /// Number of those `ticks` during which a quorum was ahead of this member's disk.
     behind_ticks: u32,
-    /// Ticks that a candidate waits longer than drawn: twice what the own vote took.
-    pub(super) patience_ticks: u32,
-    /// The state machine had applied up to here at the last tick.
+    /// Extension of a candidate's election timeout, in ticks: twice the time its own vote took to persist.
+    pub(super) extension_ticks: u32,
+    /// Applied index at the previous tick.
     applied: Index,
-    /// Ticks without a step of the state machine, while it had something to apply.
+    /// Consecutive ticks during which the state machine had entries to apply but made no progress.
     pub(super) idle_ticks: u32,
-    /// To whom this member tried to hand over when it last stepped aside.
-    pub(super) asked: NodeId,
-    /// Ticks until it may step aside again.
-    rest_ticks: u32,
+    /// Target of the last leadership transfer that `step_aside` started.
+    pub(super) last_target: NodeId,
+    /// Ticks until `step_aside` may start another leadership transfer.
+    cooldown_ticks: u32,
 }
 
 impl Core {
-    /// A tick passed; a leader whose disk is left behind by a quorum steps down.
-    pub(super) fn watch_storage(&mut self) {
+    /// Updates the disk stall timers on a tick. A leader steps down if its disk has lagged behind a quorum too long.
+    pub(super) fn check_disk_stall(&mut self) {
         let oldest = self.outbox.in_flight.front().map(|(token, _)| *token);
-        if oldest.is_none() || oldest != self.stall.oldest && !planted!("M54") {
+        let has_progressed = oldest != self.stall.oldest;
+        // Bug: mistakes a continuously busy disk for a stalled one.
+        let has_progressed = if planted!("M54") { false } else { has_progressed };
+        if oldest.is_none() || has_progressed {
             self.stall = Stall { oldest, ticks: 0, behind_ticks: 0, ..self.stall };
         }
         self.stall.ticks += u32::from(oldest.is_some());
-        let is_behind = self.log.commit() > self.log.stable() || self.holds_others_up();
+        let is_behind = self.log.commit() > self.log.stable() || self.blocks_quorum();
         self.stall.behind_ticks += u32::from(is_behind);
-        if self.another_does_better() && matches!(self.role_state, RoleState::Leader(_)) {
+        if self.has_lagged_too_long() && matches!(self.role_state, RoleState::Leader(_)) {
             probe!("consensus leader whose storage hangs stepped down");
             self.become_follower(self.term, 0);
         }
     }
 
-    /// A tick passed; a leader whose state machine stands still steps aside.
-    pub(super) fn watch_state(&mut self) {
+    /// Updates the apply stall timers on a tick. A leader with a stalled state machine tries to transfer leadership.
+    pub(super) fn check_apply_stall(&mut self) {
         let applied = self.log.applied_index();
         let is_idle = self.log.is_applying() && applied == self.stall.applied;
         self.stall.applied = applied;
         self.stall.idle_ticks = if is_idle { self.stall.idle_ticks + 1 } else { 0 };
-        self.stall.rest_ticks = self.stall.rest_ticks.saturating_sub(1);
+        self.stall.cooldown_ticks = self.stall.cooldown_ticks.saturating_sub(1);
         if self.state_hangs() {
             self.step_aside();
         }
     }
 
-    /// Whether the state machine had something to apply for an election timeout, and applied nothing.
+    /// Returns whether the state machine has had entries to apply for an election timeout without making progress.
     pub fn state_hangs(&self) -> bool {
         self.stall.idle_ticks >= self.config.election_timeout_ticks
     }
 
-    /// Whether the state machine goes on, as far as this member can tell by now.
+    /// Returns whether the state machine seems healthy: it has been stalled for less than half an election timeout.
     pub(super) fn applies(&self) -> bool {
         2 * self.stall.idle_ticks < self.config.election_timeout_ticks
     }
 
-    /// Begins to hand over, if this member leads, since it applies nothing or is about to. Only a follower that holds all
-    /// that is committed is worth it, and one attempt in three election timeouts: the others may do no better.
+    /// Starts a leadership transfer because this member has stopped applying entries, or is about to.
+    ///
+    /// Does nothing unless this member is the leader and the target has every committed entry. Makes at most one
+    /// attempt per three election timeouts, because the other members may be stalled too.
     pub fn step_aside(&mut self) {
         let is_in_step = |to: &NodeId| self.matched(*to) >= Some(self.log.commit());
         let Some(to) = self.heir().filter(is_in_step) else { return };
-        if self.stall.rest_ticks == 0 && !self.hands_over() && self.transfer(to).is_ok() {
+        if self.stall.cooldown_ticks == 0 && !self.hands_over() && self.transfer(to).is_ok() {
             probe!("consensus leader that applies nothing hands over");
-            self.stall.asked = to;
-            self.stall.rest_ticks = MOST_PATIENCE * self.config.election_timeout_ticks;
+            self.stall.last_target = to;
+            self.stall.cooldown_ticks = MAX_STALL_TIMEOUTS * self.config.election_timeout_ticks;
         }
     }
 
-    /// Whether a quorum would hold more than the disk of this leader, once another member had sent the state to those who
-    /// wait for it.
-    fn holds_others_up(&self) -> bool {
+    /// Returns whether this leader's disk is stalled while a quorum is ahead of it, or would be if another leader sent
+    /// the pending snapshots.
+    fn blocks_quorum(&self) -> bool {
         let RoleState::Leader(leader) = &self.role_state else { return false };
         let stable = self.log.stable();
         self.storage_hangs()
             && self.membership.deciding(&self.log).quorum_is(|id| {
-                leader.progress.get(&id).is_some_and(|follower| {
-                    let waits = matches!(follower.state, ProgressState::Snapshot { .. });
-                    follower.matched > stable || waits && follower.active && !planted!("S35")
-                })
+                leader.progress.get(&id).is_some_and(|follower| could_be_ahead(follower, stable))
             })
     }
 
-    fn another_does_better(&self) -> bool {
+    /// Returns whether this member's disk has lagged behind a quorum for long enough that a leader should step down.
+    fn has_lagged_too_long(&self) -> bool {
+        if planted!("S4") {
+            return false;
+        }
         let Stall { ticks, behind_ticks, .. } = self.stall;
         let election = self.config.election_timeout_ticks;
         let quorum_took = ticks.saturating_sub(behind_ticks);
-        let most_ticks = if planted!("S26") { u32::MAX } else { MOST_PATIENCE * election };
-        behind_ticks >= quorum_took.clamp(election, most_ticks) && !planted!("S4")
+        let max_ticks = MAX_STALL_TIMEOUTS * election;
+        let max_ticks = if planted!("S26") { u32::MAX } else { max_ticks };
+        behind_ticks >= quorum_took.clamp(election, max_ticks)
     }
 
-    /// Whether storage has worked on one batch for an election timeout.
+    /// Returns whether storage has spent an election timeout or more on a single batch.
     pub fn storage_hangs(&self) -> bool {
         self.stall.ticks >= self.config.election_timeout_ticks
     }
 
-    /// Whether a vote of this member, for itself or another, is on its way to the disk.
+    /// Returns whether a vote that this member granted, to itself or to another member, is waiting for its fsync.
     pub(super) fn is_vote_in_flight(&self) -> bool {
         let mut waiting = self.outbox.in_flight.iter().flat_map(|(_, messages)| messages);
         waiting.any(|message| message.body == MessageBody::VoteResponse { granted: true })
     }
 
-    /// Whether an election goes on that waits for disks: the `rival` is promised no other one meanwhile.
+    /// Returns whether the current election is still waiting for disks. If so, the pre-vote of `rival` is ignored.
     ///
-    /// A candidate does not make a rival wait that has refused it. The votes that it still hopes for may be those of
-    /// members that are gone, and then only the rival can win.
+    /// A candidate does not delay a rival that has denied it a vote: the outstanding votes may be those of failed
+    /// members, in which case only the rival can win.
     pub(super) fn is_election_slow(&self, rival: NodeId) -> bool {
         let makes_wait = match &self.role_state {
-            RoleState::Candidate { votes, .. } => {
-                votes.get(&rival) != Some(&false) || planted!("S33", "S45")
-            }
+            RoleState::Candidate { votes, .. } => votes.get(&rival) != Some(&false),
             _ => false,
         };
-        self.is_vote_in_flight() || makes_wait && self.stall.patience_ticks > 0
+        // Bug: a candidate also delays a rival that has denied it a vote.
+        let makes_wait = if planted!("S33", "S45") {
+            matches!(self.role_state, RoleState::Candidate { .. })
+        } else {
+            makes_wait
+        };
+        self.is_vote_in_flight() || makes_wait && self.stall.extension_ticks > 0
     }
 
-    /// Another member's vote came: the disks of the others are no slower than that.
-    pub(super) fn vote_came(&mut self) {
-        self.stall.patience_ticks = self.stall.patience_ticks.min(self.election_elapsed_ticks);
+    /// Caps the election timeout extension when another member's vote arrives, which shows how fast other disks are.
+    pub(super) fn on_peer_vote(&mut self) {
+        if planted!("S33") {
+            return;
+        }
+        self.stall.extension_ticks = self.stall.extension_ticks.min(self.election_elapsed_ticks);
     }
 
-    /// A vote is durable and leaves: the time in which it may bring forth a leader begins.
-    pub(super) fn vote_leaves(&mut self, vote: &Message) {
+    /// Restarts the election timer when a granted vote becomes durable, so that fsync time does not count against it.
+    pub(super) fn on_vote_durable(&mut self, vote: &Message) {
         if vote.term == self.term && self.leader == 0 {
             let taken_ticks = std::mem::take(&mut self.election_elapsed_ticks);
             if vote.to == self.config.id {
                 if taken_ticks > 0 {
                     probe!("consensus own vote was slow to be stored");
                 }
-                self.stall.patience_ticks = 2 * taken_ticks;
+                self.stall.extension_ticks = 2 * taken_ticks;
             }
         }
     }
+}
+/// Returns whether `follower` is ahead of the leader's durable index `stable`, or is only waiting for a snapshot.
+fn could_be_ahead(follower: &Progress, stable: Index) -> bool {
+    let awaits_snapshot =
+        follower.active && matches!(follower.state, ProgressState::Snapshot { .. });
+    let awaits_snapshot = if planted!("S35") { false } else { awaits_snapshot };
+    follower.matched > stable || awaits_snapshot
 }

@@ -1,4 +1,4 @@
-//! The core's description of itself, for whoever looks at a run from outside.
+//! A summary of the Raft core's state, for diagnostics and the simulator's reports.
 
 use super::core::{Core, RoleState};
 use super::progress::{Progress, ProgressState};
@@ -6,7 +6,7 @@ use super::types::{NodeId, Role};
 use crate::probe::{Follower, Standing};
 
 impl Core {
-    /// Where this member stands, as far as consensus knows.
+    /// Returns this member's Raft status: role, term, log indexes and, on a leader, each follower's progress.
     pub fn standing(&self) -> Standing {
         let peers = match &self.role_state {
             RoleState::Leader(leader) => {
@@ -39,7 +39,7 @@ fn follower(id: NodeId, progress: &Progress) -> Follower {
 }
 
 impl Role {
-    /// In words.
+    /// Returns the role's name in lower case.
     pub fn word(self) -> &'static str {
         match self {
             Role::Follower => "follower",

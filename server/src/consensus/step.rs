@@ -1,4 +1,4 @@
-//! A message comes in: the rules of terms, and where each kind goes.
+//! Incoming Raft messages: term handling (Raft paper §5.1) and dispatch by message type.
 
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ use crate::probe::{Fact, Talk, fact, talk};
 use crate::{planted, probe};
 
 impl Core {
-    /// Takes a message from another member.
+    /// Processes a message from another member.
     pub fn step(&mut self, message: Message) {
         let is_heard = message.to == self.config.id && self.outbox.broken.is_none();
         if is_heard {
@@ -23,19 +23,19 @@ impl Core {
         self.check_after_event();
     }
 
-    /// Takes a message from any member, this one included.
+    /// Processes a message from any member, including one that this member addressed to itself.
     pub(super) fn on_message(&mut self, message: Message) {
         if message.to != self.config.id || self.outbox.broken.is_some() {
             return;
         }
-        if let Some(index) = vouched(&message.body) {
+        if let Some(index) = commit_limit(&message.body) {
             fact(Fact::Vouched { index });
         }
         if let MessageBody::Snapshot { mark } = message.body {
             return self.install(message.from, message.term, mark);
         }
         if message.term < self.term {
-            return self.answer_old_term(&message);
+            return self.respond_to_stale_term(&message);
         }
         if message.term > self.term && !self.enter_term_of(&message) {
             return;
@@ -43,9 +43,9 @@ impl Core {
         self.dispatch(message);
     }
 
-    /// Follows a message into its higher term; returns false when it is to be ignored.
+    /// Handles a message with a higher term, usually by adopting that term. Returns false if it must be ignored.
     fn enter_term_of(&mut self, message: &Message) -> bool {
-        // A leader that asks for votes leads no more.
+        // A vote request from the current leader shows that it has stepped down, so the request is not disruptive.
         let is_led = self.is_leader_alive() && message.from != self.leader;
         let leader = match message.body {
             MessageBody::PreVote { .. } => return !is_led && !self.is_election_slow(message.from),
@@ -62,25 +62,31 @@ impl Core {
             | MessageBody::Heartbeat { .. } => message.from,
             _ => 0,
         };
-        // The heir of a leader that hands over asks for votes once its own is durable, and is to have them.
+        let is_transferring = self.hands_over();
+        let is_transferring = if planted!("S34") { false } else { is_transferring };
+        // During a transfer the higher term is the target's, whose vote requests may still be waiting for its fsync.
+        // The old leader must not campaign against it.
         let is_overtaken = matches!(self.role_state, RoleState::Leader(_))
             && matches!(message.body, MessageBody::HeartbeatResponse { .. })
-            && (!self.hands_over() || planted!("S34"));
+            && !is_transferring;
         self.become_follower(message.term, leader);
-        if is_overtaken && !planted!("S21") {
-            // A member came back that had campaigned in vain, in a term of its own, and needs a leader of a
-            // higher one. Who led until now is the best candidate: the next tick makes it one.
+        if planted!("S21") {
+            return true;
+        }
+        if is_overtaken {
+            // A member has rejoined with a higher term from a failed election, which forces a new election. The
+            // deposed leader is the best candidate, so expire its election timer: it campaigns on the next tick.
             probe!("consensus leader overtaken by a term without one");
             self.election_elapsed_ticks = self.randomized_timeout_ticks;
         }
         true
     }
 
-    /// Tells the sender of an old term which term it is, where that helps it.
-    fn answer_old_term(&mut self, message: &Message) {
+    /// Responds to a stale leader or pre-candidate with the current term. Other stale messages are ignored.
+    fn respond_to_stale_term(&mut self, message: &Message) {
         match message.body {
-            // A member cut off with a higher term refuses its leader; the answer makes the leader
-            // step down and an election bring them together again.
+            // This member may have raised its term while partitioned, and then cannot follow the leader. The response
+            // makes the leader step down, and the next election brings both to the same term.
             MessageBody::Append { .. }
             | MessageBody::Committed { .. }
             | MessageBody::Heartbeat { .. } => {
@@ -138,11 +144,11 @@ impl Core {
                 self.on_read_index_response(context, index);
             }
             MessageBody::TimeoutNow => self.on_timeout_now(from),
-            MessageBody::Snapshot { .. } => unreachable!("step takes snapshots itself"),
+            MessageBody::Snapshot { .. } => unreachable!("snapshots are handled before dispatch"),
         }
     }
 
-    /// `leader` speaks as the leader of this term; false when that cannot be.
+    /// Accepts `leader` as the leader of this term. Returns false, a safety violation, if this member leads the term.
     fn follow(&mut self, leader: NodeId) -> bool {
         if matches!(self.role_state, RoleState::Leader(_)) {
             self.outbox.broken = Some(Broken::TwoLeaders { term: self.term, other: leader });
@@ -156,8 +162,8 @@ impl Core {
     }
 }
 
-/// How far a message can move the commit index of a follower. Only the observer is told.
-fn vouched(body: &MessageBody) -> Option<Index> {
+/// Returns the highest commit index that a message entitles a follower to. Only the simulator's checks use it.
+fn commit_limit(body: &MessageBody) -> Option<Index> {
     match body {
         MessageBody::Append { prev_index, entries, commit, .. } => {
             Some(prev_index.saturating_add(entries.len() as Index).min(*commit))

@@ -1,30 +1,30 @@
-//! What storage had at boot, whether it can be trusted, and what a core cannot go on with.
+//! The Raft state recovered from storage at startup, its validation, and the fatal errors of the Raft core.
 
 use super::types::{Entry, HardState, Index, NodeId, SnapshotMark, Term};
 
-/// What storage had at boot.
+/// The Raft state recovered from storage at startup.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
-    /// Term, vote and commit.
+    /// The persisted term, vote and commit index.
     pub hard_state: HardState,
-    /// Where the log begins: everything up to here is in the state machine's durable state. The membership is
-    /// that after `applied`.
+    /// Start of the log. The state machine's durable state covers all entries up to this index. Its membership is the
+    /// one as of `applied`, not as of this index.
     pub snapshot: SnapshotMark,
-    /// Entries after it, without gaps.
+    /// The consecutive entries that follow `snapshot`.
     pub entries: Vec<Entry>,
-    /// What the state machine had applied when it was last durable (at least `snapshot.index`).
+    /// The state machine's durable applied index. At least `snapshot.index`.
     pub applied: Index,
 }
 
 impl Stored {
-    /// Brings the log in line with a state machine that is durable up to `applied` of `term`.
+    /// Reconciles the log with a state machine that is durable up to index `applied`, whose entry has term `term`.
     ///
-    /// A crash between the installation of a snapshot and the log's record of it leaves a log that
-    /// ends before the state, or disagrees with it; the log then restarts after the state, and
-    /// `snapshot` says where: the caller tells storage before it starts a core.
+    /// A crash after installing a snapshot but before recording it in the WAL leaves a log that ends before `applied`
+    /// or conflicts with it. The log is then discarded and restarts after `applied`. The caller must persist the
+    /// updated `snapshot` before it starts a core.
     ///
     /// # Errors
-    /// [`Broken`] when entries are missing that storage had promised to keep.
+    /// [`Broken`] if entries that had been durable are missing.
     pub fn settle(mut self, applied: Index, term: Term) -> Result<Self, Broken> {
         let mut expected = self.snapshot.index;
         for entry in &self.entries {
@@ -51,8 +51,8 @@ impl Stored {
         if known > last {
             return Err(Broken::LostEntries { known, last });
         }
-        // The commit index is saved lazily, and what was applied had been committed; the term of
-        // an applied entry may be newer than any this member took part in.
+        // The commit index is persisted lazily, but every applied entry was committed. An applied entry may also have a
+        // higher term than the persisted hard state.
         self.hard_state.commit = known.max(applied);
         if self.hard_state.term < term {
             self.hard_state.term = term;
@@ -63,44 +63,44 @@ impl Stored {
     }
 }
 
-/// What the core cannot go on with: a promise of Raft was broken, by a disk or by a bug.
+/// A violation of Raft's safety guarantees, caused by a disk fault or a bug. The member must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Broken {
-    /// The log ends before something this member knows to be committed and acknowledged.
+    /// The log ends before an entry that this member has acknowledged or knows to be committed.
     #[error(
-        "entries up to {known} are promised to be here, but the log ends at {last}: the data \
-         directory was emptied, cut or replaced by an older one; put the right files back"
+        "committed entries up to index {known} should be on disk, but the log ends at index {last}: the data \
+         directory was emptied, truncated or replaced by an older copy; restore the correct files"
     )]
     LostEntries {
-        /// Highest index that must be here.
+        /// Highest index that this member must have.
         known: Index,
-        /// Where the log ends.
+        /// Last index that this member actually has.
         last: Index,
     },
-    /// A leader sends an entry for an index where this member holds a different, committed entry.
+    /// The leader sent an entry that conflicts with a committed entry on this member.
     #[error("committed entry {index} of term {ours} would be overwritten by one of term {theirs}")]
     CommittedConflict {
-        /// Place of the entry.
+        /// Index of the conflicting entry.
         index: Index,
-        /// Its term here.
+        /// Term of this member's entry.
         ours: Term,
-        /// Its term at the leader.
+        /// Term of the leader's entry.
         theirs: Term,
     },
-    /// This member leads a term, and another member leads it too.
-    #[error("member {other} leads term {term} too")]
+    /// Another member acts as the leader of a term that this member leads.
+    #[error("two leaders in term {term}: this member and member {other}")]
     TwoLeaders {
-        /// The term.
+        /// The term that has two leaders.
         term: Term,
-        /// The other leader.
+        /// ID of the other leader.
         other: NodeId,
     },
-    /// The stored entries do not follow each other.
-    #[error("entry {found} is stored where {expected} belongs")]
+    /// The stored entries are not consecutive.
+    #[error("gap in the stored log: expected entry {expected}, found entry {found}")]
     Gap {
-        /// Index that belongs there.
+        /// The index that should come next.
         expected: Index,
-        /// Index found there.
+        /// The index that was found instead.
         found: Index,
     },
 }

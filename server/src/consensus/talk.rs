@@ -1,11 +1,11 @@
-//! What the core tells the observer of its messages. Nothing here changes the core.
+//! Reports Raft messages and core state to the simulator's observer. Nothing here modifies the core.
 
 use super::core::Core;
 use super::types::{Index, Message, MessageBody, NodeId};
 use crate::probe::{Note, Own, Talk, Word, talk};
 
 impl Core {
-    /// What this member knows of itself.
+    /// Returns the part of this member's Raft state that the observer records with each event.
     pub(super) fn own(&self) -> Own<'_> {
         Own {
             id: self.config.id,
@@ -24,19 +24,19 @@ impl Core {
         }
     }
 
-    /// The [`successor`](Core::successor), for a leader that is about to hand over.
+    /// Returns the [`successor`](Core::successor) for a leadership transfer, and reports the choice to the simulator.
     pub fn heir(&self) -> Option<NodeId> {
         self.successor().inspect(|heir| talk(|| Talk::Chooses(self.own(), *heir)))
     }
 }
 
-/// Tells of a message that was just made, and gives the message back.
-pub(super) fn said(message: Message) -> Message {
+/// Reports a newly created outgoing message to the simulator's observer, and returns the message unchanged.
+pub(super) fn trace_sent(message: Message) -> Message {
     talk(|| Talk::Says(note(message.to, &message)));
     message
 }
 
-/// A message from `peer` or to `peer`.
+/// Summarizes a message sent to or received from `peer`, for the simulator's observer.
 pub(super) fn note(peer: NodeId, message: &Message) -> Note {
     let round = |context: &[u8]| context.try_into().map_or(0, u64::from_be_bytes);
     let word = match message.body {

@@ -1,39 +1,37 @@
-//! Leadership transfer: a leader hands over to a follower that holds its whole log.
+//! Leadership transfer (Raft thesis §3.10).
 //!
-//! Meanwhile the leader takes no proposals, or the follower would never catch up. When the follower does not
-//! lead within an election timeout, the leader goes on as before.
-//!
-//! # Source
-//! Raft's dissertation, section 3.10.
+//! The leader waits until the target has its whole log, then sends `TimeoutNow`. It rejects proposals in the meantime,
+//! so that the target can catch up. If the target has not taken over within an election timeout, the leader aborts the
+//! transfer and resumes normal operation.
 
 use super::core::{Core, RoleState};
 use super::types::{MessageBody, NodeId};
 use crate::probe;
 
-/// A transfer that is going on.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Transfer {
     to: NodeId,
     ticks: u32,
 }
 
-/// Why leadership is not handed over.
+/// Reason why a leadership transfer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// This member does not lead.
+    /// This member is not the leader.
     #[error("not the leader")]
     NotLeader,
-    /// The other is no voter of the cluster.
-    #[error("the other is no voter")]
+    /// The transfer target is not a voter.
+    #[error("the transfer target is not a voter")]
     NotVoter,
 }
 
 impl Core {
-    /// Begins to hand leadership to `to`; a later call means another follower. Whether it came to that
-    /// shows in [`status`](Core::status).
+    /// Starts a leadership transfer to `to`, replacing any transfer in progress. Use [`status`](Core::status) to see
+    /// whether it succeeded.
     ///
     /// # Errors
-    /// When this member does not lead, or `to` cannot.
+    /// If this member is not the leader, or `to` is not a voter.
     pub fn transfer(&mut self, to: NodeId) -> Result<(), TransferError> {
         if !matches!(self.role_state, RoleState::Leader(_)) {
             return Err(TransferError::NotLeader);
@@ -43,35 +41,37 @@ impl Core {
         }
         if to != self.config.id {
             self.begin_transfer(to);
-            self.hand_over();
+            self.send_timeout_now();
         }
         self.check_after_event();
         Ok(())
     }
 
-    /// Notes to whom this leader hands over.
+    /// Records `to` as the transfer target and starts the transfer timeout.
     pub(super) fn begin_transfer(&mut self, to: NodeId) {
         self.role_state.expect_leader().transfer = Some(Transfer { to, ticks: 0 });
     }
 
-    /// Whether leadership is being handed over.
+    /// Returns whether this member is the leader and is transferring leadership.
     pub fn hands_over(&self) -> bool {
         matches!(&self.role_state, RoleState::Leader(leader) if leader.transfer.is_some())
     }
 
-    /// The follower that would lead soonest: a voter that answers, and holds the most of the log. Of equals it is the
-    /// next one after whoever was asked last. An outgoing voter is none: it would soon hand over again.
+    /// Returns the best transfer target, if this member is the leader: the active voter with the highest match index.
+    ///
+    /// Ties rotate, so that a retry picks a different target. Voters that joint consensus is removing are excluded,
+    /// because they would soon have to transfer leadership again.
     pub fn successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         let voters = leader.progress.iter().filter(|(id, _)| self.membership.voters.contains(id));
         let alive = voters.filter(|(_, follower)| follower.active);
-        let turn = |id: NodeId| (id < self.stall.asked, id);
+        let turn = |id: NodeId| (id < self.stall.last_target, id);
         alive.max_by_key(|(id, follower)| (follower.matched, turn(**id))).map(|(id, _)| *id)
     }
 
-    /// Tells the follower to campaign, once it holds the whole log. Said again at each heartbeat: the
-    /// message may be lost.
-    pub(super) fn hand_over(&mut self) {
+    /// Sends `TimeoutNow` to the transfer target if it has the leader's whole log. Repeated on every heartbeat because
+    /// the message can be lost.
+    pub(super) fn send_timeout_now(&mut self) {
         let RoleState::Leader(leader) = &self.role_state else { return };
         let Some(Transfer { to, .. }) = leader.transfer else { return };
         let holds_all = |matched| matched == self.log.last_index();
@@ -80,7 +80,7 @@ impl Core {
         }
     }
 
-    /// A tick passed; a transfer that takes an election timeout is given up.
+    /// Advances the transfer timer by one tick, and aborts the transfer after an election timeout.
     pub(super) fn age_transfer(&mut self) {
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let Some(transfer) = &mut leader.transfer else { return };

@@ -1,4 +1,4 @@
-//! What the core takes in and gives out: entries, hard state, `Ready`. Messages are in `message`.
+//! Inputs and outputs of the Raft core: entries, hard state, `Ready` and configuration. Messages are in `message`.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -6,53 +6,53 @@ use serde::{Deserialize, Serialize};
 pub use super::message::{Message, MessageBody};
 pub use super::stored::{Broken, Stored};
 
-/// A member's number inside consensus; never 0.
+/// A member's Raft ID. Never 0.
 pub type NodeId = u64;
-/// An election's number, from 1; 0 means none yet.
+/// A Raft term. Terms start at 1; 0 means that there has been no election yet.
 pub type Term = u64;
-/// A place in the log, from 1; 0 means before the first entry.
+/// A log index. Indexes start at 1; 0 is the position before the first entry.
 pub type Index = u64;
 
-/// One entry of the log.
+/// A Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// Term of the leader that wrote it.
+    /// Term of the leader that created the entry.
     pub term: Term,
-    /// Its place.
+    /// Position of the entry in the log.
     pub index: Index,
-    /// What it carries.
+    /// Content of the entry.
     pub payload: Payload,
 }
 
-/// What an entry carries.
+/// Content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry, which commits what came before, or the barrier of a joint membership.
+    /// A no-op: a new leader's first entry (Raft paper §8), or the barrier entry of joint consensus (see `joint`).
     Empty,
-    /// A command of the state machine.
+    /// A state machine command.
     Command(Bytes),
-    /// A change of membership.
+    /// A membership change.
     Membership {
-        /// Who belongs to the cluster from now on; apart, since every entry would have room for it.
+        /// The new membership. Boxed so that it does not enlarge every entry.
         membership: Box<Membership>,
-        /// The command that asked for it; empty in the entry that leaves a joint membership.
+        /// The command that requested the change. Empty in the entry that leaves joint consensus.
         command: Bytes,
     },
 }
 
-/// What must be durable beside the entries.
+/// Raft state that is persisted along with the log entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// Latest term seen.
+    /// Latest term this member has seen.
     pub term: Term,
-    /// The candidate that got this member's vote in `term`; 0 for none.
+    /// Candidate this member voted for in `term`, or 0 if it has not voted.
     pub vote: NodeId,
-    /// Highest index known committed.
+    /// Highest index known to be committed.
     pub commit: Index,
 }
 
 impl Entry {
-    /// Bytes it takes in a message, roughly.
+    /// Returns the approximate size of the entry in a message, in bytes.
     pub fn size(&self) -> usize {
         let payload = match &self.payload {
             Payload::Empty => 0,
@@ -64,14 +64,14 @@ impl Entry {
         payload + 16
     }
 
-    /// Bytes it takes in memory, roughly.
+    /// Returns the approximate size of the entry in memory, in bytes.
     pub fn held_bytes(&self) -> usize {
         size_of::<Entry>() + self.size()
     }
 }
 
 impl Payload {
-    /// CRC32C by which observers compare entries of different members.
+    /// Returns the payload's CRC32C, which the simulator uses to compare entries across members.
     pub fn crc(&self) -> u32 {
         match self {
             Self::Empty => 0,
@@ -87,117 +87,117 @@ impl Payload {
     }
 }
 
-/// Who belongs to the cluster. The membership is joint while `outgoing` is not empty.
+/// The cluster's voters and learners. The membership is joint (Raft paper §6) while `outgoing` is not empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Membership {
-    /// Voters, sorted.
+    /// IDs of the voters, sorted. During joint consensus, those of the new configuration.
     pub voters: Vec<NodeId>,
-    /// Voters of the configuration being left (joint consensus), sorted.
+    /// IDs of the old configuration's voters during joint consensus, sorted. Otherwise empty.
     pub outgoing: Vec<NodeId>,
-    /// Members that receive entries and do not vote, sorted.
+    /// IDs of the learners, which receive entries but do not count towards a quorum, sorted.
     pub learners: Vec<NodeId>,
 }
 
-/// Where a snapshot stands: the state after applying everything up to `index`.
+/// Snapshot metadata: identifies the state after applying every entry up to `index`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotMark {
-    /// Last index it includes.
+    /// Index of the last entry that the snapshot includes.
     pub index: Index,
-    /// That entry's term.
+    /// Term of the entry at `index`.
     pub term: Term,
-    /// Membership at that index.
+    /// Membership as of `index`.
     pub membership: Membership,
 }
 
-/// Names an append given to storage, so that the core can be told when it is durable.
+/// Identifies an [`AppendBatch`], so that storage can report to the core when the batch is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AppendToken(pub u64);
 
-/// Something for storage to make durable, and what waits for it.
+/// A batch of Raft state for storage to persist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AppendBatch {
-    /// Give this to `persisted` when all of it is durable. Tokens are persisted in order.
+    /// Token to pass to `Core::persisted` once the whole batch is durable. Batches must be persisted in token order.
     pub token: AppendToken,
-    /// New hard state, when it changed.
+    /// The new hard state, if it changed.
     pub hard_state: Option<HardState>,
-    /// Entries; the first may overwrite (cut) the log from its index on.
+    /// Entries to append. Existing entries at or after the first one's index are truncated.
     pub entries: Vec<Entry>,
-    /// An installed snapshot, after which the log restarts; `entries` follow the snapshot.
+    /// An installed snapshot that replaces the whole log, if any. `entries` follow the snapshot.
     pub snapshot: Option<SnapshotMark>,
 }
 
-/// What the event loop must do next.
+/// Work that the Raft core hands to the event loop, like `Ready` in etcd's `raft` library.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ready {
-    /// Messages that may leave now (also those released by `persisted`).
+    /// Messages that can be sent immediately, including those released by `Core::persisted`.
     pub messages: Vec<Message>,
-    /// Something to make durable, in the background.
+    /// A batch to persist asynchronously.
     pub append: Option<AppendBatch>,
-    /// Entries to apply, in order; durable here and committed.
+    /// Entries to apply, in order. They are committed and locally durable.
     pub committed: Vec<Entry>,
-    /// Reads whose index is confirmed: serve each when `index` is applied.
+    /// Reads with a confirmed read index. Serve each once its `index` is applied.
     pub reads: Vec<ReadState>,
-    /// Reads that will not be answered (leadership lost, no leader): to be asked again, under a
-    /// new context.
+    /// Contexts of reads that will get no read index, for example because leadership was lost or there is no leader.
+    /// Retry each with a new context.
     pub dropped_reads: Vec<Bytes>,
-    /// Role, term or leader changed.
+    /// The new status, if the role, term or leader changed.
     pub status: Option<Status>,
-    /// Followers that lag behind the log's first index and need a snapshot now.
+    /// Followers that need a snapshot because the entries they lack have been compacted.
     pub snapshots_to: Vec<NodeId>,
-    /// This member's log cannot be trusted any more: the event loop stops the member.
+    /// A safety violation. If set, the log can no longer be trusted and the event loop must stop the member.
     pub broken: Option<Broken>,
 }
 
-/// A confirmed read.
+/// A linearizable read whose read index has been confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReadState {
-    /// The caller's context.
+    /// The context that the caller passed to `Core::read_index`.
     pub context: Bytes,
-    /// Serve when this is applied.
+    /// The read index. The read may be served once this index is applied.
     pub index: Index,
 }
 
-/// What this member is.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// Follows a leader, or waits for one.
+    /// Replicates a leader's log, or waits for a leader.
     Follower,
-    /// Asks whether an election would be won.
+    /// Runs a pre-vote to find out whether it would win an election (Raft thesis §9.6).
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes in an election.
     Candidate,
-    /// Leads.
+    /// Accepts proposals and replicates the log.
     Leader,
 }
 
-/// Role, term and leader at a moment.
+/// A member's role, term, leader and commit index at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// What this member is.
+    /// Current role.
     pub role: Role,
-    /// Its term.
+    /// Current term.
     pub term: Term,
-    /// Who leads, 0 when unknown.
+    /// ID of the current leader, or 0 if unknown.
     pub leader: NodeId,
-    /// Highest committed index.
+    /// Commit index.
     pub commit: Index,
 }
 
-/// How a core is set up.
+/// Configuration of a Raft core.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This member.
+    /// This member's ID.
     pub id: NodeId,
-    /// An election starts after [this, twice this) ticks without a leader.
+    /// Minimum election timeout, in ticks. Randomized timeouts are at least this value and less than twice it.
     pub election_timeout_ticks: u32,
-    /// A leader speaks every so many ticks.
+    /// Heartbeat interval, in ticks.
     pub heartbeat_ticks: u32,
-    /// Most bytes of entries in one append (at least one entry goes).
+    /// Maximum size of the entries in one append, in bytes. A single larger entry is still sent, alone.
     pub append_bytes_max: usize,
-    /// Most appends in flight to one follower.
+    /// Maximum number of appends in flight to one follower.
     pub inflight_max: usize,
-    /// No further append leaves for a follower while those in flight have so many bytes of entries.
+    /// Limit on the entries in flight to one follower, in bytes. Replication pauses once it is reached.
     pub inflight_bytes_max: usize,
-    /// Seeds the election timeouts; from the platform's entropy.
+    /// Seed for the randomized election timeouts, taken from the platform's entropy source.
     pub seed: u64,
 }

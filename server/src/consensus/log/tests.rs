@@ -1,9 +1,9 @@
-//! States of a log that must not be are noticed.
+//! Tests that the log's invariant checks detect invalid states.
 
 use super::*;
 use crate::consensus::types::{HardState, Payload};
 
-/// Five entries, all durable; three committed, two applied.
+/// Returns a log with five durable entries, of which three are committed and two applied.
 fn log() -> Log {
     let entry = |index| Entry { term: 1 + index / 4, index, payload: Payload::Empty };
     let hard_state = HardState { term: 2, vote: 0, commit: 3 };
@@ -24,57 +24,57 @@ fn broken(change: impl FnOnce(&mut Log)) {
 
 #[test]
 #[should_panic(expected = "applied 4 <= applying 2")]
-fn what_is_applied_was_given_to_the_state_machine() {
+fn applied_must_not_exceed_applying() {
     broken(|log| log.applied = 4);
 }
 
 #[test]
 #[should_panic(expected = "applying 4 <= commit 3")]
-fn what_is_not_committed_is_not_applied() {
+fn applying_must_not_exceed_commit() {
     broken(|log| log.applying = 4);
 }
 
 #[test]
 #[should_panic(expected = "commit 6 <= last 5")]
-fn nothing_is_committed_behind_the_end() {
+fn commit_must_not_exceed_last_index() {
     broken(|log| log.commit = 6);
 }
 
 #[test]
 #[should_panic(expected = "stable 5 <= in progress 4")]
-fn what_is_durable_was_given_to_storage() {
+fn stable_must_not_exceed_in_progress() {
     broken(|log| log.in_progress = 4);
 }
 
 #[test]
 #[should_panic(expected = "in progress 6 <= last 5")]
-fn nothing_is_written_behind_the_end() {
+fn in_progress_must_not_exceed_last_index() {
     broken(|log| log.in_progress = 6);
 }
 
 #[test]
 #[should_panic(expected = "applying 2 <= stable 1")]
-fn what_is_applied_is_durable() {
+fn applying_must_not_exceed_stable() {
     broken(|log| log.stable = 1);
 }
 
 #[test]
 #[should_panic(expected = "ends after")]
-fn claims_never_end_earlier() {
+fn pending_batch_ends_must_not_decrease() {
     broken(|log| {
-        let claim = |token, last| Claim { token: AppendToken(token), last };
-        log.claims.extend([claim(1, 5), claim(2, 4)]);
+        let batch = |token, last| PendingBatch { token: AppendToken(token), last };
+        log.pending_batches.extend([batch(1, 5), batch(2, 4)]);
     });
 }
 
 #[test]
-#[should_panic(expected = "an entry follows entry 1")]
+#[should_panic(expected = "gap in the log after entry 1")]
 fn a_gap_is_noticed() {
     broken(|log| log.entries[1].index = 7);
 }
 
 #[test]
 #[should_panic(expected = "of term 1 follows one of term 2")]
-fn a_term_that_falls_is_noticed() {
+fn a_decreasing_term_is_detected() {
     broken(|log| log.entries[4].term = 1);
 }

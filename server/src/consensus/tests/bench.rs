@@ -1,4 +1,4 @@
-//! One core on the bench: fed by hand, with a disk that is done at once, or never.
+//! Test fixture for a single core. The test injects messages, and the disk completes writes instantly or never.
 
 use super::cluster::{ELECTION_TIMEOUT_TICKS, entries_of, message};
 use crate::consensus::log::EntryId;
@@ -7,22 +7,22 @@ use crate::consensus::{
     ReadState, Role, SnapshotMark, Stored, Term,
 };
 
-pub(super) struct Bench {
+pub(super) struct Fixture {
     pub(super) core: Core,
     pub(super) applied: Vec<Entry>,
     pub(super) reads: Vec<ReadState>,
     pub(super) snapshots_to: Vec<NodeId>,
     pub(super) broken: Option<Broken>,
-    /// What is written from now on does not become durable.
+    /// While set, new batches never become durable.
     pub(super) disk_hangs: bool,
 }
 
-/// A follower of three, with a log of the given terms, in `term`.
-pub(super) fn follower_with(terms: &[Term], term: Term) -> Bench {
-    Bench::new(3, terms, term)
+/// Returns a follower in `term` of a three-member cluster, whose log entries have the given `terms`.
+pub(super) fn follower_with(terms: &[Term], term: Term) -> Fixture {
+    Fixture::new(3, terms, term)
 }
 
-/// An append of entries with the given terms.
+/// Returns an append message whose entries have the given `terms`.
 pub(super) fn append(
     prev_index: Index,
     prev_term: Term,
@@ -45,8 +45,8 @@ pub(super) fn vote(last_index: Index, last_term: Term) -> MessageBody {
     MessageBody::Vote { last_index, last_term, transfer: false }
 }
 
-impl Bench {
-    /// Member 1 of `voters`, with a log of the given terms, in `term`.
+impl Fixture {
+    /// Creates member 1 of a cluster of `voters` voters, in `term`, whose log entries have the given `terms`.
     pub(super) fn new(voters: u64, terms: &[Term], term: Term) -> Self {
         Self::boot(
             1,
@@ -90,23 +90,23 @@ impl Bench {
         }
     }
 
-    /// The leader of term 1; its first entry is durable here.
+    /// Creates the leader of term 1, with its initial no-op entry locally durable.
     pub(super) fn leader(voters: u64) -> Self {
         Self::leader_after(voters, &[], 0)
     }
 
-    /// A leader whose log had the given terms; it leads the term after `term`.
+    /// Creates the leader of `term + 1`, elected with a log whose entries have the given `terms`.
     pub(super) fn leader_after(voters: u64, terms: &[Term], term: Term) -> Self {
         let mut bench = Self::new(voters, terms, term);
         bench.campaign();
         (2..=voters / 2 + 1).for_each(|from| {
-            bench.hear(from, term + 1, MessageBody::VoteResponse { granted: true });
+            bench.receive(from, term + 1, MessageBody::VoteResponse { granted: true });
         });
         assert_eq!(bench.core.role(), Role::Leader);
         bench
     }
 
-    /// The same member of three, of term 1, in each of its roles.
+    /// Returns member 1 of a three-member cluster in term 1, once in each of the four roles.
     pub(super) fn in_every_role() -> [(Role, Self); 4] {
         let mut asking = Self::new(3, &[], 1);
         asking.core.campaign();
@@ -120,19 +120,19 @@ impl Bench {
         self.core.status().term
     }
 
-    /// Terms of the log.
+    /// Returns the term of each log entry.
     pub(super) fn terms(&self) -> Vec<Term> {
         let indexes = self.core.first_index()..=self.core.last_index();
-        indexes.map(|index| self.core.term_at(index).expect("inside the log")).collect()
+        indexes.map(|index| self.core.term_at(index).expect("index is within the log")).collect()
     }
 
-    /// Takes a message and returns what is said to it.
-    pub(super) fn hear(&mut self, from: NodeId, term: Term, body: MessageBody) -> Vec<Message> {
+    /// Delivers a message to the core and returns the messages it sends in response.
+    pub(super) fn receive(&mut self, from: NodeId, term: Term, body: MessageBody) -> Vec<Message> {
         self.core.step(message(from, self.core.config.id, term, body));
         self.drain()
     }
 
-    /// Does all that the core says, the disk at once; returns the messages.
+    /// Processes every pending `Ready`, persisting instantly unless `disk_hangs`, and returns the messages sent.
     pub(super) fn drain(&mut self) -> Vec<Message> {
         let mut messages = Vec::new();
         while self.core.has_ready() {
@@ -150,15 +150,15 @@ impl Bench {
         messages
     }
 
-    /// Enters the next term as a candidate; returns whom it asked for votes.
+    /// Starts an election without a pre-vote, and returns the recipients of the vote requests.
     pub(super) fn campaign(&mut self) -> Vec<NodeId> {
-        self.core.ask_for_votes(false);
+        self.core.become_candidate(false);
         let is_vote = |m: &&Message| matches!(m.body, MessageBody::Vote { .. });
         self.drain().iter().filter(is_vote).map(|m| m.to).collect()
     }
 
-    /// Lets time pass until the member asks for pre-votes.
-    pub(super) fn ticks_until_it_asks(&mut self) -> u32 {
+    /// Ticks the core until it sends a pre-vote request, and returns the number of ticks.
+    pub(super) fn ticks_until_pre_vote(&mut self) -> u32 {
         for ticks in 1..=4 * ELECTION_TIMEOUT_TICKS {
             self.core.tick();
             let asks = |m: &Message| matches!(m.body, MessageBody::PreVote { .. });
@@ -166,13 +166,13 @@ impl Bench {
                 return ticks;
             }
         }
-        panic!("no election within four timeouts");
+        panic!("no pre-vote request within four election timeouts");
     }
 
-    /// A snapshot from `from`, which ends with the entry `last`, was installed.
+    /// Notifies the core that a snapshot from `from`, ending at entry `last`, has been installed.
     pub(super) fn install(&mut self, from: NodeId, term: Term, last: EntryId) {
         let membership = self.core.membership().clone();
         let mark = SnapshotMark { index: last.index, term: last.term, membership };
-        self.hear(from, term, MessageBody::Snapshot { mark });
+        self.receive(from, term, MessageBody::Snapshot { mark });
     }
 }

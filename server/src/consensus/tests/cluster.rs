@@ -1,4 +1,4 @@
-//! A cluster of cores with a network and disks moved by hand; it draws what happens.
+//! Test cluster of Raft cores, whose network and disks the test advances explicitly. It records a text trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -7,24 +7,24 @@ use bytes::Bytes;
 
 use super::draw;
 use super::member::Member;
-use super::watchman::Watchman;
+use super::watchman::SafetyChecker;
 use crate::consensus::{
     Config, Core, Entry, Index, Membership, Message, MessageBody, NodeId, Role, SnapshotMark,
 };
 
-/// A message on the wire, with the state a snapshot carries beside it.
+/// A message in flight. For a snapshot message, `state` holds the snapshot's data.
 #[derive(Clone, Debug)]
 pub(super) struct Packet {
     pub(super) message: Message,
     pub(super) state: Option<Vec<Entry>>,
 }
 
-/// How a cluster is set up.
+/// Configuration of a test cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) voters: u64,
     pub(super) learners: u64,
-    /// Members that run and belong to no cluster yet.
+    /// Number of members that are running but have not been added to the cluster yet.
     pub(super) spares: u64,
     pub(super) append_bytes_max: usize,
     pub(super) inflight_max: usize,
@@ -44,19 +44,19 @@ impl Default for Setup {
     }
 }
 
-/// See the head of the file.
+/// A cluster of Raft cores with a simulated network, simulated disks and a safety checker.
 #[derive(Clone)]
 pub(super) struct Cluster {
     pub(super) members: BTreeMap<NodeId, Member>,
-    /// Messages on their way, in the order they were sent.
+    /// Messages in flight, in the order they were sent.
     pub(super) wire: Vec<Packet>,
-    /// Links (from, to) on which nothing arrives.
+    /// Directed links (from, to) that drop all messages.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
-    /// Members whose disk finishes nothing by itself.
+    /// Members whose disks complete a batch only on an explicit call to `persist`.
     pub(super) slow: BTreeSet<NodeId>,
-    pub(super) watchman: Watchman,
-    /// What happened, a line each.
-    pub(super) drawing: String,
+    pub(super) watchman: SafetyChecker,
+    /// Text trace of the run, one event per line.
+    pub(super) trace: String,
 }
 
 pub(super) const ELECTION_TIMEOUT_TICKS: u32 = 10;
@@ -86,8 +86,8 @@ impl Cluster {
             wire: Vec::new(),
             cut: BTreeSet::new(),
             slow: BTreeSet::new(),
-            watchman: Watchman::default(),
-            drawing: String::new(),
+            watchman: SafetyChecker::default(),
+            trace: String::new(),
         }
     }
 
@@ -96,7 +96,7 @@ impl Cluster {
     }
 
     pub(super) fn member(&mut self, id: NodeId) -> &mut Member {
-        self.members.get_mut(&id).expect("a member of the cluster")
+        self.members.get_mut(&id).expect("member ID exists in the test cluster")
     }
 
     pub(super) fn ids(&self) -> Vec<NodeId> {
@@ -109,13 +109,13 @@ impl Cluster {
         self.members.values().filter(leads).max_by_key(newest).map(|member| member.config.id)
     }
 
-    pub(super) fn say(&mut self, line: impl AsRef<str>) {
-        writeln!(self.drawing, "{}", line.as_ref()).expect("writing to a string");
+    pub(super) fn log_event(&mut self, line: impl AsRef<str>) {
+        writeln!(self.trace, "{}", line.as_ref()).expect("writing to a String cannot fail");
     }
 
-    /// Does what the core of `id` says; returns whether there was anything.
+    /// Processes one `Ready` of member `id`. Returns whether it had one.
     pub(super) fn ready(&mut self, id: NodeId) -> bool {
-        let member = self.members.get_mut(&id).expect("a member of the cluster");
+        let member = self.members.get_mut(&id).expect("member ID exists in the test cluster");
         if !member.is_up || !member.core.has_ready() {
             return false;
         }
@@ -123,11 +123,11 @@ impl Cluster {
         let mut lines = Vec::new();
         if let Some(status) = ready.status {
             let leader = match status.leader {
-                0 => "nobody".to_owned(),
+                0 => "unknown".to_owned(),
                 leader => format!("n{leader}"),
             };
             let role = draw::role(status.role);
-            lines.push(format!("n{id} is {role} in term {}, led by {leader}", status.term));
+            lines.push(format!("n{id} is {role} in term {}, leader {leader}", status.term));
         }
         if let Some(batch) = ready.append {
             lines.push(format!("n{id} writes {}", draw::batch(&batch)));
@@ -140,11 +140,11 @@ impl Cluster {
         }
         for read in ready.reads {
             let context = String::from_utf8_lossy(&read.context).into_owned();
-            lines.push(format!("n{id} serves {context} at {}", read.index));
+            lines.push(format!("n{id} serves read {context} at index {}", read.index));
             self.watchman.read_confirmed(&read.context, read.index);
         }
         for context in ready.dropped_reads {
-            lines.push(format!("n{id} drops {}", String::from_utf8_lossy(&context)));
+            lines.push(format!("n{id} drops read {}", String::from_utf8_lossy(&context)));
         }
         if let Some(broken) = ready.broken {
             lines.push(format!("n{id} stops: {broken}"));
@@ -158,7 +158,7 @@ impl Cluster {
         let plain = ready.messages.into_iter().map(|message| Packet { message, state: None });
         let packets: Vec<Packet> = plain.chain(snapshots).collect();
         for line in lines {
-            self.say(line);
+            self.log_event(line);
         }
         for packet in packets {
             self.send(packet);
@@ -169,7 +169,7 @@ impl Cluster {
     fn send(&mut self, packet: Packet) {
         let (from, to) = (packet.message.from, packet.message.to);
         let arrives = !self.cut.contains(&(from, to)) && self.members[&to].is_up;
-        self.say(draw::packet(&packet, arrives));
+        self.log_event(draw::packet(&packet, arrives));
         if arrives {
             self.wire.push(packet);
         } else {
@@ -177,7 +177,7 @@ impl Cluster {
         }
     }
 
-    /// A message never arrives; of a snapshot, the sender learns so.
+    /// Handles a dropped packet. If it is a snapshot, the sender is notified of the failure.
     pub(super) fn lost(&mut self, packet: &Packet) {
         if packet.state.is_some() {
             self.core(packet.message.from).snapshot_sent(packet.message.to, false);
@@ -190,7 +190,7 @@ impl Cluster {
         if !self.members[&to].is_up {
             return self.lost(&packet);
         }
-        let member = self.members.get_mut(&to).expect("a member of the cluster");
+        let member = self.members.get_mut(&to).expect("member ID exists in the test cluster");
         let Packet { message, state } = packet;
         match state {
             None => member.core.step(message),
@@ -202,15 +202,15 @@ impl Cluster {
         self.watch();
     }
 
-    /// Makes the oldest batch of `id` durable; returns whether there was one.
+    /// Makes the oldest in-flight batch of member `id` durable. Returns whether there was one.
     pub(super) fn persist(&mut self, id: NodeId) -> bool {
         let Some(batch) = self.member(id).persist() else { return false };
-        self.say(format!("n{id} has #{} on disk", batch.token.0));
+        self.log_event(format!("n{id} persisted batch #{}", batch.token.0));
         self.watch();
         true
     }
 
-    /// Runs until nothing moves any more.
+    /// Processes `Ready`s, disk writes and messages until the cluster is quiescent.
     pub(super) fn stabilize(&mut self) {
         let mut moved = true;
         while moved {
@@ -231,7 +231,7 @@ impl Cluster {
         }
     }
 
-    /// Lets `ticks` pass at everyone, with all messages delivered after each.
+    /// Advances every running member by `ticks` ticks, delivering all messages after each tick.
     pub(super) fn pass(&mut self, ticks: u32) {
         for _ in 0..ticks {
             for id in self.ids() {
@@ -243,15 +243,15 @@ impl Cluster {
         }
     }
 
-    /// Asks for a read at `id`; the watchman notes what it must see.
+    /// Requests a read on member `id`, and records the commit index that the read must observe.
     pub(super) fn read(&mut self, id: NodeId, context: &str) {
         let committed = self.members.values().map(|member| member.core.status().commit).max();
         let context = Bytes::copy_from_slice(context.as_bytes());
-        self.watchman.read_asked(context.clone(), committed.unwrap_or(0));
+        self.watchman.read_requested(context.clone(), committed.unwrap_or(0));
         self.core(id).read_index(context);
     }
 
-    /// Cuts every link between members of different groups, both ways.
+    /// Partitions the network: drops all messages between different `groups`, in both directions.
     pub(super) fn partition(&mut self, groups: &[Vec<NodeId>]) {
         let group_of = |id| groups.iter().position(|group| group.contains(&id));
         for from in self.ids() {
@@ -269,20 +269,20 @@ impl Cluster {
         self.core(id).propose(Bytes::copy_from_slice(command.as_bytes())).is_ok()
     }
 
-    /// Commands that `id` has applied.
+    /// Returns the entries that member `id` has applied, as text, without no-op entries.
     pub(super) fn commands(&self, id: NodeId) -> Vec<String> {
         let state = &self.members[&id].state;
         state.iter().map(draw::entry).filter(|text| !text.ends_with(" -")).collect()
     }
 
-    /// Terms of the log of `id`, from `first_index` on.
+    /// Returns the term of each entry in the in-memory log of member `id`.
     pub(super) fn terms(&self, id: NodeId) -> Vec<u64> {
         let core = &self.members[&id].core;
         let indexes = core.first_index()..=core.last_index();
-        indexes.map(|index| core.term_at(index).expect("inside the log")).collect()
+        indexes.map(|index| core.term_at(index).expect("index is within the log")).collect()
     }
 
-    /// Takes messages of one kind off the wire.
+    /// Drops the in-flight messages that match `is_lost`.
     pub(super) fn lose(&mut self, is_lost: impl Fn(&Message) -> bool) {
         for packet in std::mem::take(&mut self.wire) {
             if is_lost(&packet.message) {
@@ -298,12 +298,12 @@ impl Cluster {
     }
 }
 
-/// A message as if from another member.
+/// Builds a message for a test to inject.
 pub(super) fn message(from: NodeId, to: NodeId, term: u64, body: MessageBody) -> Message {
     Message { from, to, term, body }
 }
 
-/// Entries with the given terms, from `first` on.
+/// Returns consecutive entries with the given `terms`, starting at index `first`.
 pub(super) fn entries_of(first: Index, terms: &[u64]) -> Vec<Entry> {
     let entry = |(at, &term): (usize, &u64)| Entry {
         term,

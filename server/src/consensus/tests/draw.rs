@@ -1,11 +1,11 @@
-//! Draws messages, entries and members as text, for stories and failures.
+//! Formats messages, entries and batches as text, for golden scripts and failure messages.
 
 use super::cluster::Packet;
 use crate::consensus::{
     AppendBatch, Entry, Membership, Message, MessageBody, Payload, Role, SnapshotMark,
 };
 
-/// `4@2 b`: index, term, command (`-` for none).
+/// Formats an entry as `4@2 b`: index, term and command (`-` for a no-op).
 pub(super) fn entry(entry: &Entry) -> String {
     let payload = match &entry.payload {
         Payload::Empty => "-".into(),
@@ -20,7 +20,7 @@ pub(super) fn entry(entry: &Entry) -> String {
     format!("{}@{} {payload}", entry.index, entry.term)
 }
 
-/// `[4@2 b, 5@2 c]`.
+/// Formats a list of entries as `[4@2 b, 5@2 c]`.
 pub(super) fn entries(entries: &[Entry]) -> String {
     format!("[{}]", entries.iter().map(entry).collect::<Vec<_>>().join(", "))
 }
@@ -40,7 +40,7 @@ fn answer(granted: bool) -> &'static str {
     if granted { "granted" } else { "refused" }
 }
 
-/// `n1 → n2 Heartbeat@1 commit=3`.
+/// Formats a message as `n1 → n2 Heartbeat@1 commit=3`, where `@1` is the term.
 pub(super) fn message(message: &Message) -> String {
     let Message { from, to, term, body } = message;
     let (name, details) = match body {
@@ -83,13 +83,13 @@ pub(super) fn message(message: &Message) -> String {
     format!("n{from} → n{to} {name}@{term} {details}").trim_end().to_owned()
 }
 
-/// A message on the wire; one that never arrives is crossed.
+/// Formats a packet, and marks it with `✗` if it is dropped.
 pub(super) fn packet(packet: &Packet, arrives: bool) -> String {
     let text = message(&packet.message);
     if arrives { text } else { format!("{text} ✗") }
 }
 
-/// `#2 term=1 vote=1 commit=0 [1@1 -]`.
+/// Formats a storage batch as `#2 term=1 vote=1 commit=0 [1@1 -]`: token, hard state and entries.
 pub(super) fn batch(batch: &AppendBatch) -> String {
     let mut parts = vec![format!("#{}", batch.token.0)];
     if let Some(state) = batch.hard_state {
@@ -104,7 +104,7 @@ pub(super) fn batch(batch: &AppendBatch) -> String {
     parts.join(" ")
 }
 
-/// `leader`, in lower case.
+/// Returns the role's name in lower case.
 pub(super) fn role(role: Role) -> &'static str {
     match role {
         Role::Follower => "follower",

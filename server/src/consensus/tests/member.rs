@@ -1,4 +1,4 @@
-//! One member in a test: its core, its disk with writes in flight, and its state machine.
+//! A member of the test cluster: a Raft core, a simulated disk with writes in flight, and a state machine.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use crate::consensus::{
     Payload, SnapshotMark, Stored, Term,
 };
 
-/// What survives a power loss.
+/// The durable Raft state of a member, which survives a power loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Disk {
     pub(super) hard_state: HardState,
@@ -16,7 +16,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Makes a batch durable, all of it at once.
+    /// Persists a batch atomically.
     pub(super) fn write(&mut self, batch: AppendBatch) {
         self.hard_state = batch.hard_state.unwrap_or(self.hard_state);
         if let Some(mark) = batch.snapshot {
@@ -24,15 +24,15 @@ impl Disk {
             self.entries.clear();
         }
         if let Some(first) = batch.entries.first() {
-            assert!(first.index > self.snapshot.index, "a batch starts below the log");
+            assert!(first.index > self.snapshot.index, "batch starts before the first log index");
             let keep = (first.index - self.snapshot.index - 1) as usize;
-            assert!(keep <= self.entries.len(), "a batch leaves a gap in the log");
+            assert!(keep <= self.entries.len(), "batch leaves a gap in the log");
             self.entries.truncate(keep);
             self.entries.extend(batch.entries);
         }
     }
 
-    /// The term of the entry at `index`, when it is on disk.
+    /// Returns the term of the entry at `index`, if it is on disk.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.snapshot.index {
             return Some(self.snapshot.term);
@@ -42,22 +42,22 @@ impl Disk {
     }
 }
 
-/// A member, with everything the shell would do for it done by hand.
+/// A test member. It stands in for the event loop, storage and state machine around a core.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) config: Config,
     pub(super) core: Core,
     pub(super) is_up: bool,
     pub(super) disk: Disk,
-    /// Batches given to storage and not durable yet.
+    /// Batches submitted to storage that are not yet durable.
     pub(super) writing: VecDeque<AppendBatch>,
-    /// The state machine: every entry it applied, from the first.
+    /// The state machine, modelled as the list of all applied entries.
     pub(super) state: Vec<Entry>,
-    /// How much of `state` is durable.
+    /// Number of entries in `state` that are durable.
     pub(super) flushed: usize,
-    /// Whether the core does not hear what the state machine applies.
+    /// Whether apply progress is withheld from the core, to simulate a stalled state machine.
     pub(super) is_halted: bool,
-    /// The membership before any change.
+    /// The initial membership.
     declared: Membership,
 }
 
@@ -79,7 +79,7 @@ impl Member {
         }
     }
 
-    /// The memberships that the state machine has seen, the last one first.
+    /// Returns every membership that the state machine has applied, newest first, ending with the initial one.
     pub(super) fn memberships(&self) -> impl Iterator<Item = &Membership> {
         let changes = self.state.iter().rev().filter_map(|entry| match &entry.payload {
             Payload::Membership { membership, .. } => Some(&**membership),
@@ -88,33 +88,33 @@ impl Member {
         changes.chain([&self.declared])
     }
 
-    /// Whether the state machine knows that this member was removed.
+    /// Returns whether this member has applied its own removal.
     pub(super) fn is_removed(&self) -> bool {
         let is_in = |known: &Membership| known.everyone().contains(&self.config.id);
         !is_in(&self.membership()) && self.memberships().any(is_in)
     }
 
-    /// Whether the state machine knows that this member was removed by the exit of a joint membership.
+    /// Returns whether this member has applied its own removal, and the removal used joint consensus.
     pub(super) fn has_left_a_joint_membership(&self) -> bool {
         let mut known = self.memberships();
         let last_in = known.find(|known| known.everyone().contains(&self.config.id));
         last_in.is_some_and(Membership::is_joint) && self.is_removed()
     }
 
-    /// The membership that the state machine knows.
+    /// Returns the newest membership that the state machine has applied.
     fn membership(&self) -> Membership {
-        self.memberships().next().expect("there is one from the start").clone()
+        self.memberships().next().expect("the initial membership always exists").clone()
     }
 
     pub(super) fn applied(&self) -> Index {
         self.state.last().map_or(0, |entry| entry.index)
     }
 
-    /// Applies entries, each once, without gaps.
+    /// Applies entries in order, skipping those that are already applied.
     pub(super) fn apply(&mut self, entries: &[Entry]) {
         for entry in entries {
             if entry.index > self.applied() {
-                assert_eq!(entry.index, self.applied() + 1, "entries are applied without gaps");
+                assert_eq!(entry.index, self.applied() + 1, "entries must be applied without gaps");
                 self.state.push(entry.clone());
             }
         }
@@ -123,7 +123,7 @@ impl Member {
         }
     }
 
-    /// Makes the oldest batch durable.
+    /// Makes the oldest in-flight batch durable and returns it.
     pub(super) fn persist(&mut self) -> Option<AppendBatch> {
         let batch = self.writing.pop_front()?;
         self.disk.write(batch.clone());
@@ -131,7 +131,7 @@ impl Member {
         Some(batch)
     }
 
-    /// Loses what is not durable.
+    /// Simulates a power loss: discards all state that is not durable.
     pub(super) fn crash(&mut self) {
         self.is_up = false;
         self.writing.clear();
@@ -142,25 +142,25 @@ impl Member {
         self.is_up = true;
         self.disk.snapshot.membership = self.membership();
         let stored = stored(&self.disk, &self.state);
-        // Where the log restarts after the state, the disk learns of it before anything else.
+        // `settle` may have discarded the log. Persist that before the core starts.
         self.disk.snapshot = stored.snapshot.clone();
         self.disk.entries.clone_from(&stored.entries);
         self.core = Core::new(self.config.clone(), stored);
     }
 
-    /// Starts anew from a log, with nothing committed.
+    /// Restarts the member in `term` with the given log entries, none of them committed.
     pub(super) fn boot_with(&mut self, entries: Vec<Entry>, term: Term) {
         self.disk.entries = entries;
         self.disk.hard_state.term = term;
         self.restart();
     }
 
-    /// Makes the state durable and forgets the log up to `index`.
+    /// Makes the state machine durable and compacts the log up to `index`.
     pub(super) fn compact(&mut self, index: Index) {
         self.flushed = self.state.len();
         self.core.compact(index);
         let start = self.core.first_index() - 1;
-        // After an installed snapshot the log on disk may not have heard of `start` yet.
+        // After a snapshot is installed, the on-disk log may not reach `start` yet.
         if let Some(term) = self.disk.term_at(start) {
             self.disk.entries.retain(|entry| entry.index > start);
             self.disk.snapshot.index = start;
@@ -168,9 +168,9 @@ impl Member {
         }
     }
 
-    /// The snapshot this member would send.
+    /// Returns the snapshot message and data that this member would send to `to`.
     pub(super) fn snapshot_for(&self, to: NodeId) -> (Message, Vec<Entry>) {
-        let last = self.state.last().expect("a log that was compacted was applied");
+        let last = self.state.last().expect("a member with a compacted log has applied entries");
         let membership = self.membership();
         let mark = SnapshotMark { index: last.index, term: last.term, membership };
         let (from, term) = (self.config.id, self.core.status().term);
@@ -178,7 +178,7 @@ impl Member {
         (Message { from, to, term, body }, self.state.clone())
     }
 
-    /// Installs a snapshot, durably, unless the state is newer; then tells the core.
+    /// Installs a snapshot durably, unless the local state is newer, and then steps the snapshot message.
     pub(super) fn install(&mut self, message: Message, state: Vec<Entry>) {
         if state.len() > self.state.len() {
             self.state = state;
@@ -187,7 +187,7 @@ impl Member {
         self.core.step(message);
     }
 
-    /// Whether the entry lies on disk here, in the log or in the state.
+    /// Returns whether the entry is durable on this member, in either the log or the state machine.
     pub(super) fn holds_durably(&self, index: Index, term: Term) -> bool {
         let in_state = |entry: &&Entry| entry.index == index;
         let state = self.state[..self.flushed].iter().find(in_state).map(|entry| entry.term);
@@ -203,5 +203,5 @@ fn stored(disk: &Disk, state: &[Entry]) -> Stored {
         entries: disk.entries.clone(),
         applied: 0,
     };
-    stored.settle(applied, term).expect("a disk of ours keeps its promises")
+    stored.settle(applied, term).expect("the test disk never loses durable entries")
 }

@@ -1,4 +1,4 @@
-//! How we know that the core is right: stories, the claims of the paper, chance, and search.
+//! Tests of the Raft core: golden scripts, rules from the Raft paper, randomized simulation and model checking.
 
 mod bench;
 mod cluster;

@@ -1,9 +1,8 @@
-//! Searches every order of events of the real core within small bounds (stateright).
+//! Model checking of the real Raft core with stateright: explores every order of events within small limits.
 //!
-//! Three members, two of which may campaign (without pre-vote, as if leadership were handed to
-//! them), two terms, and where the bounds say so a proposal and a power loss. Messages arrive in
-//! any order or never, and each write becomes durable at any later moment or never. Time plays no
-//! part: what a timeout would start, the search starts at any moment.
+//! The model has three members and two terms. Two members may campaign, without a pre-vote as in a leadership transfer.
+//! Depending on the limits there is also one proposal and one power loss. Messages arrive in any order or never, and
+//! each write becomes durable at any later point or never. There is no clock: an election can start at any step.
 
 use std::hash::{Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,16 +12,16 @@ use stateright::{Checker, Model, Property};
 
 use super::cluster::{Cluster, Packet, Setup};
 use super::member::Member;
-use super::watchman::Watchman;
+use super::watchman::SafetyChecker;
 use crate::consensus::{Message, MessageBody, NodeId, Role, Term};
 
-/// What may happen, and how much of it.
+/// Limits on the explored state space.
 #[derive(Clone)]
-struct Bounds {
+struct Limits {
     terms: u64,
     proposals: u8,
     crashes: u8,
-    /// These may campaign, and these may lose power.
+    /// The members that may campaign and may lose power.
     candidates: [NodeId; 2],
 }
 
@@ -40,12 +39,12 @@ struct State {
     cluster: Cluster,
     proposals: u8,
     crashes: u8,
-    /// What the watchman cried.
+    /// Panic message of the safety violation, if one occurred.
     violation: Option<String>,
 }
 
 impl State {
-    /// What makes two states different: clocks and drawn timeouts do not, nor what was drawn.
+    /// Returns the member state that distinguishes two model states. Timers and the text trace are excluded.
     fn members(&self) -> impl Iterator<Item = impl Hash + Eq + '_> {
         self.cluster.members.values().map(|member| {
             let Member { core, disk, writing, state, .. } = member;
@@ -59,7 +58,7 @@ impl Hash for State {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.members().for_each(|member| member.hash(state));
         self.cluster.wire.iter().for_each(|packet| packet.message.hash(state));
-        self.cluster.watchman.promises().hash(state);
+        self.cluster.watchman.history().hash(state);
         (self.proposals, self.crashes, &self.violation).hash(state);
     }
 }
@@ -68,7 +67,7 @@ impl PartialEq for State {
     fn eq(&self, other: &Self) -> bool {
         self.members().eq(other.members())
             && self.messages().eq(other.messages())
-            && self.cluster.watchman.promises() == other.cluster.watchman.promises()
+            && self.cluster.watchman.history() == other.cluster.watchman.history()
             && (self.proposals, self.crashes) == (other.proposals, other.crashes)
             && self.violation == other.violation
     }
@@ -92,10 +91,13 @@ impl State {
     fn act(&mut self, action: Action) {
         let cluster = &mut self.cluster;
         match action {
-            Action::Campaign(id) => cluster.core(id).ask_for_votes(true),
+            Action::Campaign(id) => cluster.core(id).become_candidate(true),
             Action::Propose(id) => {
                 self.proposals += 1;
-                cluster.core(id).propose(Bytes::from_static(b"x")).expect("it leads");
+                cluster
+                    .core(id)
+                    .propose(Bytes::from_static(b"x"))
+                    .expect("the member is the leader");
             }
             Action::Persist(id) => {
                 cluster.persist(id);
@@ -107,7 +109,7 @@ impl State {
             }
             Action::Deliver(message) => {
                 let at = cluster.wire.iter().position(|packet| packet.message == message);
-                cluster.wire.remove(at.expect("it is on the wire"));
+                cluster.wire.remove(at.expect("the message is in flight"));
                 cluster.deliver(Packet { message, state: None });
             }
         }
@@ -115,16 +117,16 @@ impl State {
             while cluster.ready(id) {}
         }
         cluster.watch();
-        Watchman::match_logs(cluster.members.values());
-        cluster.drawing.clear();
+        SafetyChecker::match_logs(cluster.members.values());
+        cluster.trace.clear();
         let (members, wire) = (&cluster.members, &mut cluster.wire);
-        wire.retain(|packet| !is_spent(&packet.message, &members[&packet.message.to]));
-        // The wire is a bag: its order means nothing.
+        wire.retain(|packet| !is_obsolete(&packet.message, &members[&packet.message.to]));
+        // In-flight messages are a multiset. Sort them so that equivalent states compare equal.
         wire.sort_by_cached_key(|packet| format!("{:?}", packet.message));
     }
 }
 
-impl Model for Bounds {
+impl Model for Limits {
     type State = State;
     type Action = Action;
 
@@ -162,16 +164,16 @@ impl Model for Bounds {
         let outcome = catch_unwind(AssertUnwindSafe(|| next.act(action)));
         if let Err(cry) = outcome {
             let text = cry.downcast_ref::<String>().cloned();
-            next.violation = Some(text.unwrap_or_else(|| "a panic".to_owned()));
+            next.violation = Some(text.unwrap_or_else(|| "panic without a message".to_owned()));
         }
         Some(next)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties = vec![
-            Property::always("promises are kept", |_, state: &State| state.violation.is_none()),
-            // Without these the search would prove nothing.
-            Property::sometimes("someone leads term 2", |_, state| leads(state, 2)),
+            Property::always("no safety violation", |_, state: &State| state.violation.is_none()),
+            // Reachability checks, which guard against a search that passes vacuously.
+            Property::sometimes("term 2 has a leader", |_, state| leads(state, 2)),
             Property::sometimes("an entry is applied", |_, state| applies(state)),
         ];
         if self.crashes > 0 {
@@ -182,9 +184,9 @@ impl Model for Bounds {
     }
 }
 
-/// Whether a message would change nothing now or later: answers to what the receiver is no longer
-/// asking, and votes for terms gone by.
-fn is_spent(message: &Message, receiver: &Member) -> bool {
+/// Returns whether a message can never affect its receiver and may be pruned: a response to a request that is no longer
+/// outstanding, or a vote request from a past term.
+fn is_obsolete(message: &Message, receiver: &Member) -> bool {
     let status = receiver.core.status();
     let answers = match message.body {
         MessageBody::VoteResponse { .. } => status.role != Role::Candidate,
@@ -209,17 +211,17 @@ fn applies(state: &State) -> bool {
 #[test]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn every_order_of_two_elections_and_their_first_entries_is_safe() {
-    let bounds = Bounds { terms: 2, proposals: 0, crashes: 0, candidates: [1, 2] };
+    let bounds = Limits { terms: 2, proposals: 0, crashes: 0, candidates: [1, 2] };
     let checker = bounds.checker().threads(2).spawn_bfs().join();
     checker.assert_properties();
     let states = checker.unique_state_count();
-    assert!(states > 40_000, "{states} states are a corner, not the whole space");
+    assert!(states > 40_000, "only {states} states explored, expected more than 40,000");
 }
 
 #[test]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn with_power_loss_and_proposals_the_first_hundred_thousand_states_are_safe() {
-    let bounds = Bounds { terms: 2, proposals: 1, crashes: 1, candidates: [1, 2] };
+    let bounds = Limits { terms: 2, proposals: 1, crashes: 1, candidates: [1, 2] };
     let checker = bounds.checker().threads(2).target_state_count(100_000).spawn_bfs().join();
     checker.assert_properties();
 }

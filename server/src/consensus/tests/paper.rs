@@ -1,11 +1,11 @@
-//! The claims of the Raft paper (Ongaro and Ousterhout, extended version), one test each, by
-//! section; the last ones are from Ongaro's thesis.
+//! One test for each rule of the Raft paper (Ongaro and Ousterhout, extended version), ordered by section. The last
+//! tests cover rules from Ongaro's thesis.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::bench::{Bench, accepted, append, follower_with, heartbeat, vote};
+use super::bench::{Fixture, accepted, append, follower_with, heartbeat, vote};
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup, entries_of, message};
 use crate::consensus::log::EntryId;
 use crate::consensus::{MessageBody, Role};
@@ -17,9 +17,9 @@ const REFUSED: MessageBody = MessageBody::VoteResponse { granted: false };
 /// term to the larger value."
 #[test]
 fn s51_a_smaller_term_is_updated_to_a_larger_one() {
-    for (role, mut bench) in Bench::in_every_role() {
+    for (role, mut bench) in Fixture::in_every_role() {
         let later = bench.term() + 3;
-        bench.hear(2, later, append(0, 0, &[], 0));
+        bench.receive(2, later, append(0, 0, &[], 0));
         assert_eq!(bench.term(), later, "{role:?}");
     }
 }
@@ -28,8 +28,8 @@ fn s51_a_smaller_term_is_updated_to_a_larger_one() {
 /// to follower state."
 #[test]
 fn s51_a_candidate_or_leader_out_of_date_reverts_to_follower() {
-    for (role, mut bench) in Bench::in_every_role() {
-        bench.hear(2, bench.term() + 3, append(0, 0, &[], 0));
+    for (role, mut bench) in Fixture::in_every_role() {
+        bench.receive(2, bench.term() + 3, append(0, 0, &[], 0));
         assert_eq!((bench.core.role(), bench.core.leader), (Role::Follower, 2), "{role:?}");
     }
 }
@@ -38,19 +38,19 @@ fn s51_a_candidate_or_leader_out_of_date_reverts_to_follower() {
 #[test]
 fn s51_a_request_of_a_stale_term_is_rejected() {
     let mut bench = follower_with(&[1, 3], 3);
-    let answers = bench.hear(2, 2, append(2, 3, &[2], 2));
-    assert_eq!(bench.core.last_index(), 2, "nothing is appended");
-    assert!(answers.iter().all(|answer| answer.term == 3), "the answer says the newer term");
-    assert_eq!(bench.hear(2, 2, vote(9, 2)), [], "no vote is given");
+    let answers = bench.receive(2, 2, append(2, 3, &[2], 2));
+    assert_eq!(bench.core.last_index(), 2, "a stale append must not add entries");
+    assert!(answers.iter().all(|answer| answer.term == 3), "responses must carry the newer term");
+    assert_eq!(bench.receive(2, 2, vote(9, 2)), [], "a stale vote request must be ignored");
 }
 
-/// §5.1: "Servers retry RPCs if they do not receive a response in a timely manner"; here, those
-/// who have not answered are asked for their vote again.
+/// §5.1: "Servers retry RPCs if they do not receive a response in a timely manner". A candidate resends its vote
+/// request to the members that have not responded.
 #[test]
-fn s51_a_candidate_asks_again() {
-    let mut bench = Bench::new(5, &[], 0);
+fn s51_a_candidate_retries_vote_requests() {
+    let mut bench = Fixture::new(5, &[], 0);
     bench.campaign();
-    bench.hear(3, 1, REFUSED);
+    bench.receive(3, 1, REFUSED);
     bench.core.tick();
     let asked: Vec<_> = bench.drain().iter().map(|message| message.to).collect();
     assert_eq!(asked, [2, 4, 5]);
@@ -59,14 +59,14 @@ fn s51_a_candidate_asks_again() {
 /// §5.2: "When servers start up, they begin as followers."
 #[test]
 fn s52_members_begin_as_followers() {
-    assert_eq!(Bench::new(3, &[], 0).core.role(), Role::Follower);
+    assert_eq!(Fixture::new(3, &[], 0).core.role(), Role::Follower);
     assert_eq!(follower_with(&[1, 2], 5).core.role(), Role::Follower);
 }
 
 /// §5.2: "Leaders send periodic heartbeats to all followers in order to maintain their authority."
 #[test]
 fn s52_a_leader_sends_heartbeats_to_all() {
-    let mut bench = Bench::leader(3);
+    let mut bench = Fixture::leader(3);
     bench.core.tick();
     let beats = bench.drain();
     let to: Vec<_> = beats.iter().map(|beat| beat.to).collect();
@@ -78,18 +78,18 @@ fn s52_a_leader_sends_heartbeats_to_all() {
 /// timeout, then it assumes there is no viable leader and begins an election."
 #[test]
 fn s52_a_follower_that_hears_nothing_begins_an_election() {
-    let mut bench = Bench::new(3, &[], 0);
-    let ticks = bench.ticks_until_it_asks();
+    let mut bench = Fixture::new(3, &[], 0);
+    let ticks = bench.ticks_until_pre_vote();
     assert!((ELECTION_TIMEOUT_TICKS..2 * ELECTION_TIMEOUT_TICKS).contains(&ticks));
 }
 
 /// §5.2: "A server remains in follower state as long as it receives valid RPCs from a leader".
 #[test]
 fn s52_a_follower_that_hears_a_leader_stays_one() {
-    let mut bench = Bench::new(3, &[], 0);
+    let mut bench = Fixture::new(3, &[], 0);
     for _ in 0..10 * ELECTION_TIMEOUT_TICKS {
         bench.core.tick();
-        bench.hear(2, 1, heartbeat(0));
+        bench.receive(2, 1, heartbeat(0));
     }
     assert_eq!(bench.core.role(), Role::Follower);
 }
@@ -98,7 +98,7 @@ fn s52_a_follower_that_hears_a_leader_stays_one() {
 /// candidate state. It then votes for itself and issues RequestVote RPCs in parallel to each".
 #[test]
 fn s52_a_candidate_votes_for_itself_and_asks_all_others() {
-    let mut bench = Bench::new(5, &[], 3);
+    let mut bench = Fixture::new(5, &[], 3);
     let asked = bench.campaign();
     assert_eq!((bench.term(), bench.core.vote, bench.core.role()), (4, 1, Role::Candidate));
     assert_eq!(asked, [2, 3, 4, 5]);
@@ -110,11 +110,15 @@ fn s52_a_candidate_votes_for_itself_and_asks_all_others() {
 fn s52_a_majority_of_votes_wins() {
     for voters in [1, 2, 3, 4, 5, 7] {
         for granted in 0..voters {
-            let mut bench = Bench::new(voters, &[], 0);
+            let mut bench = Fixture::new(voters, &[], 0);
             bench.campaign();
-            (2..2 + granted).for_each(|from| drop(bench.hear(from, 1, GRANTED)));
+            (2..2 + granted).for_each(|from| drop(bench.receive(from, 1, GRANTED)));
             let wins = 2 * (granted + 1) > voters;
-            assert_eq!(bench.core.role() == Role::Leader, wins, "{granted} others of {voters}");
+            assert_eq!(
+                bench.core.role() == Role::Leader,
+                wins,
+                "{granted} peer votes, {voters} voters"
+            );
         }
     }
 }
@@ -123,11 +127,11 @@ fn s52_a_majority_of_votes_wins() {
 /// first-come-first-served basis".
 #[test]
 fn s52_one_vote_a_term_first_come_first_served() {
-    let mut bench = Bench::new(3, &[], 0);
-    assert_eq!(bench.hear(2, 1, vote(0, 0))[0].body, GRANTED);
-    assert_eq!(bench.hear(3, 1, vote(0, 0))[0].body, REFUSED);
-    assert_eq!(bench.hear(2, 1, vote(0, 0))[0].body, GRANTED, "the same candidate may ask again");
-    assert_eq!(bench.hear(3, 2, vote(0, 0))[0].body, GRANTED, "a new term, a new vote");
+    let mut bench = Fixture::new(3, &[], 0);
+    assert_eq!(bench.receive(2, 1, vote(0, 0))[0].body, GRANTED);
+    assert_eq!(bench.receive(3, 1, vote(0, 0))[0].body, REFUSED);
+    assert_eq!(bench.receive(2, 1, vote(0, 0))[0].body, GRANTED, "the same candidate may retry");
+    assert_eq!(bench.receive(3, 2, vote(0, 0))[0].body, GRANTED, "a new term allows a new vote");
 }
 
 /// Figure 2: "currentTerm" and "votedFor" are "updated on stable storage before responding to
@@ -136,23 +140,23 @@ fn s52_one_vote_a_term_first_come_first_served() {
 pub(super) fn f2_a_vote_outlives_a_power_loss() {
     let mut cluster = Cluster::new(&Setup::default());
     for candidate in [1, 3] {
-        cluster.core(candidate).ask_for_votes(false);
+        cluster.core(candidate).become_candidate(false);
         cluster.ready(candidate);
         cluster.persist(candidate);
     }
-    // n2 votes for n1, whose request comes first; n3's waits on the wire meanwhile.
+    // n1's request arrives first and gets n2's vote, while n3's request is delayed.
     cluster.ready(1);
     cluster.lose(|message| message.to == 3);
     let ask = |cluster: &mut Cluster, candidate| {
         cluster.ready(candidate);
         let at = cluster.wire.iter().position(|p| (p.message.from, p.message.to) == (candidate, 2));
-        let request = cluster.wire.remove(at.expect("a request for n2's vote"));
+        let request = cluster.wire.remove(at.expect("a vote request to n2 is in flight"));
         cluster.deliver(request);
         cluster.ready(2);
         cluster.persist(2);
         cluster.ready(2);
         let at = cluster.wire.iter().position(|p| (p.message.from, p.message.to) == (2, candidate));
-        let answer = cluster.wire.remove(at.expect("an answer of n2"));
+        let answer = cluster.wire.remove(at.expect("a vote response from n2 is in flight"));
         cluster.deliver(answer);
         cluster.core(candidate).role()
     };
@@ -167,9 +171,9 @@ pub(super) fn f2_a_vote_outlives_a_power_loss() {
 #[test]
 fn s52_a_candidate_yields_to_a_leader_of_its_term() {
     for term in [1, 2] {
-        let mut bench = Bench::new(3, &[], 0);
+        let mut bench = Fixture::new(3, &[], 0);
         bench.campaign();
-        bench.hear(2, term, append(0, 0, &[], 0));
+        bench.receive(2, term, append(0, 0, &[], 0));
         assert_eq!((bench.core.role(), bench.core.leader), (Role::Follower, 2));
     }
 }
@@ -177,10 +181,10 @@ fn s52_a_candidate_yields_to_a_leader_of_its_term() {
 /// §5.2: "each candidate will time out and start a new election by incrementing its term".
 #[test]
 fn s52_an_undecided_election_begins_anew() {
-    let mut bench = Bench::new(3, &[], 0);
+    let mut bench = Fixture::new(3, &[], 0);
     bench.campaign();
-    bench.ticks_until_it_asks();
-    bench.hear(2, 2, MessageBody::PreVoteResponse { granted: true });
+    bench.ticks_until_pre_vote();
+    bench.receive(2, 2, MessageBody::PreVoteResponse { granted: true });
     assert_eq!((bench.term(), bench.core.role()), (2, Role::Candidate));
 }
 
@@ -189,22 +193,22 @@ fn s52_an_undecided_election_begins_anew() {
 fn s52_election_timeouts_are_spread_over_one_to_two() {
     let mut seen = BTreeSet::new();
     for seed in 0..200 {
-        let mut bench = Bench::seeded(3, seed);
-        seen.insert(bench.ticks_until_it_asks());
+        let mut bench = Fixture::seeded(3, seed);
+        seen.insert(bench.ticks_until_pre_vote());
     }
     let all: Vec<u32> = (ELECTION_TIMEOUT_TICKS..2 * ELECTION_TIMEOUT_TICKS).collect();
     assert_eq!(seen.into_iter().collect::<Vec<_>>(), all);
 }
 
-/// §5.2: the same; three members that start together seldom time out in the same tick first.
+/// §5.2: with randomized timeouts, the first two of three members that start together rarely time out in one tick.
 #[test]
 fn s52_split_votes_are_rare() {
     let mut ties = 0;
     for seed in 0..200 {
-        let mut patience: Vec<u32> =
-            (1..=3).map(|id| Bench::with_id(id, 3, seed).ticks_until_it_asks()).collect();
-        patience.sort_unstable();
-        ties += u32::from(patience[0] == patience[1]);
+        let mut timeouts: Vec<u32> =
+            (1..=3).map(|id| Fixture::with_id(id, 3, seed).ticks_until_pre_vote()).collect();
+        timeouts.sort_unstable();
+        ties += u32::from(timeouts[0] == timeouts[1]);
     }
     assert!(ties < 80, "{ties} of 200 elections began with a tie");
 }
@@ -213,8 +217,8 @@ fn s52_split_votes_are_rare() {
 /// in parallel to each of the other servers".
 #[test]
 fn s53_a_leader_appends_a_command_and_sends_it_to_all() {
-    let mut bench = Bench::leader(3);
-    (2..=3).for_each(|from| drop(bench.hear(from, 1, accepted(1))));
+    let mut bench = Fixture::leader(3);
+    (2..=3).for_each(|from| drop(bench.receive(from, 1, accepted(1))));
     bench.core.propose(Bytes::from_static(b"x")).unwrap();
     let sent = bench.drain();
     assert_eq!(bench.core.last_index(), 2);
@@ -234,10 +238,14 @@ fn s53_a_leader_appends_a_command_and_sends_it_to_all() {
 fn s53_an_entry_on_a_majority_is_committed() {
     for voters in [1_u64, 3, 5] {
         for holders in 0..voters {
-            let mut bench = Bench::leader(voters);
-            (2..2 + holders).for_each(|from| drop(bench.hear(from, 1, accepted(1))));
+            let mut bench = Fixture::leader(voters);
+            (2..2 + holders).for_each(|from| drop(bench.receive(from, 1, accepted(1))));
             let expected = u64::from(2 * (holders + 1) > voters);
-            assert_eq!(bench.core.status().commit, expected, "{holders} others of {voters}");
+            assert_eq!(
+                bench.core.status().commit,
+                expected,
+                "{holders} follower acks, {voters} voters"
+            );
         }
     }
 }
@@ -247,9 +255,9 @@ fn s53_an_entry_on_a_majority_is_committed() {
 #[test]
 fn s53_a_commit_commits_all_that_came_before() {
     for earlier in [&[][..], &[1], &[1, 1], &[1, 2, 2]] {
-        let mut bench = Bench::leader_after(3, earlier, 2);
+        let mut bench = Fixture::leader_after(3, earlier, 2);
         let last = bench.core.last_index();
-        bench.hear(2, 3, accepted(last));
+        bench.receive(2, 3, accepted(last));
         let applied: Vec<_> = bench.applied.iter().map(|entry| entry.index).collect();
         assert_eq!(applied, (1..=last).collect::<Vec<_>>());
     }
@@ -258,9 +266,9 @@ fn s53_a_commit_commits_all_that_came_before() {
 /// §5.3: "The leader keeps track of the highest index it knows to be committed, and it includes
 /// that index in future AppendEntries RPCs (including heartbeats)".
 #[test]
-fn s53_a_leader_tells_what_is_committed() {
-    let mut bench = Bench::leader(3);
-    let told = bench.hear(2, 1, accepted(1));
+fn s53_a_leader_sends_its_commit_index() {
+    let mut bench = Fixture::leader(3);
+    let told = bench.receive(2, 1, accepted(1));
     let committed = MessageBody::Committed { last_index: 1, last_term: 1, commit: 1 };
     assert!(told.iter().any(|m| m.to == 2 && m.body == committed));
     bench.core.tick();
@@ -268,12 +276,12 @@ fn s53_a_leader_tells_what_is_committed() {
 }
 
 /// §5.3: "Once a follower learns that a log entry is committed, it applies the entry to its local
-/// state machine (in log order)." Figure 2: at most up to the last new entry.
+/// state machine (in log order)." Figure 2 caps the follower's commit index at the last new entry.
 #[test]
 fn s53_a_follower_applies_what_is_committed_and_known_to_match() {
     for (commit, applied) in [(0, 0), (1, 1), (2, 2), (9, 2)] {
-        let mut bench = Bench::new(3, &[], 1);
-        bench.hear(2, 1, append(0, 0, &[1, 1], commit));
+        let mut bench = Fixture::new(3, &[], 1);
+        bench.receive(2, 1, append(0, 0, &[1, 1], commit));
         assert_eq!(bench.applied.len(), applied, "the leader's commit index is {commit}");
     }
 }
@@ -286,15 +294,19 @@ fn s53_a_follower_refuses_what_does_not_follow_its_log() {
         [(0, 0, true), (1, 1, true), (2, 2, true), (1, 2, false), (2, 1, false), (3, 2, false)]
     {
         let mut bench = follower_with(&[1, 2], 2);
-        let answers = bench.hear(2, 3, append(prev_index, prev_term, &[], 0));
+        let answers = bench.receive(2, 3, append(prev_index, prev_term, &[], 0));
         let refusal = |m: &MessageBody| matches!(m, MessageBody::AppendRejected { .. });
-        assert_eq!(!refusal(&answers[0].body), is_taken, "after {prev_index}@{prev_term}");
+        assert_eq!(
+            !refusal(&answers[0].body),
+            is_taken,
+            "append after entry {prev_index}@{prev_term}"
+        );
     }
 }
 
 /// §5.3: "conflicting entries in follower logs will be overwritten with entries from the leader's
 /// log". Figure 2: "If an existing entry conflicts with a new one, delete the existing entry and
-/// all that follow it"; and only then.
+/// all that follow it". Without a conflict, nothing is deleted.
 #[test]
 fn s53_conflicting_entries_are_overwritten_and_no_others() {
     for (prev_index, prev_term, entries, expected) in [
@@ -305,12 +317,12 @@ fn s53_conflicting_entries_are_overwritten_and_no_others() {
         (0, 0, &[1, 2], &[1, 2]),
     ] {
         let mut bench = follower_with(&[1, 2], 2);
-        bench.hear(2, 4, append(prev_index, prev_term, entries, 0));
-        assert_eq!(bench.terms(), expected, "{entries:?} after {prev_index}");
+        bench.receive(2, 4, append(prev_index, prev_term, entries, 0));
+        assert_eq!(bench.terms(), expected, "append of terms {entries:?} after index {prev_index}");
     }
 }
 
-/// §5.3, figure 7: a leader makes every one of these followers equal to itself.
+/// §5.3, figure 7: the leader brings each of the figure's follower logs in line with its own.
 #[test]
 fn s53_a_leader_makes_the_logs_of_figure_7_agree() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
@@ -326,12 +338,12 @@ fn s53_a_leader_makes_the_logs_of_figure_7_agree() {
         let mut cluster = Cluster::new(&Setup::default());
         cluster.member(1).boot_with(entries_of(1, &leader), 7);
         cluster.member(2).boot_with(entries_of(1, follower), 7);
-        // The third has nothing: it gives the leader its vote, and learns everything too.
+        // Member 3 starts with an empty log. It votes for member 1 and must catch up as well.
         cluster.core(1).campaign();
         cluster.stabilize();
         let expected = [&leader[..], &[8]].concat();
         for id in 1..=3 {
-            assert_eq!(cluster.terms(id), expected, "n{id} beside {follower:?}");
+            assert_eq!(cluster.terms(id), expected, "log of n{id}; n2 started with {follower:?}");
         }
     }
 }
@@ -339,17 +351,17 @@ fn s53_a_leader_makes_the_logs_of_figure_7_agree() {
 /// §5.3: "A leader never overwrites or deletes entries in its own log".
 #[test]
 fn s53_a_leader_only_appends() {
-    let mut bench = Bench::leader_after(3, &[1, 1, 2], 2);
+    let mut bench = Fixture::leader_after(3, &[1, 1, 2], 2);
     let before = bench.terms();
     let body = MessageBody::AppendRejected { rejected: 3, hint_index: 0, hint_term: 0 };
-    bench.hear(2, 3, body);
+    bench.receive(2, 3, body);
     bench.core.propose(Bytes::from_static(b"x")).unwrap();
     bench.drain();
     assert_eq!(bench.terms(), [&before[..], &[3]].concat());
 }
 
 /// §5.4.1: "the voter denies its vote if its own log is more up-to-date than that of the
-/// candidate": by the last term, then by length.
+/// candidate". Logs are compared by last term first, then by length.
 #[test]
 fn s541_a_vote_is_denied_to_a_log_that_is_behind() {
     let cases: [(&[u64], (u64, u64), bool); 6] = [
@@ -362,9 +374,12 @@ fn s541_a_vote_is_denied_to_a_log_that_is_behind() {
     ];
     for (log, (last_index, last_term), is_given) in cases {
         let mut bench = follower_with(log, 2);
-        let answer = bench.hear(2, 3, vote(last_index, last_term)).remove(0);
+        let answer = bench.receive(2, 3, vote(last_index, last_term)).remove(0);
         let expected = if is_given { GRANTED } else { REFUSED };
-        assert_eq!(answer.body, expected, "{last_index}@{last_term} against {log:?}");
+        assert_eq!(
+            answer.body, expected,
+            "candidate at {last_index}@{last_term}, voter log {log:?}"
+        );
     }
 }
 
@@ -373,9 +388,9 @@ fn s541_a_vote_is_denied_to_a_log_that_is_behind() {
 #[test]
 fn s542_only_entries_of_the_current_term_are_committed_by_counting() {
     for (held, commit) in [(1, 0), (2, 0), (3, 3)] {
-        let mut bench = Bench::leader_after(3, &[1, 2], 2);
-        bench.hear(2, 3, accepted(held));
-        assert_eq!(bench.core.status().commit, commit, "2 holds up to {held}");
+        let mut bench = Fixture::leader_after(3, &[1, 2], 2);
+        bench.receive(2, 3, accepted(held));
+        assert_eq!(bench.core.status().commit, commit, "follower 2 acknowledged index {held}");
     }
 }
 
@@ -383,11 +398,11 @@ fn s542_only_entries_of_the_current_term_are_committed_by_counting() {
 /// in its log, it ignores those entries".
 #[test]
 fn s55_an_append_that_comes_twice_changes_nothing() {
-    let mut bench = Bench::new(3, &[], 1);
-    let first = bench.hear(2, 1, append(0, 0, &[1, 1], 0));
-    bench.hear(2, 1, append(2, 1, &[1], 0));
-    assert_eq!(bench.hear(2, 1, append(0, 0, &[1, 1], 0)), first);
-    assert_eq!(bench.terms(), [1, 1, 1], "what came later stays");
+    let mut bench = Fixture::new(3, &[], 1);
+    let first = bench.receive(2, 1, append(0, 0, &[1, 1], 0));
+    bench.receive(2, 1, append(2, 1, &[1], 0));
+    assert_eq!(bench.receive(2, 1, append(0, 0, &[1, 1], 0)), first);
+    assert_eq!(bench.terms(), [1, 1, 1], "a duplicate append must not truncate later entries");
 }
 
 /// §7: "If the follower has entries that the snapshot describes, they are deleted, but entries
@@ -405,7 +420,7 @@ fn s7_entries_after_a_snapshot_are_retained() {
 /// start of its term."
 #[test]
 fn s8_a_leader_begins_its_term_with_an_empty_entry() {
-    let bench = Bench::leader_after(3, &[1, 1], 4);
+    let bench = Fixture::leader_after(3, &[1, 1], 4);
     assert_eq!(bench.terms(), [1, 1, 5]);
 }
 
@@ -413,64 +428,68 @@ fn s8_a_leader_begins_its_term_with_an_empty_entry() {
 /// ... by having the leader exchange heartbeat messages with a majority of the cluster".
 #[test]
 fn s8_a_read_waits_for_a_majority_of_heartbeats() {
-    let mut bench = Bench::leader(5);
-    (2..=3).for_each(|from| drop(bench.hear(from, 1, accepted(1))));
+    let mut bench = Fixture::leader(5);
+    (2..=3).for_each(|from| drop(bench.receive(from, 1, accepted(1))));
     bench.core.read_index(Bytes::from_static(b"r"));
     let rounds = bench.drain();
     let answer = rounds.iter().find_map(|m| match &m.body {
         MessageBody::Heartbeat { context, .. } => Some(context.clone()),
         _ => None,
     });
-    let answer = MessageBody::HeartbeatResponse { context: answer.expect("a round began") };
-    bench.hear(2, 1, answer.clone());
-    assert_eq!(bench.reads.len(), 0, "two of five");
-    bench.hear(3, 1, answer);
-    assert_eq!(bench.reads.len(), 1, "three of five");
+    let answer = MessageBody::HeartbeatResponse { context: answer.expect("heartbeats were sent") };
+    bench.receive(2, 1, answer.clone());
+    assert_eq!(bench.reads.len(), 0, "two of five voters must not confirm a read");
+    bench.receive(3, 1, answer);
+    assert_eq!(bench.reads.len(), 1, "three of five voters must confirm a read");
 }
 
-/// Thesis §9.6: a pre-vote is given only by those who would vote and hear no leader, and it
-/// changes nothing at the one who gives it.
+/// Thesis §9.6: a member grants a pre-vote only if it would grant the vote and has no live leader. Granting it changes
+/// neither the member's term nor its vote.
 #[test]
 fn t96_a_pre_vote_changes_nothing() {
     let mut bench = follower_with(&[1], 1);
     let body = MessageBody::PreVote { last_index: 1, last_term: 1 };
-    let answer = bench.hear(2, 2, body.clone()).remove(0);
+    let answer = bench.receive(2, 2, body.clone()).remove(0);
     assert_eq!(answer.body, MessageBody::PreVoteResponse { granted: true });
     assert_eq!((bench.term(), bench.core.vote), (1, 0));
-    bench.hear(3, 1, heartbeat(0));
-    assert_eq!(bench.hear(2, 2, body), [], "a leader is heard");
+    bench.receive(3, 1, heartbeat(0));
+    assert_eq!(
+        bench.receive(2, 2, body),
+        [],
+        "a pre-vote must be ignored while the leader is alive"
+    );
 }
 
 /// Thesis §6.2: "a leader steps down if an election timeout elapses without a successful round of
 /// heartbeats to a majority of its cluster".
 #[test]
 fn t62_a_leader_without_a_quorum_steps_down() {
-    let mut bench = Bench::leader(3);
+    let mut bench = Fixture::leader(3);
     (0..2 * ELECTION_TIMEOUT_TICKS).for_each(|_| bench.core.tick());
     assert_eq!((bench.core.role(), bench.term()), (Role::Follower, 1));
 }
 
 /// Thesis §4.2.3: "if a server receives a RequestVote request within the minimum election timeout
-/// of hearing from a current leader, it does not update its term or grant its vote"; §3.10: but it
-/// does when the leader itself hands over.
+/// of hearing from a current leader, it does not update its term or grant its vote". A leadership
+/// transfer (§3.10) is exempt from this rule.
 #[test]
 fn t423_a_vote_is_not_given_while_a_leader_is_heard() {
-    let mut bench = Bench::new(3, &[], 1);
-    bench.hear(2, 1, heartbeat(0));
-    assert_eq!(bench.hear(3, 2, vote(5, 1)), []);
+    let mut bench = Fixture::new(3, &[], 1);
+    bench.receive(2, 1, heartbeat(0));
+    assert_eq!(bench.receive(3, 2, vote(5, 1)), []);
     assert_eq!(bench.term(), 1);
     let body = MessageBody::Vote { last_index: 5, last_term: 1, transfer: true };
-    assert_eq!(bench.hear(3, 2, body)[0].body, GRANTED);
+    assert_eq!(bench.receive(3, 2, body)[0].body, GRANTED);
 }
 
 /// Thesis §3.10: "the prior leader sends a TimeoutNow request ... the target server starts a new
-/// election"; only the leader may say so.
+/// election". The request is honoured only if it comes from the current leader.
 #[test]
 fn t310_timeout_now_starts_an_election_at_once() {
-    let mut bench = Bench::new(3, &[], 1);
-    bench.hear(2, 1, heartbeat(0));
+    let mut bench = Fixture::new(3, &[], 1);
+    bench.receive(2, 1, heartbeat(0));
     bench.core.step(message(3, 1, 1, MessageBody::TimeoutNow));
-    assert_eq!(bench.core.role(), Role::Follower, "3 does not lead");
+    assert_eq!(bench.core.role(), Role::Follower, "TimeoutNow from a non-leader must be ignored");
     bench.core.step(message(2, 1, 1, MessageBody::TimeoutNow));
     assert_eq!(bench.core.role(), Role::Candidate);
 }
@@ -479,15 +498,15 @@ fn t310_timeout_now_starts_an_election_at_once() {
 /// without itself, "once they are stored on a majority of followers' disks".
 #[test]
 fn t1021_a_leader_may_commit_before_its_own_disk_is_done() {
-    let mut bench = Bench::leader(3);
-    (2..=3).for_each(|from| drop(bench.hear(from, 1, accepted(1))));
+    let mut bench = Fixture::leader(3);
+    (2..=3).for_each(|from| drop(bench.receive(from, 1, accepted(1))));
     bench.core.propose(Bytes::from_static(b"x")).unwrap();
     let ready = bench.core.ready();
-    let token = ready.append.expect("a batch").token;
-    assert_eq!(ready.messages.len(), 2, "appends leave at once");
+    let token = ready.append.expect("the proposal produces a storage batch").token;
+    assert_eq!(ready.messages.len(), 2, "appends must not wait for the leader's fsync");
     (2..=3).for_each(|from| bench.core.step(message(from, 1, 1, accepted(2))));
     assert_eq!(bench.core.status().commit, 2);
-    assert!(bench.core.ready().committed.is_empty(), "not applied before it is durable here");
+    assert!(bench.core.ready().committed.is_empty(), "entry applied before it is locally durable");
     bench.core.persisted(token);
     assert_eq!(bench.core.ready().committed.len(), 1);
 }

@@ -1,4 +1,4 @@
-//! Each planted bug of the core is seen by the tests that are meant to see it.
+//! Checks that the core's tests detect the bugs planted in the core.
 
 use std::cell::Cell;
 use std::sync::Once;
@@ -9,8 +9,8 @@ use super::{paper, simulation, stories};
 use crate::probe::{self, Fact, Hook};
 
 thread_local! {
-    /// The bug that is awake on this thread.
-    static AWAKE: Cell<Option<&'static str>> = const { Cell::new(None) };
+    /// The planted bug that is enabled on this thread.
+    static ENABLED: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
 struct OneBug;
@@ -23,20 +23,20 @@ impl Hook for OneBug {
     fn fact(&self, _: Fact) {}
 
     fn planted(&self, bug: &'static str) -> bool {
-        AWAKE.get() == Some(bug)
+        ENABLED.get() == Some(bug)
     }
 }
 
-/// Runs `body` with one bug awake.
+/// Runs `body` with the planted bug `bug` enabled.
 fn with(bug: &'static str, body: impl FnOnce()) {
     static SET: Once = Once::new();
     SET.call_once(|| probe::set(Box::new(OneBug)));
-    AWAKE.set(Some(bug));
+    ENABLED.set(Some(bug));
     body();
-    AWAKE.set(None);
+    ENABLED.set(None);
 }
 
-/// Random runs until a promise is broken; returns what the watchman said.
+/// Runs randomized simulations with `bug` enabled, and returns the first failure message, if any.
 fn first_failure(bug: &'static str) -> Option<String> {
     let mut failure = None;
     with(bug, || {
@@ -59,64 +59,73 @@ fn first_failure(bug: &'static str) -> Option<String> {
     failure
 }
 
-fn assert_seen(bug: &'static str, words: &[&str]) {
-    let said = first_failure(bug).unwrap_or_else(|| panic!("{bug} was not seen"));
-    assert!(words.iter().any(|word| said.contains(word)), "{bug} was seen otherwise: {said}");
+fn assert_detected(bug: &'static str, words: &[&str]) {
+    let said = first_failure(bug).unwrap_or_else(|| panic!("planted bug {bug} was not detected"));
+    assert!(
+        words.iter().any(|word| said.contains(word)),
+        "planted bug {bug} caused an unexpected failure: {said}"
+    );
 }
 
-/// The story turns out otherwise with the bug, and as written without.
-fn assert_story_changes(bug: &'static str, story: &str) {
+/// Asserts that a golden script's output changes with `bug` enabled, and matches without it.
+fn assert_script_changes(bug: &'static str, story: &str) {
     let mut is_same = true;
-    with(bug, || is_same = stories::is_told_the_same(story));
-    assert!(!is_same, "{story} is told the same with {bug}");
-    assert!(stories::is_told_the_same(story), "{story} is told otherwise without {bug}");
+    with(bug, || is_same = stories::matches_recorded_output(story));
+    assert!(!is_same, "output of script {story} is unchanged with planted bug {bug}");
+    assert!(
+        stories::matches_recorded_output(story),
+        "output of script {story} differs even without planted bug {bug}"
+    );
 }
 
 #[test]
 fn r2_a_leader_counts_itself_before_its_disk() {
-    assert_story_changes("R2", "election_single_voter");
-    assert_seen("R2", &["not on the disks of a quorum"]);
+    assert_script_changes("R2", "election_single_voter");
+    assert_detected("R2", &["not durable on a quorum"]);
 }
 
 #[test]
-fn r17_an_answer_confirms_a_later_read() {
-    assert_story_changes("R17", "read_index_late_answer_confirms_no_later_attempt");
+fn r17_a_delayed_response_confirms_a_later_read() {
+    assert_script_changes("R17", "read_index_late_answer_confirms_no_later_attempt");
 }
 
 #[test]
 fn c1_a_vote_is_forgotten() {
-    assert_story_changes("C1", "restart_keeps_the_vote");
+    assert_script_changes("C1", "restart_keeps_the_vote");
     let mut outcome = Ok(());
     with("C1", || outcome = std::panic::catch_unwind(paper::f2_a_vote_outlives_a_power_loss));
-    assert!(outcome.is_err(), "two leaders of a term were not seen");
+    assert!(outcome.is_err(), "two leaders in one term were not detected");
 }
 
 #[test]
 fn c2_an_entry_of_an_older_term_is_committed_by_counting() {
-    assert_story_changes("C2", "figure_8_older_term_is_not_committed_by_counting");
+    assert_script_changes("C2", "figure_8_older_term_is_not_committed_by_counting");
 }
 
 #[test]
 fn c3_a_read_before_the_first_commit_of_the_term() {
-    assert_story_changes("C3", "read_index_waits_for_the_terms_first_commit");
+    assert_script_changes("C3", "read_index_waits_for_the_terms_first_commit");
 }
 
 #[test]
 fn c4_an_append_is_accepted_before_it_is_durable() {
-    assert_seen("C4", &["not on the disks of a quorum"]);
+    assert_detected("C4", &["not durable on a quorum"]);
 }
 
 #[test]
-fn c6_an_append_is_taken_though_what_comes_before_differs() {
-    assert_seen("C6", &["applies another", "broken", "agree at", "not on the disks", "but it was"]);
+fn c6_an_append_skips_the_consistency_check() {
+    assert_detected(
+        "C6",
+        &["applied a different", "safety violation", "agree at", "not durable on", "but it was"],
+    );
 }
 
 #[test]
 fn c8_leadership_is_kept_without_a_quorum() {
-    assert_story_changes("C8", "checkquorum_leader_steps_down");
+    assert_script_changes("C8", "checkquorum_leader_steps_down");
 }
 
 #[test]
 fn c9_a_returning_member_disturbs_the_cluster() {
-    assert_story_changes("C9", "prevote_returning_member_does_not_disturb");
+    assert_script_changes("C9", "prevote_returning_member_does_not_disturb");
 }

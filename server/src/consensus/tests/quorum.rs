@@ -1,4 +1,4 @@
-//! Tables of majorities, plain and joint, and all small cases against counting by hand.
+//! Tests of simple and joint quorums, including an exhaustive comparison with a naive count for small clusters.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ fn membership(voters: u64, outgoing: &[NodeId], learners: &[NodeId]) -> Membersh
 }
 
 #[test]
-fn a_quorum_has_reached_what_a_majority_has() {
+fn the_quorum_value_is_the_highest_that_a_majority_reached() {
     let mut table = String::new();
     for reached in [&[7][..], &[7, 5], &[9, 7, 5], &[9, 9, 0, 0], &[9, 8, 7, 0, 0], &[0, 0, 9]] {
         let plain = membership(reached.len() as u64, &[], &[]);
@@ -37,21 +37,21 @@ fn a_joint_quorum_needs_both_halves() {
     let reached = [9, 9, 1, 2, 3, 100];
     assert_eq!(joint.reached_by_quorum(|id| reached[id as usize - 1]), 2);
     let says = |yes: &'static [NodeId]| move |id: NodeId| yes.contains(&id);
-    assert!(!joint.quorum_is(says(&[1, 2])), "the new half alone");
-    assert!(!joint.quorum_is(says(&[4, 5])), "the old half alone");
-    assert!(joint.quorum_is(says(&[2, 3, 4])), "the voter in both counts twice");
+    assert!(!joint.quorum_is(says(&[1, 2])), "the new majority alone is not a quorum");
+    assert!(!joint.quorum_is(says(&[4, 5])), "the old majority alone is not a quorum");
+    assert!(joint.quorum_is(says(&[2, 3, 4])), "a voter in both sets counts in both");
 }
 
 #[test]
-fn a_learner_is_never_asked() {
+fn learners_do_not_count_towards_a_quorum() {
     let with_learners = membership(3, &[], &[4, 5]);
-    assert!(!with_learners.quorum_is(|id| id >= 3), "one voter and two learners");
+    assert!(!with_learners.quorum_is(|id| id >= 3), "learners must not count towards a quorum");
     assert!(!with_learners.is_voter(4) && with_learners.is_voter(3));
     assert_eq!(with_learners.everyone(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
-fn every_small_vote_is_counted_as_by_hand() {
+fn every_small_tally_matches_a_naive_count() {
     const ANSWERS: [Option<bool>; 3] = [None, Some(false), Some(true)];
     for voters in 1..=5_u32 {
         let plain = membership(u64::from(voters), &[], &[]);
@@ -79,7 +79,10 @@ fn any_two_quorums_share_a_voter() {
         for a in 0..1 << voters {
             for b in 0..1 << voters {
                 let both = plain.quorum_is(is_in(a)) && plain.quorum_is(is_in(b));
-                assert!(!both || a & b != 0, "quorums {a:b} and {b:b} of {voters} are apart");
+                assert!(
+                    !both || a & b != 0,
+                    "quorums {a:b} and {b:b} of {voters} voters are disjoint"
+                );
             }
         }
     }

@@ -1,6 +1,7 @@
-//! Random runs of a cluster: messages are dropped, doubled and reordered, disks are slow, members
-//! lose power with writes in flight; the watchman looks on. At the end all is healed, and the
-//! cluster must agree and go on. The runs of `joint` also change several voters at once.
+//! Randomized simulation of a cluster of Raft cores, with safety checked after every event.
+//!
+//! Messages are dropped, duplicated and reordered, disks are slow, and members lose power with writes in flight. At the
+//! end all faults are healed, and the cluster must converge and make progress. `joint` adds joint consensus changes.
 
 mod joint;
 
@@ -8,10 +9,10 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::cluster::{Cluster, Setup};
-use super::watchman::Watchman;
+use super::watchman::SafetyChecker;
 use crate::consensus::{MembershipChange, NodeId, Role};
 
-/// One thing that happens. Numbers are taken modulo what there is.
+/// One step of a simulation. Member and message numbers are taken modulo the number of members or messages.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Tick { id: u64, ticks: u8 },
@@ -63,26 +64,26 @@ fn event(members: u64) -> impl Strategy<Value = Event> {
 struct Run {
     cluster: Cluster,
     members: u64,
-    /// The cluster began with so many.
-    founders: u64,
+    /// Number of initial members.
+    initial_members: u64,
     asked: u64,
 }
 
 impl Run {
-    /// A cluster that the first member leads.
+    /// Creates a cluster and elects member 1 as its leader.
     fn begin(setup: &Setup) -> Self {
         let members = setup.voters + setup.spares;
         let mut run =
-            Run { cluster: Cluster::new(setup), members, founders: setup.voters, asked: 0 };
+            Run { cluster: Cluster::new(setup), members, initial_members: setup.voters, asked: 0 };
         run.cluster.core(1).campaign();
         run.cluster.stabilize();
         run
     }
 
     fn end(&mut self) {
-        Watchman::match_logs(self.cluster.members.values());
+        SafetyChecker::match_logs(self.cluster.members.values());
         self.converge();
-        Watchman::match_logs(self.cluster.members.values());
+        SafetyChecker::match_logs(self.cluster.members.values());
     }
 
     fn id(&self, number: u64) -> NodeId {
@@ -126,7 +127,7 @@ impl Run {
             Event::Overthrow(_) => {
                 let core = self.cluster.core(id);
                 if core.role() != Role::Leader && core.membership().is_voter(id) {
-                    core.ask_for_votes(true);
+                    core.become_candidate(true);
                 }
             }
             Event::Crash { flush, .. } => {
@@ -160,7 +161,7 @@ impl Run {
         self.cluster.watch();
     }
 
-    /// A member that has applied its own removal stops, for good.
+    /// Permanently stops every member that has applied its own removal.
     fn retire(&mut self) {
         for id in self.cluster.ids() {
             let member = self.cluster.member(id);
@@ -174,14 +175,14 @@ impl Run {
         }
     }
 
-    /// A spare member comes, a learner votes, or a member goes and never comes back.
+    /// Proposes a change chosen by `pick`: adds a spare member, promotes a learner, or permanently removes a voter.
     fn change(&mut self, leader: NodeId, pick: usize) {
         let member = &self.cluster.members[&leader];
         if !member.core.may_change_membership() {
             return;
         }
         let was_in = |id: &NodeId| member.memberships().any(|known| known.everyone().contains(id));
-        let mut spares = self.founders + 1..=self.members;
+        let mut spares = self.initial_members + 1..=self.members;
         let spare = spares.find(|id| !was_in(id));
         let membership = member.core.membership().clone();
         let change = match (pick % 4, spare, membership.learners.first()) {
@@ -189,20 +190,23 @@ impl Run {
             (1, Some(id), _) => MembershipChange::AddLearner(id),
             (2, _, Some(&id)) => MembershipChange::Promote(id),
             _ => {
-                // A leader that is to go hands over first.
+                // Never remove the leader: the server would transfer leadership first.
                 let mut others = membership.voters.clone();
                 others.retain(|id| *id != leader);
                 let Some(&id) = others.get(pick / 4 % others.len().max(1)) else { return };
                 MembershipChange::Remove(id)
             }
         };
-        self.cluster.say(format!("n{leader} proposes {change:?}"));
+        self.cluster.log_event(format!("n{leader} proposes {change:?}"));
         let changed = membership.with(change);
         let command = Bytes::from_static(b"change");
-        self.cluster.core(leader).propose_membership(changed, command).expect("it may");
+        self.cluster
+            .core(leader)
+            .propose_membership(changed, command)
+            .expect("the leader accepts a change");
     }
 
-    /// The member an event happens to; none when it is down and the event needs it up.
+    /// Returns the member that `event` targets, or `None` if the event does not apply because it is up or down.
     fn live_target(&self, event: &Event) -> Option<NodeId> {
         let (number, wants_up) = match *event {
             Event::Tick { id, .. }
@@ -224,18 +228,18 @@ impl Run {
         (self.cluster.members[&id].is_up == wants_up).then_some(id)
     }
 
-    /// Where each member stands, a line each.
-    fn standings(&self) -> String {
+    /// Formats the status of every member, one per line.
+    fn statuses(&self) -> String {
         let lines = self.cluster.members.iter().map(|(id, member)| {
             let (core, runs) = (&member.core, if member.is_up { "up" } else { "down" });
             let (status, last) = (core.status(), core.last_index());
-            let (now, open) = (core.membership(), core.log.open_membership());
-            format!("n{id} is {runs}: {status:?}, log to {last}, goes by {now:?}, holds {open:?}")
+            let (now, open) = (core.membership(), core.log.uncommitted_membership());
+            format!("n{id} is {runs}: {status:?}, last index {last}, membership {now:?}, uncommitted {open:?}")
         });
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    /// Everything works again: a leader is found, and what it commits is applied by all.
+    /// Heals all faults, then asserts that a leader is elected and that every member applies what it commits.
     fn converge(&mut self) {
         self.cluster.cut.clear();
         for id in self.cluster.ids() {
@@ -248,28 +252,32 @@ impl Run {
             self.retire();
         }
         let Some(leader) = self.cluster.leader() else {
-            panic!("all is well, and nobody leads:\n{}", self.standings());
+            panic!("no leader after all faults were healed:\n{}", self.statuses());
         };
         assert!(self.cluster.propose(leader, "last"));
         self.cluster.read(leader, "last");
         let confirmed = self.cluster.watchman.confirmed;
         self.cluster.pass(3);
-        assert_eq!(self.cluster.watchman.confirmed, confirmed + 1, "the last read is served");
+        assert_eq!(
+            self.cluster.watchman.confirmed,
+            confirmed + 1,
+            "the final read must be confirmed"
+        );
         let expected = self.cluster.commands(leader);
         assert!(expected.last().is_some_and(|last| last.ends_with("last")));
         let membership = self.cluster.core(leader).membership().clone();
-        assert!(membership.voters.contains(&leader), "n{leader} leads a cluster without itself");
-        assert!(!membership.is_joint(), "n{leader} stays in {membership:?}");
+        assert!(membership.voters.contains(&leader), "leader n{leader} is not a voter");
+        assert!(!membership.is_joint(), "leader n{leader} did not leave joint {membership:?}");
         for id in membership.everyone() {
-            assert_eq!(self.cluster.commands(id), expected, "n{id} and the leader n{leader}");
+            assert_eq!(self.cluster.commands(id), expected, "n{id} diverges from leader n{leader}");
         }
     }
 }
 
-/// A whole run: how the cluster is set up, and what happens.
-type Story = (Setup, Vec<Event>);
+/// Input of one simulation: the cluster configuration and the sequence of events.
+type Scenario = (Setup, Vec<Event>);
 
-pub(super) fn story() -> impl Strategy<Value = Story> {
+pub(super) fn story() -> impl Strategy<Value = Scenario> {
     let setup = (
         prop_oneof![Just(1_u64), Just(3), Just(3), Just(5)],
         1..4_usize,
@@ -288,8 +296,8 @@ pub(super) fn story() -> impl Strategy<Value = Story> {
     (setup, prop::collection::vec(event(5), 0..600))
 }
 
-/// Plays one run; panics when a promise is broken.
-pub(super) fn play(story: Story) {
+/// Runs one simulation. Panics on a safety violation or if the healed cluster does not converge.
+pub(super) fn play(story: Scenario) {
     let (setup, events) = story;
     let mut run = Run::begin(&setup);
     for event in events {
@@ -300,14 +308,14 @@ pub(super) fn play(story: Story) {
 
 proptest! {
     #[test]
-    fn safety_holds_whatever_happens_and_a_healed_cluster_goes_on(story in story()) {
+    fn safety_holds_and_a_healed_cluster_converges(story in story()) {
         play(story);
     }
 }
 
-/// The leader had made a learner a voter, and lost power with an entry that only the new voter had on its disk.
+/// Regression test: the leader promotes a learner, then loses power while an entry is durable only on the new voter.
 #[test]
-fn a_new_voter_that_does_not_know_it_keeps_nobody_from_leading() {
+fn a_voter_unaware_of_its_promotion_does_not_block_elections() {
     let setup = Setup {
         voters: 1,
         learners: 0,

@@ -1,16 +1,16 @@
-//! Disks that take their time: a leader steps down only for somebody who does better.
+//! Tests with slow disks: a leader steps down only if another member could do better.
 
 use std::collections::BTreeMap;
 
-use super::bench::{Bench, accepted};
+use super::bench::{Fixture, accepted};
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup};
 use crate::consensus::{MessageBody, NodeId, Role};
 
-/// A cluster whose disks sync, each in so many ticks, all that waits when the sync begins.
+/// A cluster with a configurable fsync latency per member. Each fsync covers the batches pending when it starts.
 struct Slow {
     cluster: Cluster,
     sync_ticks: BTreeMap<NodeId, u32>,
-    /// Ticks left of a sync, and the batches it is for.
+    /// The fsync in progress on each member: remaining ticks, and the number of batches it covers.
     syncs: BTreeMap<NodeId, (u32, usize)>,
 }
 
@@ -53,7 +53,7 @@ fn a_leader_stays_while_all_disks_are_slow() {
     for seed in 1..=2 {
         let mut slow = Slow::new(seed, 1);
         slow.pass(60);
-        let leader = slow.cluster.leader().expect("somebody leads");
+        let leader = slow.cluster.leader().expect("a leader is elected");
         let term = slow.term();
         slow.sync_ticks.values_mut().for_each(|ticks| *ticks = 3 * ELECTION_TIMEOUT_TICKS);
         let before = slow.cluster.members[&leader].core.status().commit;
@@ -63,7 +63,10 @@ fn a_leader_stays_while_all_disks_are_slow() {
         }
         assert_eq!((slow.cluster.leader(), slow.term()), (Some(leader), term), "seed {seed}");
         let commit = slow.cluster.members[&leader].core.status().commit;
-        assert!(commit > before + 300, "seed {seed}: committed {before} and then {commit}");
+        assert!(
+            commit > before + 300,
+            "seed {seed}: commit index only rose from {before} to {commit}"
+        );
     }
 }
 
@@ -72,12 +75,12 @@ fn a_leader_is_found_while_all_disks_are_slow() {
     for seed in 1..=8 {
         for sync_ticks in [1, 5, 9, 12, 15, 20, 35, 80] {
             let mut slow = Slow::new(seed, sync_ticks);
-            let patience = 6 * ELECTION_TIMEOUT_TICKS + 8 * sync_ticks;
-            slow.pass(patience);
+            let timeout_ticks = 6 * ELECTION_TIMEOUT_TICKS + 8 * sync_ticks;
+            slow.pass(timeout_ticks);
             let leader = slow.cluster.leader();
             assert!(
                 leader.is_some(),
-                "seed {seed}: syncs of {sync_ticks} ticks, term {}",
+                "seed {seed}: no leader with an fsync latency of {sync_ticks} ticks, at term {}",
                 slow.term()
             );
         }
@@ -88,40 +91,40 @@ fn a_leader_is_found_while_all_disks_are_slow() {
 fn a_leader_whose_disk_alone_hangs_steps_down() {
     let mut slow = Slow::new(1, 1);
     slow.pass(60);
-    let leader = slow.cluster.leader().expect("somebody leads");
+    let leader = slow.cluster.leader().expect("a leader is elected");
     slow.sync_ticks.insert(leader, u32::MAX);
     slow.cluster.propose(leader, "a");
     slow.pass(5 * ELECTION_TIMEOUT_TICKS);
-    let next = slow.cluster.leader().expect("another leads");
+    let next = slow.cluster.leader().expect("a new leader is elected");
     assert_ne!(next, leader);
     assert_eq!(slow.cluster.core(leader).role(), Role::Follower);
 }
 
-/// Of five members one is down, and one needs the state, which lies on the leader's disk.
+/// Five members: one is down, and one needs a snapshot that the leader must read from its stalled disk.
 #[test]
-fn a_leader_whose_disk_hangs_steps_down_for_who_would_send_the_state() {
+fn a_stalled_leader_steps_down_if_a_quorum_needs_its_snapshot() {
     for (heard, role) in [(&[2, 3, 4][..], Role::Follower), (&[2, 3], Role::Leader)] {
-        let mut bench = Bench::leader_after(5, &[1, 1, 1, 1], 1);
-        bench.hear(2, 2, accepted(5));
-        bench.hear(3, 2, accepted(5));
+        let mut bench = Fixture::leader_after(5, &[1, 1, 1, 1], 1);
+        bench.receive(2, 2, accepted(5));
+        bench.receive(3, 2, accepted(5));
         bench.core.compact(4);
         let lacks_all = MessageBody::AppendRejected { rejected: 4, hint_index: 1, hint_term: 1 };
-        bench.hear(4, 2, lacks_all);
+        bench.receive(4, 2, lacks_all);
         assert_eq!(bench.snapshots_to, [4]);
         bench.disk_hangs = true;
         bench.core.propose(bytes::Bytes::new()).unwrap();
         bench.drain();
         for member in [2, 3] {
-            bench.hear(member, 2, accepted(6));
+            bench.receive(member, 2, accepted(6));
         }
         for _ in 0..4 * ELECTION_TIMEOUT_TICKS {
             bench.core.tick();
             bench.drain();
             for member in heard {
                 let alive = MessageBody::HeartbeatResponse { context: bytes::Bytes::new() };
-                bench.hear(*member, 2, alive);
+                bench.receive(*member, 2, alive);
             }
         }
-        assert_eq!(bench.core.role(), role, "{heard:?} are heard");
+        assert_eq!(bench.core.role(), role, "responsive followers: {heard:?}");
     }
 }

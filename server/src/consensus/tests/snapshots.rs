@@ -1,33 +1,33 @@
-//! Corners of snapshots that a story does not reach, and what `Stored::settle` refuses.
+//! Tests of snapshot edge cases that the golden scripts do not cover, and of `Stored::settle`.
 
-use super::bench::{Bench, accepted, heartbeat};
+use super::bench::{Fixture, accepted, heartbeat};
 use super::cluster::entries_of;
 use crate::consensus::{Broken, HardState, INFLIGHT_BYTES_MAX, MessageBody, SnapshotMark, Stored};
 
-/// A leader of three that has forgotten its log up to 4, of which it knows 2 to lag.
-fn leader_with_a_laggard() -> Bench {
-    let mut bench = Bench::leader_after(3, &[1, 1, 1, 1], 1);
-    bench.hear(3, 2, accepted(5));
+/// Returns the leader of three members, with its log compacted up to index 4 and a snapshot pending for follower 2.
+fn leader_with_a_laggard() -> Fixture {
+    let mut bench = Fixture::leader_after(3, &[1, 1, 1, 1], 1);
+    bench.receive(3, 2, accepted(5));
     bench.core.applied(5);
     bench.core.compact(4);
     assert_eq!(bench.core.first_index(), 5);
     let body = MessageBody::AppendRejected { rejected: 4, hint_index: 1, hint_term: 1 };
-    bench.hear(2, 2, body);
+    bench.receive(2, 2, body);
     assert_eq!(bench.snapshots_to, [2]);
     bench
 }
 
 #[test]
-fn after_a_failed_snapshot_the_follower_is_asked_what_it_holds() {
+fn the_follower_is_probed_after_a_failed_snapshot() {
     let mut bench = leader_with_a_laggard();
     bench.core.snapshot_sent(2, false);
-    assert_eq!(bench.drain(), [], "not before it is heard");
-    // The state was installed, only the answer was lost; another snapshot would be refused.
+    assert_eq!(bench.drain(), [], "no retry before the follower responds");
+    // The snapshot was installed and only its acknowledgement was lost. The follower would reject a second one.
     let answer = MessageBody::HeartbeatResponse { context: bytes::Bytes::new() };
-    let asked = bench.hear(2, 2, answer);
+    let asked = bench.receive(2, 2, answer);
     let asks = |body: &MessageBody| matches!(body, MessageBody::Append { prev_index: 4, .. });
     assert!(asked.len() == 1 && asks(&asked[0].body), "{asked:?}");
-    bench.hear(2, 2, accepted(5));
+    bench.receive(2, 2, accepted(5));
     assert_eq!(bench.snapshots_to, [2], "no second snapshot");
 }
 
@@ -42,7 +42,7 @@ fn a_follower_that_is_far_behind_is_sent_a_window_of_bytes_and_each_entry_once()
     bench.core.snapshot_sent(2, true);
     bench.drain();
     let mut sent_after = |held| -> Vec<u64> {
-        let sent = bench.hear(2, 2, accepted(held)).into_iter().filter(|sent| sent.to == 2);
+        let sent = bench.receive(2, 2, accepted(held)).into_iter().filter(|sent| sent.to == 2);
         let entries = sent.flat_map(|sent| match sent.body {
             MessageBody::Append { entries, .. } => entries,
             _ => Vec::new(),
@@ -54,32 +54,32 @@ fn a_follower_that_is_far_behind_is_sent_a_window_of_bytes_and_each_entry_once()
 }
 
 #[test]
-fn what_follows_a_snapshot_stays_until_the_follower_holds_it() {
+fn entries_after_a_snapshot_are_kept_until_acknowledged() {
     let mut bench = leader_with_a_laggard();
-    let held = |bench: &Bench| bench.core.held_by_all(|_| true);
-    assert_eq!(held(&bench), 5, "the snapshot is of that entry, or of a later one");
+    let held = |bench: &Fixture| bench.core.held_by_all(|_| true);
+    assert_eq!(held(&bench), 5, "the pending snapshot covers at least index 5");
     for index in 6..9 {
         bench.core.propose(bytes::Bytes::new()).unwrap();
         bench.drain();
-        bench.hear(3, 2, accepted(index));
+        bench.receive(3, 2, accepted(index));
     }
     assert_eq!(held(&bench), 5);
     bench.core.snapshot_sent(2, true);
     bench.drain();
-    assert!(held(&bench) <= 5, "it has not said what it holds");
-    bench.hear(2, 2, accepted(6));
+    assert!(held(&bench) <= 5, "the follower has not acknowledged the snapshot yet");
+    bench.receive(2, 2, accepted(6));
     assert_eq!(held(&bench), 6);
-    bench.hear(2, 2, accepted(8));
+    bench.receive(2, 2, accepted(8));
     assert_eq!(held(&bench), 8);
 }
 
 #[test]
-fn a_leader_keeps_what_a_follower_lacks_that_is_away() {
-    let mut bench = Bench::leader_after(3, &[1, 1, 1, 1], 1);
-    let held = |bench: &Bench, away| bench.core.held_by_all(|id| id != away);
-    assert_eq!(held(&bench, 0), 0, "nobody knows yet what they have");
-    bench.hear(3, 2, accepted(5));
-    bench.hear(2, 2, accepted(3));
+fn a_leader_keeps_entries_for_an_unreachable_follower() {
+    let mut bench = Fixture::leader_after(3, &[1, 1, 1, 1], 1);
+    let held = |bench: &Fixture, away| bench.core.held_by_all(|id| id != away);
+    assert_eq!(held(&bench, 0), 0, "no follower has acknowledged an entry yet");
+    bench.receive(3, 2, accepted(5));
+    bench.receive(2, 2, accepted(3));
     bench.core.unreachable(2);
     assert_eq!((held(&bench, 0), held(&bench, 2)), (3, 5));
 }
@@ -88,15 +88,15 @@ fn a_leader_keeps_what_a_follower_lacks_that_is_away() {
 fn a_follower_that_needs_a_snapshot_is_sent_only_one() {
     let mut bench = leader_with_a_laggard();
     for _ in 0..3 {
-        bench.hear(2, 2, MessageBody::HeartbeatResponse { context: bytes::Bytes::new() });
+        bench.receive(2, 2, MessageBody::HeartbeatResponse { context: bytes::Bytes::new() });
     }
     assert_eq!(bench.snapshots_to, [2]);
 }
 
 #[test]
 fn a_member_that_lost_what_it_acknowledged_stops() {
-    let mut bench = Bench::new(3, &[1, 1], 1);
-    bench.hear(2, 1, heartbeat(3));
+    let mut bench = Fixture::new(3, &[1, 1], 1);
+    bench.receive(2, 1, heartbeat(3));
     assert_eq!(bench.broken, Some(Broken::LostEntries { known: 3, last: 2 }));
 }
 
@@ -113,7 +113,7 @@ fn stored(start: u64, terms: &[u64], commit: u64) -> Stored {
 fn a_log_that_agrees_with_the_state_is_kept() {
     let settled = stored(2, &[1, 2, 3], 3).settle(4, 2).unwrap();
     assert_eq!((settled.snapshot.index, settled.entries.len(), settled.applied), (2, 3, 4));
-    assert_eq!(settled.hard_state.commit, 4, "what was applied was committed");
+    assert_eq!(settled.hard_state.commit, 4, "commit index must cover the applied index");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Watches a test's cluster and panics when a promise of Raft is broken.
+//! Safety checker for the test cluster. It panics if a Raft safety property (Raft paper, figure 3) is violated.
 
 use std::collections::BTreeMap;
 
@@ -8,35 +8,35 @@ use super::draw;
 use super::member::Member;
 use crate::consensus::{Broken, Entry, Index, Membership, NodeId, Role, Term};
 
-/// What has been seen so far.
+/// The history observed so far, against which each new cluster state is checked.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Watchman {
-    /// Who led each term.
+pub(super) struct SafetyChecker {
+    /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
-    /// Every committed entry: its term, and the term in which it was committed.
+    /// For each committed index: the entry's term, and the term in which it was committed.
     committed: BTreeMap<Index, (Term, Term)>,
-    /// Every applied entry.
+    /// Every entry that any member has applied, by index.
     applied: BTreeMap<Index, Entry>,
-    /// What each read must see at least.
+    /// For each pending read, by context: the commit index that it must observe.
     reads: BTreeMap<Bytes, Index>,
-    /// The membership that each member went by when it was looked at last.
+    /// The membership in effect on each member at the previous check.
     memberships: BTreeMap<NodeId, Membership>,
-    /// Members that stopped by themselves.
+    /// Members that stopped because their core reported a safety violation.
     pub(super) broken: Vec<(NodeId, Broken)>,
-    /// Reads that were confirmed.
+    /// Number of confirmed reads.
     pub(super) confirmed: usize,
 }
 
-/// Counts by hand, so that a fault in the arithmetic of the core shows.
+/// Returns whether `is` holds for a quorum. Independent of the core's quorum code, so that it can detect bugs there.
 fn is_quorum(members: &Membership, is: impl Fn(NodeId) -> bool) -> bool {
     let most = |ids: &[NodeId]| 2 * ids.iter().filter(|id| is(**id)).count() > ids.len();
     most(&members.voters) && (members.outgoing.is_empty() || most(&members.outgoing))
 }
 
-impl Watchman {
-    /// Looks at everyone, after anything happened.
+impl SafetyChecker {
+    /// Checks all running members. Call it after every event.
     pub(super) fn watch<'a>(&mut self, members: impl Iterator<Item = &'a Member> + Clone) {
-        assert_eq!(self.broken, [], "nobody finds its log broken");
+        assert_eq!(self.broken, [], "a member reported a safety violation");
         for member in members.clone().filter(|member| member.is_up) {
             self.watch_leadership(member);
         }
@@ -46,8 +46,8 @@ impl Watchman {
         }
     }
 
-    /// Election safety: at most one leader in a term. Leader completeness: it holds everything
-    /// committed in earlier terms.
+    /// Checks Election Safety (at most one leader per term) and Leader Completeness (a leader has every entry committed
+    /// in earlier terms).
     fn watch_leadership(&mut self, member: &Member) {
         let (id, core) = (member.config.id, &member.core);
         let term = core.status().term;
@@ -61,12 +61,12 @@ impl Watchman {
             let holds = is_forgotten || core.term_at(index) == Some(entry_term);
             assert!(
                 holds || commit_term >= term,
-                "n{id} leads term {term} without {index}@{entry_term}, committed in {commit_term}"
+                "n{id} leads term {term} but lacks entry {index}@{entry_term}, committed in term {commit_term}"
             );
         }
     }
 
-    /// Durability: what is committed lies on the disks of a quorum. And it never changes.
+    /// Checks that each committed entry is durable on a quorum and never changes.
     fn watch_commit<'a>(
         &mut self,
         member: &Member,
@@ -74,16 +74,19 @@ impl Watchman {
     ) {
         let (id, status) = (member.config.id, member.core.status());
         let seen = self.committed.last_key_value().map_or(0, |(&index, _)| index);
-        // A change of membership is committed by the quorum before it.
+        // A membership change is committed by a quorum of the previous membership.
         let now = member.core.membership();
         let before = self.memberships.get(&id).unwrap_or(now);
-        // The new majority decides alone once the log holds the exit of a joint membership.
+        // The new majority alone suffices once the log has the entry that leaves joint consensus.
         let exit = member.core.log.last_membership().filter(|_| now.is_joint()).unwrap_or(now);
         let from = member.core.first_index().max(1);
         for index in from..=status.commit {
-            let term = member.core.term_at(index).expect("what is committed is in the log");
+            let term = member.core.term_at(index).expect("a committed entry is in the log");
             let &mut (known, _) = self.committed.entry(index).or_insert((term, status.term));
-            assert_eq!(known, term, "n{id} commits {index}@{term} but it was @{known} before");
+            assert_eq!(
+                known, term,
+                "n{id} commits {index}@{term}, but it was committed with term {known}"
+            );
             if index > seen {
                 let holds = |other: NodeId| {
                     let mut all = members.clone();
@@ -91,43 +94,43 @@ impl Watchman {
                 };
                 assert!(
                     [now, before, exit].into_iter().any(|members| is_quorum(members, holds)),
-                    "n{id} commits {index}@{term}, which is not on the disks of a quorum"
+                    "n{id} commits entry {index}@{term}, which is not durable on a quorum"
                 );
             }
         }
     }
 
-    /// State machine safety: the same entry at the same place everywhere.
+    /// Checks State Machine Safety: all members apply the same entry at each index.
     pub(super) fn applied(&mut self, id: NodeId, entries: &[Entry]) {
         for entry in entries {
             let known = self.applied.entry(entry.index).or_insert_with(|| entry.clone());
             let (ours, theirs) = (draw::entry(entry), draw::entry(known));
-            assert_eq!(ours, theirs, "n{id} applies another entry than others did");
+            assert_eq!(ours, theirs, "n{id} applied a different entry than other members");
         }
     }
 
-    /// What it will hold members to; two runs with the same promises are alike to it.
+    /// Returns the recorded leaders and commits, which the model checker includes when it compares states.
     #[cfg(not(madsim))]
-    pub(super) fn promises(&self) -> impl std::hash::Hash + PartialEq + '_ {
+    pub(super) fn history(&self) -> impl std::hash::Hash + PartialEq + '_ {
         (&self.leaders, &self.committed)
     }
 
-    pub(super) fn read_asked(&mut self, context: Bytes, committed: Index) {
+    pub(super) fn read_requested(&mut self, context: Bytes, committed: Index) {
         let before = self.reads.insert(context, committed);
-        assert!(before.is_none(), "a read's context is used once");
+        assert!(before.is_none(), "a read context must not be reused");
     }
 
-    /// A confirmed read sees all that was committed when it was asked.
+    /// Checks that a confirmed read index covers every entry that was committed when the read was requested.
     pub(super) fn read_confirmed(&mut self, context: &Bytes, index: Index) {
-        let committed = self.reads.remove(context).expect("a read is answered once, if asked");
+        let committed = self.reads.remove(context).expect("a confirmed read is pending");
         assert!(
             committed <= index,
-            "read {context:?} at {index}, but {committed} was committed before it was asked"
+            "stale read: {context:?} got index {index}, but {committed} was committed before the request"
         );
         self.confirmed += 1;
     }
 
-    /// Log matching: entries of the same index and term have the same past.
+    /// Checks Log Matching: logs that share an entry's index and term are identical up to that entry.
     pub(super) fn match_logs<'a>(members: impl Iterator<Item = &'a Member> + Clone) {
         for a in members.clone() {
             for b in members.clone().filter(|b| b.config.id > a.config.id) {
@@ -138,7 +141,10 @@ impl Watchman {
                 let Some(last) = (low..=high).rev().find(is_same_term) else { continue };
                 for index in low..=last {
                     let (a, b) = (a.config.id, b.config.id);
-                    assert!(is_equal(index), "n{a} and n{b} agree at {last} but not at {index}");
+                    assert!(
+                        is_equal(index),
+                        "logs of n{a} and n{b} agree at index {last} but differ at {index}"
+                    );
                 }
             }
         }

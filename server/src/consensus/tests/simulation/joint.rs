@@ -1,4 +1,4 @@
-//! Random runs in which several voters change at once. They count what they meet, so that they prove something.
+//! Randomized simulation of joint consensus. It tracks coverage, so that the test cannot pass vacuously.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,16 +7,16 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use super::{Event, Run, Story, event};
+use super::{Event, Run, Scenario, event};
 use crate::consensus::tests::cluster::Setup;
 use crate::consensus::{Membership, NodeId, Role, Term};
 
-/// Founders and spares together.
+/// Total number of members: initial members plus spares.
 const MEMBERS: u64 = 7;
 
-/// What the runs must have met.
+/// A joint consensus situation that at least one run must cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Met {
+enum Coverage {
     Joint,
     NewLeader,
     OutgoingLeader,
@@ -26,7 +26,7 @@ enum Met {
 }
 
 impl Run {
-    /// The leader proposes any voters at least two apart from its own; the bits of `pick` choose them.
+    /// Makes the leader propose a membership that changes at least two voters. The bits of `pick` select the members.
     pub(super) fn replace(&mut self, pick: usize) {
         let Some(leader) = self.cluster.leader() else { return };
         let member = &self.cluster.members[&leader];
@@ -34,24 +34,28 @@ impl Run {
             return;
         }
         let now = member.core.membership();
-        // A leader that came later has seen no membership with a founder that the first change removed.
+        // A member that joined later has never applied a membership with an initial member removed by the first change.
         let was_in = |id: &NodeId| {
-            *id <= self.founders || member.memberships().any(|known| known.everyone().contains(id))
+            *id <= self.initial_members
+                || member.memberships().any(|known| known.everyone().contains(id))
         };
         let eligible = (1..=self.members).filter(|id| now.everyone().contains(id) || !was_in(id));
         let (voters, rest): (Vec<_>, Vec<_>) = eligible.partition(|id| pick >> id & 1 == 1);
         let is_learner = |id: &NodeId| pick >> (MEMBERS + 2 * id) & 3 == 3;
         let learners = rest.into_iter().filter(is_learner).collect();
         let wanted = Membership { voters, outgoing: Vec::new(), learners };
-        if wanted.voters.is_empty() || now.voters_apart(&wanted) < 2 {
+        if wanted.voters.is_empty() || now.voter_difference(&wanted) < 2 {
             return;
         }
-        self.cluster.say(format!("n{leader} proposes {wanted:?}"));
+        self.cluster.log_event(format!("n{leader} proposes {wanted:?}"));
         let command = Bytes::from_static(b"replace");
-        self.cluster.core(leader).propose_membership(wanted, command).expect("it may");
+        self.cluster
+            .core(leader)
+            .propose_membership(wanted, command)
+            .expect("the leader accepts a change");
     }
 
-    /// Every member acts once, and the messages arrive: a change goes one step on, and not to its end.
+    /// Lets every member act once and delivers the resulting messages, which advances a change by only one step.
     pub(super) fn round(&mut self, compacts: bool) {
         for id in self.cluster.ids() {
             self.cluster.ready(id);
@@ -67,25 +71,29 @@ impl Run {
         }
     }
 
-    /// What shows of joint memberships after an event. `led` has the terms that had a leader before.
-    fn meets(&self, restarted: Option<NodeId>, led: &mut BTreeSet<Term>) -> Vec<Met> {
+    /// Returns the joint consensus situations present after an event. `led` holds the terms already seen with a leader.
+    fn covered_situations(
+        &self,
+        restarted: Option<NodeId>,
+        led: &mut BTreeSet<Term>,
+    ) -> Vec<Coverage> {
         let mut met = Vec::new();
         let snapshots =
             self.cluster.members.values().filter_map(|member| {
                 member.writing.iter().find_map(|batch| batch.snapshot.as_ref())
             });
-        met.extend(snapshots.filter(|mark| mark.membership.is_joint()).map(|_| Met::Snapshot));
+        met.extend(snapshots.filter(|mark| mark.membership.is_joint()).map(|_| Coverage::Snapshot));
         for (id, member) in &self.cluster.members {
             let (membership, leads) =
                 (member.core.membership(), member.core.role() == Role::Leader);
             let is_new = leads && led.insert(member.core.status().term);
             let is_joint = member.is_up && membership.is_joint();
             let all = [
-                (is_joint, Met::Joint),
-                (is_joint && is_new, Met::NewLeader),
-                (is_joint && leads && !membership.voters.contains(id), Met::OutgoingLeader),
-                (is_joint && restarted == Some(*id), Met::Restart),
-                (member.has_left_a_joint_membership(), Met::Retirement),
+                (is_joint, Coverage::Joint),
+                (is_joint && is_new, Coverage::NewLeader),
+                (is_joint && leads && !membership.voters.contains(id), Coverage::OutgoingLeader),
+                (is_joint && restarted == Some(*id), Coverage::Restart),
+                (member.has_left_a_joint_membership(), Coverage::Retirement),
             ];
             met.extend(all.into_iter().filter(|(is, _)| *is).map(|(_, what)| what));
         }
@@ -93,7 +101,7 @@ impl Run {
     }
 }
 
-fn story() -> impl Strategy<Value = Story> {
+fn story() -> impl Strategy<Value = Scenario> {
     let bytes = prop_oneof![Just(1_usize), Just(40), Just(1 << 20)];
     let setup = (1..5_u64, 1..4_usize, bytes, any::<u64>()).prop_map(
         |(voters, inflight_max, append_bytes_max, seed)| {
@@ -115,15 +123,15 @@ fn story() -> impl Strategy<Value = Story> {
     (setup, prop::collection::vec(event, 100..300))
 }
 
-/// Plays one run, and says what it met.
-fn play((setup, events): Story) -> BTreeSet<Met> {
+/// Runs one simulation and returns the situations it covered.
+fn play((setup, events): Scenario) -> BTreeSet<Coverage> {
     let mut run = Run::begin(&setup);
     let (mut met, mut led) = (BTreeSet::new(), BTreeSet::from([1]));
     for event in events {
         let is_restart = matches!(event, Event::Restart(_));
         let restarted = run.live_target(&event).filter(|_| is_restart);
         run.happen(event);
-        met.extend(run.meets(restarted, &mut led));
+        met.extend(run.covered_situations(restarted, &mut led));
     }
     run.end();
     met
@@ -133,7 +141,7 @@ fn play((setup, events): Story) -> BTreeSet<Met> {
 #[ignore = "slow: `cargo ci all` runs it"]
 fn several_voters_change_at_once_whatever_happens() {
     let config = Config { failure_persistence: None, ..Config::default() };
-    let (cases, runs) = (config.cases, RefCell::new(BTreeMap::<Met, u32>::new()));
+    let (cases, runs) = (config.cases, RefCell::new(BTreeMap::<Coverage, u32>::new()));
     let outcome = TestRunner::new(config).run(&story(), |story| {
         for met in play(story) {
             *runs.borrow_mut().entry(met).or_default() += 1;
@@ -144,9 +152,10 @@ fn several_voters_change_at_once_whatever_happens() {
         panic!("{failure}");
     }
     let runs = runs.into_inner();
-    println!("of {cases} runs: {runs:?}");
-    let in_joint = [Met::NewLeader, Met::OutgoingLeader, Met::Restart, Met::Snapshot];
-    for wanted in [Met::Joint, Met::Retirement].into_iter().chain(in_joint) {
-        assert!(runs.contains_key(&wanted), "none of {cases} runs met {wanted:?}: {runs:?}");
+    println!("coverage over {cases} runs: {runs:?}");
+    let in_joint =
+        [Coverage::NewLeader, Coverage::OutgoingLeader, Coverage::Restart, Coverage::Snapshot];
+    for wanted in [Coverage::Joint, Coverage::Retirement].into_iter().chain(in_joint) {
+        assert!(runs.contains_key(&wanted), "none of {cases} runs covered {wanted:?}: {runs:?}");
     }
 }
