@@ -1,143 +1,143 @@
-//! The errors of the log: the place, the damage, and the remedy.
+//! WAL errors. Each names the affected file, the cause and, where there is one, the remedy.
 
 use std::io;
 
 use crate::consensus::types::Index;
 use crate::identity::Identity;
 
-/// An error of the log; final for this run of the member.
+/// A WAL error. It is fatal for the current process.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
-    /// The disk failed.
+    /// An I/O operation failed.
     #[error(
-        "log: cannot {action} {path}: {source}; the member stops, check the disk and its free space"
+        "WAL: cannot {action} {path}: {source}; the member stops, check the disk and its free space"
     )]
     Io {
-        /// What was tried: `write`, `sync`, …
+        /// The operation that failed, such as `write` or `sync`.
         action: &'static str,
-        /// On which file or directory.
+        /// Path of the file or directory.
         path: String,
-        /// What the system said.
+        /// The error that the operating system returned.
         source: io::Error,
     },
-    /// An earlier write or sync failed, so nobody knows what the disk holds.
-    #[error("log: not usable after an earlier write or sync error; restart the member to recover")]
+    /// An earlier write or sync failed, so the on-disk state is unknown.
+    #[error("WAL: unusable after an earlier write or sync error; restart the member to recover")]
     Poisoned,
-    /// Durable bytes are damaged: not a torn tail.
-    #[error("log: {path} is corrupt at byte {offset}: {damage}")]
+    /// Data that had been durable is corrupt, which a torn write cannot explain.
+    #[error("WAL: {path} is corrupt at byte {offset}: {damage}")]
     Corrupt {
-        /// The segment.
+        /// Path of the corrupt segment.
         path: String,
-        /// Where in the segment.
+        /// Byte offset of the corruption within the segment.
         offset: u64,
-        /// What is wrong there.
+        /// The kind of corruption.
         damage: Damage,
     },
-    /// The directory belongs to somebody else.
+    /// The WAL belongs to a different member or cluster.
     #[error(
-        "log: {path} belongs to {found}, but this is {expected}; \
-         check the data directory, the initial cluster and its token"
+        "WAL: {path} belongs to {found}, but this is {expected}; \
+         check the data directory, the initial cluster and the cluster token"
     )]
     WrongIdentity {
-        /// The segment.
+        /// Path of the segment with the mismatching header.
         path: String,
-        /// Who wrote it.
+        /// Cluster and member IDs in the segment header.
         found: Identity,
-        /// Who reads it.
+        /// Cluster and member IDs of this member.
         expected: Identity,
     },
-    /// Written by another version of the format.
+    /// A segment has a format version that this binary does not support.
     #[error(
-        "log: {path} has format version {found}, this server reads {expected} to {newest}; \
-         start the server that wrote it (mettled converts version 1 at start-up)"
+        "WAL: {path} has format version {found}, but this binary supports versions {expected} to {newest}; \
+         run the release that wrote it (mettled converts version 1 at startup)"
     )]
     WrongVersion {
-        /// The segment.
+        /// Path of the segment with the unsupported version.
         path: String,
-        /// Its version.
+        /// Format version in the segment header.
         found: u32,
-        /// The oldest version that this server reads.
+        /// Oldest format version that this binary supports.
         expected: u32,
-        /// The newest.
+        /// Newest format version that this binary supports.
         newest: u32,
     },
 }
 
-/// An error of the operating system at `path`.
+/// Wraps an I/O error with the failed operation and its path. An empty `path` denotes the data directory.
 pub(super) fn io_error(action: &'static str, path: &str, source: io::Error) -> WalError {
     let path = if path.is_empty() { "the data directory" } else { path };
     WalError::Io { action, path: path.to_owned(), source }
 }
 
-/// What is wrong with durable bytes.
+/// The kind of corruption found in the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// The header of a segment does not verify.
-    #[error("the segment header does not verify, yet what follows it had been synced")]
+    /// A segment header is invalid although it is known to have been synced.
+    #[error("the segment header is invalid, although data after it had been synced")]
     SegmentHeader,
-    /// The header of a segment verifies and carries another number than the file's name.
-    #[error("the segment header says segment {found}")]
+    /// A segment header is valid, but its segment number differs from the file name.
+    #[error("the segment header has segment number {found}, which does not match the file name")]
     SegmentNumber {
-        /// The number in the header.
+        /// Segment number in the header.
         found: u64,
     },
-    /// A segment does not follow from the one before.
+    /// A segment's first sequence number or previous-batch CRC does not match the end of the previous segment.
     #[error(
-        "the segment does not continue the one before: it wants batch {wants}, \
-         the log ends at {ends}"
+        "the segment does not continue the previous one: it starts at batch {wants}, \
+         and the previous segment ends at batch {ends}"
     )]
     SegmentChain {
-        /// The header's first batch.
+        /// Sequence number of the segment's first batch, according to its header.
         wants: u64,
-        /// The last batch read before it.
+        /// Sequence number of the last batch in the previous segment.
         ends: u64,
     },
-    /// A segment is absent between two others.
+    /// A segment file is missing between two others.
     #[error("the segment is missing")]
     SegmentMissing,
-    /// A batch does not verify, and a later batch or segment proves that it was durable.
-    #[error("batch {sequence} does not verify, and batch {witness} proves that it had been synced")]
+    /// A batch is invalid, and a later batch proves that it had been durable.
+    #[error("batch {sequence} is invalid, although batch {witness} records it as synced")]
     Batch {
-        /// The batch that should be here.
+        /// Sequence number of the invalid batch.
         sequence: u64,
-        /// A later batch that knew it to be durable.
+        /// Sequence number of a later batch whose `durable_to` covers the invalid one.
         witness: u64,
     },
-    /// A batch does not verify in a segment that another one follows.
+    /// A batch is invalid in a segment other than the last. Such segments are always fully synced.
     #[error(
-        "batch {sequence} does not verify, and the next segment proves that it had been synced"
+        "batch {sequence} is invalid, although it was synced before the next segment was created"
     )]
     BatchBeforeSegment {
-        /// The batch that should be here.
+        /// Sequence number of the invalid batch.
         sequence: u64,
     },
-    /// The medium does not hold what was just written and synced.
+    /// A lost write: reading back data that was just written and synced returned different bytes.
     #[error(
-        "the disk did not keep a write: bytes of CRC {written:#010x} were written and synced, \
-         and bytes of CRC {read:#010x} are there"
+        "the disk lost a write: data with CRC {written:#010x} was written and synced, \
+         but reading it back returned CRC {read:#010x}"
     )]
     NotKept {
-        /// CRC-32C of what was written.
+        /// CRC32C of the bytes written.
         written: u32,
-        /// CRC-32C of what was read back.
+        /// CRC32C of the bytes read back.
         read: u32,
     },
-    /// A batch verifies and its body does not decode.
-    #[error("batch {sequence} verifies but does not decode")]
+    /// A batch has a valid checksum, but its body cannot be decoded.
+    #[error("batch {sequence} has a valid checksum but cannot be decoded")]
     Body {
-        /// The batch.
+        /// Sequence number of the undecodable batch.
         sequence: u64,
     },
-    /// The entries do not join.
-    #[error("entry {wants} is missing, the next one is {found}")]
+    /// The recovered log entries are not consecutive.
+    #[error("gap in the log: expected entry {wants}, found entry {found}")]
     Gap {
         /// The index that should come next.
         wants: Index,
-        /// The index that does.
+        /// The index that was found instead.
         found: Index,
     },
-    /// The commit index points beyond the log.
-    #[error("commit index {commit} lies beyond the last entry {last}")]
+    /// The commit index is beyond the end of the log.
+    #[error("commit index {commit} exceeds the last log index {last}")]
     Commit {
         /// The hard state's commit index.
         commit: Index,

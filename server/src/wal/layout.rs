@@ -1,55 +1,56 @@
-//! The bytes of a segment: a header, and batches that each verify alone.
+//! On-disk format of a WAL segment: a header followed by individually checksummed batches.
 
 use crate::consensus::types::Index;
 use crate::identity::Identity;
 
-/// Version of the layout and of the records in it. Later versions keep the first 60 bytes.
+/// Format version of segments and their records. Future versions must keep the 60-byte segment header.
 ///
-/// 1: as commit 057aa02 wrote it. 2: records carry the member's life, commands a version.
+/// Version 2 differs from version 1 in that records carry the member's incarnation, and commands carry a version.
 pub(super) const VERSION: u32 = 2;
-/// The version of a segment that is written over an old one. It differs from 2 in its [`Stamp`] alone.
+/// Format version of a segment written over a recycled file. It differs from version 2 only in its [`Stamp`].
 pub(super) const RECYCLED_VERSION: u32 = 3;
-/// Bytes of a segment's header.
+/// Size of a segment header, in bytes.
 pub(super) const SEGMENT_HEADER_LEN: usize = 60;
-/// Bytes of a batch's header.
+/// Size of a batch header, in bytes.
 pub(super) const BATCH_HEADER_LEN: usize = 40;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"METTLELG";
 const BATCH_MAGIC: [u8; 4] = *b"MBAT";
 
-/// Every write begins on a page of its own and fills it with zeros: a power loss may tear a sector
-/// that was being written, with whatever older bytes share it, and acknowledged batches must not be
-/// among them. 4 KiB is the sector of today's disks.
+/// Write alignment in bytes: the sector size of current disks.
+///
+/// Every write starts on a new page and is zero-padded to a page boundary. A power loss can tear a sector that is being
+/// written, including older data in it, so a write must never share a sector with acknowledged batches.
 pub(super) const PAGE: usize = 4096;
-/// What fills a page up.
+/// One page of zero padding.
 const ZEROS: [u8; PAGE] = [0; PAGE];
 
-/// The first page boundary at or after `offset`.
+/// Returns the first page boundary at or after `offset`.
 pub(super) fn next_page(offset: u64) -> u64 {
     offset.next_multiple_of(PAGE as u64)
 }
 
-/// Fills `bytes`, which will be written at the start of a page, to whole pages.
+/// Pads `bytes` with zeros to a multiple of the page size.
 pub(super) fn fill_page(bytes: &mut Vec<u8>) {
     bytes.resize(bytes.len().next_multiple_of(PAGE), 0);
 }
 
-/// What stands at the head of a segment.
+/// The header at the start of each segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     pub(super) identity: Identity,
     pub(super) segment: u64,
-    /// Index of the next entry when the segment was begun.
+    /// Index that the next log entry would have had when the segment was created.
     pub(super) first_index: Index,
-    /// Sequence of its first batch.
+    /// Sequence number of the segment's first batch.
     pub(super) first_sequence: u64,
-    /// CRC of the last batch of the segment before, 0 in the first segment.
+    /// CRC of the previous segment's last batch, or 0 in the first segment.
     pub(super) prev_crc: u32,
-    /// Whether the file held another segment before, whose bytes may follow the last batch.
+    /// Whether the file is reused from an older segment, whose stale bytes may follow the last batch.
     pub(super) is_recycled: bool,
 }
 
-/// What tells the batches of a segment from all other bytes.
+/// The magic number and checksum salt that distinguish a segment's batches from any other bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     identity: Identity,
@@ -57,24 +58,26 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    /// Of a segment in a new file.
+    /// Returns the stamp of a segment in a newly created file.
     pub(super) const fn plain(identity: Identity) -> Stamp {
         Stamp { identity, magic: BATCH_MAGIC }
     }
 
-    /// Of a recycled segment that follows a batch of CRC `prev_crc`. The old bytes hold values of clients, and a
-    /// value may look like a batch. But the old bytes were written before that CRC existed.
+    /// Returns the stamp of a recycled segment whose preceding batch has CRC `prev_crc`.
+    ///
+    /// The file's stale bytes contain client values, which could imitate a batch. Mixing `prev_crc` into the magic
+    /// number prevents that, because those bytes were written before this CRC existed.
     pub(super) fn recycled(identity: Identity, prev_crc: u32) -> Stamp {
         Stamp { identity, magic: (u32::from_le_bytes(BATCH_MAGIC) ^ prev_crc).to_le_bytes() }
     }
 }
 
-/// Why a segment header cannot be used.
+/// Reason why a segment header cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderFault {
-    /// Too short, or it does not verify.
+    /// The header is truncated, or its magic number or checksum is wrong.
     Unreadable,
-    /// The magic is ours, the version is not.
+    /// The header is intact but has an unsupported format version.
     Version(u32),
 }
 
@@ -100,7 +103,7 @@ impl SegmentHeader {
         out.extend_from_slice(&self.prev_crc.to_le_bytes());
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_le_bytes());
-        assert_eq!(SegmentHeader::decode(&out), Ok(*self), "a segment header as it is read back");
+        assert_eq!(SegmentHeader::decode(&out), Ok(*self), "segment header must round-trip");
         out
     }
 
@@ -108,7 +111,7 @@ impl SegmentHeader {
         if bytes.len() < SEGMENT_HEADER_LEN || bytes[..8] != SEGMENT_MAGIC {
             return Err(HeaderFault::Unreadable);
         }
-        // A bit that rots in the version is no other version.
+        // Verify the checksum first, so that a bit flip in the version is not reported as an unsupported version.
         if crc32c::crc32c(&bytes[..56]) != u32_at(bytes, 56) {
             return Err(HeaderFault::Unreadable);
         }
@@ -127,19 +130,19 @@ impl SegmentHeader {
     }
 }
 
-/// What stands at the head of a batch, without magic, length and CRC.
+/// The fields of a batch header, except for the magic number, body length and CRC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchHeader {
     pub(super) segment: u64,
-    /// From 1, without gaps, across segments.
+    /// Sequence number of the batch. Starts at 1 and is consecutive across segments.
     pub(super) sequence: u64,
-    /// Every batch up to here was known to be synced when this one was written.
+    /// Sequence number of the last batch known to be synced when this batch was written.
     pub(super) durable_to: u64,
-    /// CRC of the batch before, 0 for the first.
+    /// CRC of the previous batch, or 0 for the first batch.
     pub(super) prev_crc: u32,
 }
 
-/// A batch that verified.
+/// A decoded batch whose checksum is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Batch<'a> {
     pub(super) header: BatchHeader,
@@ -148,20 +151,21 @@ pub(super) struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    /// Bytes it takes in the segment.
+    /// Returns the batch's size on disk, in bytes, including its header.
     pub(super) fn len(&self) -> usize {
         BATCH_HEADER_LEN + self.body.len()
     }
 }
 
-/// Adds a batch to `out` and returns its CRC.
+/// Appends an encoded batch to `out` and returns its CRC.
 pub(super) fn encode_batch(
     out: &mut Vec<u8>,
     stamp: Stamp,
     header: BatchHeader,
     body: &[u8],
 ) -> u32 {
-    let length = u32::try_from(body.len()).expect("a batch is bounded by the request size limit");
+    let length =
+        u32::try_from(body.len()).expect("the request size limit keeps a batch below 4 GiB");
     let start = out.len();
     out.extend_from_slice(&stamp.magic);
     out.extend_from_slice(&length.to_le_bytes());
@@ -174,12 +178,12 @@ pub(super) fn encode_batch(
     out.extend_from_slice(body);
     if cfg!(any(debug_assertions, madsim)) {
         let batch = Some(Batch { header, crc, body });
-        assert_eq!(decode_batch(&out[start..], stamp), batch, "a batch as it is read back");
+        assert_eq!(decode_batch(&out[start..], stamp), batch, "encoded batch must round-trip");
     }
     crc
 }
 
-/// Reads the batch at the start of `bytes`, if one verifies there.
+/// Decodes the batch at the start of `bytes`. Returns `None` if it is truncated or its magic or checksum is wrong.
 pub(super) fn decode_batch(bytes: &[u8], stamp: Stamp) -> Option<Batch<'_>> {
     if bytes.len() < BATCH_HEADER_LEN || bytes[..4] != stamp.magic {
         return None;
@@ -199,18 +203,18 @@ pub(super) fn decode_batch(bytes: &[u8], stamp: Stamp) -> Option<Batch<'_>> {
     Some(Batch { header, crc, body })
 }
 
-/// Where a log has come to: what its next batch must continue.
+/// The current end of the log, which the next batch must chain to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEnd {
     pub(super) segment: u64,
-    /// Sequence of the last batch.
+    /// Sequence number of the last batch.
     pub(super) sequence: u64,
     /// CRC of the last batch.
     pub(super) crc: u32,
 }
 
-/// The batch at `at`, or after the zeros up to the next page, if it verifies and continues a log
-/// that has come to `end`; and where the batch starts.
+/// Returns the offset and content of the valid batch that chains to `end`, if any. The batch must start at offset `at`
+/// or, after zero padding, at the next page boundary.
 pub(super) fn next_batch(
     bytes: &[u8],
     at: usize,
@@ -230,8 +234,8 @@ pub(super) fn next_batch(
     })
 }
 
-/// Looks in `rest`, which follows the last good batch of a log, for a later batch that knew the next one
-/// to be durable: then the log is damaged there, and not torn.
+/// Searches `rest`, the bytes after the last valid batch, for a later batch whose `durable_to` covers the missing one.
+/// Finding one proves that the log is corrupt rather than torn.
 pub(super) fn witness(rest: &[u8], stamp: Stamp, end: LogEnd) -> Option<BatchHeader> {
     let lost = end.sequence + 1;
     let batches = (0..rest.len()).filter_map(|offset| decode_batch(&rest[offset..], stamp));
@@ -239,8 +243,8 @@ pub(super) fn witness(rest: &[u8], stamp: Stamp, end: LogEnd) -> Option<BatchHea
     later.find(|header| header.segment == end.segment && header.durable_to >= lost)
 }
 
-/// How far a torn write reaches into `rest`, which follows the last good batch of a segment. Among old bytes only
-/// a batch whose head is left can be told.
+/// Returns the length of the torn write in `rest`, the bytes after a segment's last valid batch. In a recycled segment,
+/// a torn batch can be distinguished from stale bytes only if its header survived.
 pub(super) fn torn_len(rest: &[u8], header: &SegmentHeader) -> usize {
     if !header.is_recycled {
         return rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -251,7 +255,7 @@ pub(super) fn torn_len(rest: &[u8], header: &SegmentHeader) -> usize {
     last.map_or(0, |at| rest.len().min(at + BATCH_HEADER_LEN + u32_at(rest, at + 4) as usize))
 }
 
-/// Salted with the identity: a batch of another member never verifies here.
+/// Returns a batch's CRC32C, salted with the cluster and member IDs so that another member's batches never verify.
 fn checksum(identity: Identity, header: &[u8], body: &[u8]) -> u32 {
     let mut crc = crc32c::crc32c(&identity.cluster_id.to_le_bytes());
     crc = crc32c::crc32c_append(crc, &identity.member_id.to_le_bytes());
@@ -260,9 +264,9 @@ fn checksum(identity: Identity, header: &[u8], body: &[u8]) -> u32 {
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("slice is 4 bytes long"))
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("slice is 8 bytes long"))
 }

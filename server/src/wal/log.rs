@@ -1,4 +1,4 @@
-//! The open log: append, sync, seal.
+//! The WAL writer: append, sync and seal.
 
 mod directory;
 mod open;
@@ -21,23 +21,23 @@ use crate::identity::{Identity, Life};
 use crate::platform::{Disk, File};
 use crate::{planted, probe};
 
-/// How the log is kept.
+/// WAL tuning options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// A segment is closed before it grows beyond this many bytes; it holds at least one batch.
+    /// Maximum segment size, in bytes. A segment always holds at least one batch, even if that batch is larger.
     pub segment_bytes: u64,
-    /// Entries that wait together are written as one batch of up to so many bytes.
+    /// Maximum size, in bytes, up to which queued entries are merged into one batch.
     pub batch_bytes: usize,
-    /// Appended this much without a sync: written out, so that memory stays bounded.
+    /// Write buffer limit, in bytes. A larger buffer is written to the file before the next sync, to bound memory use.
     pub buffer_bytes: usize,
-    /// Whether every sync is read back from the medium. One with a new term or vote always is.
+    /// Whether to read back and verify every sync. A sync that includes a new term or vote is always verified.
     pub reads_back: bool,
-    /// So many segments that were cut off are kept, and new ones are written over them.
+    /// Maximum number of obsolete segment files kept for reuse by new segments.
     pub spare_segments: usize,
 }
 
 impl Default for Options {
-    /// 16 MiB: room for 4,096 syncs; recovery reads one segment into memory at a time.
+    /// Uses 16 MiB segments, enough for 4,096 one-page syncs. Recovery reads one segment into memory at a time.
     fn default() -> Options {
         Options {
             segment_bytes: 16 << 20,
@@ -49,79 +49,83 @@ impl Default for Options {
     }
 }
 
-/// The open log. One owner writes; see the room's page for the rules.
+/// An open WAL, which has a single writer. The `wal` module documents the format and the invariants.
 pub struct Wal {
     disk: Arc<dyn Disk>,
     dir: String,
     directory: directory::Directory,
     identity: Identity,
     options: Options,
-    /// Ascending and never empty; the last one is written to.
+    /// All segments, oldest first. Never empty; the last one is the active segment.
     segments: Vec<Segment>,
-    /// Files for the next segments.
+    /// Obsolete segment files that new segments can reuse.
     spares: Vec<spares::Spare>,
-    /// So many spares are kept; none while a downgrade is enabled.
+    /// Maximum number of spare files. 0 while a downgrade is enabled.
     spares_max: usize,
     sweeps: sweep::Sweeps,
     file: Arc<dyn File>,
-    /// Of the last segment.
+    /// Magic number and checksum salt for batches in the active segment.
     stamp: Stamp,
-    /// Where the last segment's last batch on disk ends.
+    /// Offset in the active segment at which the last written batch ends.
     written: u64,
-    /// The file is at least so long: zeros or old bytes follow the last batch.
+    /// Lower bound for the length of the active file. Zeros or stale bytes fill the space after `written`.
     filled: u64,
-    /// Old bytes may lie before this offset; 0 in a new file.
-    old_end: u64,
-    /// Batches that come after it.
+    /// Offset at which the stale bytes of a recycled file end, or 0 in a new file.
+    stale_end: u64,
+    /// Encoded batches that have not been written to the file yet.
     buffer: Vec<u8>,
-    /// Bytes of the batches that are not durable yet.
+    /// Size of the batches that are not yet durable, in bytes.
     unsynced_bytes: u64,
-    /// Bytes of the batches of the last sync.
+    /// Size of the batches that the last sync made durable, in bytes.
     synced_bytes: u64,
-    /// Sequence of the last batch, buffered ones included.
+    /// Sequence number of the last batch, including buffered ones.
     sequence: u64,
-    /// Its CRC.
+    /// CRC of the last batch, including buffered ones.
     crc: u32,
-    /// Sequence of the last batch known to be durable.
+    /// Sequence number of the last batch known to be durable.
     durable: u64,
-    /// Whether a batch that says something was written since the last seal.
+    /// Whether a non-empty record has been appended since the last call to `seal`.
     unsealed: bool,
-    /// Whether a batch that is not durable yet has a new term or vote.
+    /// Whether a batch that is not yet durable changes the term or vote.
     holds_vote: bool,
-    /// The writes since the last sync that may have to be read back.
+    /// Writes since the last sync that may need read-back verification.
     writes: Vec<read_back::Write>,
     hard_state: HardState,
     life: Life,
     start: SnapshotMark,
-    /// Durably cut after this entry, by this process.
+    /// Index up to which this process has durably compacted the log.
     cut: Index,
-    /// What `cut` is after the next sync.
+    /// The value that `cut` takes after the next sync.
     next_cut: Index,
     last_index: Index,
     poisoned: bool,
 }
 
 impl Wal {
-    /// Notes that a process begins to use the log, durably, before it promises anything.
+    /// Durably records this process's incarnation and boot count. Call it before voting or acknowledging entries.
     pub async fn begin_life(&mut self, life: Life) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
-        assert!(life.incarnation != 0, "{life} is of no disk");
+        self.check_not_poisoned()?;
+        assert!(life.incarnation != 0, "incarnation must not be 0: {life}");
         let Life { incarnation, boot } = self.life;
         let is_later = life.incarnation == incarnation && life.boot > boot;
-        assert!(incarnation == 0 || is_later, "{life} begins after {}", self.life);
+        assert!(
+            incarnation == 0 || is_later,
+            "{life} is not a later boot of the recorded {}",
+            self.life
+        );
         let body = RecordRef { life: Some(life), ..RecordRef::default() }.encode();
-        self.make_room(body.len()).await?;
+        self.ensure_capacity(body.len()).await?;
         self.life = life;
         self.unsealed = true;
         self.encode(&body);
         self.sync().await
     }
 
-    /// Adds a batch; durable once [`Wal::sync`] returns.
+    /// Appends a batch. It becomes durable when the next [`Wal::sync`] returns.
     ///
-    /// The first entry may overwrite the log from its index on; an installed snapshot ends it.
+    /// Existing entries at or after the batch's first index are overwritten. A snapshot discards all earlier entries.
     pub async fn append(&mut self, batch: &AppendBatch) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         self.check_batch(batch);
         let record = RecordRef {
             hard_state: batch.hard_state,
@@ -130,8 +134,8 @@ impl Wal {
             ..RecordRef::default()
         };
         let body = record.encode();
-        // First: the head of a new segment repeats the state before this batch.
-        self.make_room(body.len()).await?;
+        // Roll before updating any state: a new segment's first batch must repeat the state from before this batch.
+        self.ensure_capacity(body.len()).await?;
         if let Some(mark) = &batch.snapshot {
             self.start = mark.clone();
             self.last_index = mark.index;
@@ -139,7 +143,7 @@ impl Wal {
         if let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) {
             assert!(
                 first.index <= self.last_index + 1,
-                "entry {} does not join the log, which ends at {}",
+                "appending entry {} would leave a gap after last index {}",
                 first.index,
                 self.last_index
             );
@@ -147,7 +151,7 @@ impl Wal {
                 probe!("wal entries overwritten");
             }
             self.last_index = last.index;
-            let active = self.segments.last_mut().expect("there is a segment to write to");
+            let active = self.segments.last_mut().expect("the WAL always has an active segment");
             active.highest = active.highest.max(last.index);
         }
         if let Some(hard_state) = batch.hard_state {
@@ -155,7 +159,7 @@ impl Wal {
             self.holds_vote |= (before.term, before.vote) != (hard_state.term, hard_state.vote);
         }
         let (commit, last) = (self.hard_state.commit, self.last_index);
-        assert!(commit <= last, "commit index {commit} in a log that ends at {last}");
+        assert!(commit <= last, "commit index {commit} exceeds last index {last}");
         self.unsealed = true;
         self.encode(&body);
         if self.buffer.len() > self.options.buffer_bytes {
@@ -165,28 +169,36 @@ impl Wal {
         Ok(())
     }
 
-    /// Asserts what recovery would refuse, or take for a lost promise, before it is on the disk.
+    /// Asserts that `batch` is consistent, before the disk gets data that recovery would reject or treat as data loss.
     fn check_batch(&self, batch: &AppendBatch) {
         let HardState { term, commit, .. } = self.hard_state;
         if let Some(new) = batch.hard_state {
-            assert!(term <= new.term, "hard state of term {} after term {term}", new.term);
-            assert!(commit <= new.commit, "commit index {} after {commit}", new.commit);
+            assert!(term <= new.term, "hard state term decreased to {} from {term}", new.term);
+            assert!(commit <= new.commit, "commit index decreased to {} from {commit}", new.commit);
         }
         if let Some(mark) = &batch.snapshot {
-            assert!(commit <= mark.index, "snapshot at {} in a log of commit {commit}", mark.index);
+            assert!(
+                commit <= mark.index,
+                "snapshot index {} is below commit index {commit}",
+                mark.index
+            );
             let first = batch.entries.first().map_or(mark.index + 1, |entry| entry.index);
-            assert_eq!(first, mark.index + 1, "the first entry after a snapshot");
+            assert_eq!(first, mark.index + 1, "entries must directly follow the snapshot");
         } else if let Some(first) = batch.entries.first() {
-            assert!(commit < first.index, "entry {} overwrites commit {commit}", first.index);
+            assert!(
+                commit < first.index,
+                "entry {} would overwrite entries committed up to {commit}",
+                first.index
+            );
         }
         for pair in batch.entries.windows(2) {
-            assert_eq!(pair[1].index, pair[0].index + 1, "an entry follows another in a batch");
+            assert_eq!(pair[1].index, pair[0].index + 1, "entries in a batch must be consecutive");
         }
     }
 
     /// Makes every appended batch durable.
     pub async fn sync(&mut self) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         if self.durable == self.sequence {
             return Ok(());
         }
@@ -198,14 +210,12 @@ impl Wal {
             let done = self.file.write_and_sync(offset, bytes, written).await;
             self.written_to_active(done)?
         };
-        if let Err(source) = synced {
-            probe!("wal sync failed");
-            if !planted!("C15") {
-                self.poisoned = true;
-                return Err(io_error("sync", &self.active_path(), source));
-            }
-        }
-        assert!(self.buffer.is_empty(), "{} bytes not written are synced", self.buffer.len());
+        self.check_synced(synced)?;
+        assert!(
+            self.buffer.is_empty(),
+            "{} bytes are still buffered after a sync",
+            self.buffer.len()
+        );
         self.read_back().await?;
         self.durable = self.sequence;
         self.cut = self.next_cut;
@@ -214,10 +224,20 @@ impl Wal {
         Ok(())
     }
 
-    /// Records that all before is durable, so that damage to it can never pass for a torn tail.
-    /// For an idle log; does nothing when nothing was appended since the last seal.
+    /// Poisons the WAL if an fsync failed. A retry is unsafe, because the kernel may have marked the pages clean.
+    fn check_synced(&mut self, synced: io::Result<()>) -> Result<(), WalError> {
+        let Err(source) = synced else { return Ok(()) };
+        probe!("wal sync failed");
+        if planted!("C15") {
+            return Ok(());
+        }
+        self.poisoned = true;
+        Err(io_error("sync", &self.active_path(), source))
+    }
+    /// Syncs an empty batch that marks all earlier batches as durable, so that recovery cannot mistake their corruption
+    /// for a torn write. Call it when the WAL is idle. Does nothing if nothing was appended since the last seal.
     pub async fn seal(&mut self) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         if !self.unsealed {
             return Ok(());
         }
@@ -228,17 +248,17 @@ impl Wal {
         Ok(())
     }
 
-    /// How the log is kept.
+    /// Returns the options that the WAL was opened with.
     pub fn options(&self) -> Options {
         self.options
     }
 
-    /// How many batches at the end are not durable yet.
+    /// Returns the number of batches that are not yet durable.
     pub fn unsynced(&self) -> u64 {
         self.sequence - self.durable
     }
 
-    /// Index of the last entry appended (not necessarily durable yet).
+    /// Returns the index of the last appended entry, which may not be durable yet.
     pub fn last_index(&self) -> Index {
         self.last_index
     }
@@ -250,7 +270,7 @@ impl Wal {
             durable_to: self.durable,
             prev_crc: self.crc,
         };
-        // What is gathered goes to the disk in whole pages.
+        // The buffer is padded to whole pages when written. Reserve the padding now to avoid a reallocation.
         let len = self.buffer.len();
         self.buffer.reserve(next_page((len + BATCH_HEADER_LEN + body.len()) as u64) as usize - len);
         self.crc = encode_batch(&mut self.buffer, self.stamp, header, body);
@@ -259,23 +279,23 @@ impl Wal {
     }
 
     fn active(&self) -> Segment {
-        *self.segments.last().expect("there is a segment to write to")
+        *self.segments.last().expect("the WAL always has an active segment")
     }
 
     fn active_path(&self) -> String {
         segment_path(&self.dir, self.active().number)
     }
 
-    fn refuse_poisoned(&self) -> Result<(), WalError> {
+    fn check_not_poisoned(&self) -> Result<(), WalError> {
         if self.poisoned { Err(WalError::Poisoned) } else { Ok(()) }
     }
 
-    /// [`Wal::checked`] for a write to the last segment, whose path is needed only for an error.
+    /// Like [`Wal::checked`], for a write to the active segment. It builds the segment's path only on error.
     fn written_to_active<T>(&mut self, done: io::Result<T>) -> Result<T, WalError> {
         done.or_else(|error| self.checked("write", &self.active_path(), Err(error)))
     }
 
-    /// After an error nobody knows what the disk holds: no further use.
+    /// Converts an I/O result, and poisons the WAL on error because the on-disk state is then unknown.
     fn checked<T>(
         &mut self,
         action: &'static str,

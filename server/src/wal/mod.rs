@@ -1,52 +1,55 @@
-//! The log on disk: the promises of this member, in order.
+//! The write-ahead log (WAL), which durably stores a member's Raft log entries and hard state.
+//!
+//! See `docs/design/storage.md` and `docs/design/recovery.md`.
 //!
 //! # Layout
-//! A directory of segments `<16 hex digits>.wal`, numbered from 1 without gaps. A segment begins
-//! with a header {magic, format version, cluster id, member id, segment, first index, first
-//! sequence, previous batch's CRC, own CRC} and goes on with batches. A batch is {magic, body
-//! length, segment, sequence, durable_to, previous batch's CRC, own CRC} and a body: a postcard
-//! record of hard state, snapshot mark, life and entries. The CRC covers header and body and is salted
-//! with the identity, so a batch is verifiable alone. All numbers are little-endian.
+//! The WAL is a directory of segment files `<16 hex digits>.wal`, numbered consecutively from 1. A segment starts with
+//! a header {magic, format version, cluster ID, member ID, segment number, first index, first sequence number, previous
+//! batch's CRC, own CRC}, followed by batches. A batch has a header {magic, body length, segment number, sequence
+//! number, `durable_to`, previous batch's CRC, own CRC} and a body: a postcard record of hard state, snapshot metadata,
+//! incarnation and entries. A batch's CRC covers its header and body and is salted with the cluster and member IDs, so
+//! each batch can be verified on its own. All header fields are little-endian.
 //!
 //! # Writing
-//! [`Wal::append`] adds a batch to a buffer, [`Wal::sync`] writes the buffer and calls `fdatasync`:
-//! several appends share one sync. Before the first append of a process, [`Wal::begin_life`] says
-//! which disk this is and how many processes have used it. Every write begins on a page of its own and fills it with zeros,
-//! so no sector that holds acknowledged batches is ever written again. A small write that makes the file longer leaves
-//! many pages of zeros behind it, for the next ones: a sync need not write the file's length then. A full segment is synced
-//! before the next one is created, and the next one begins with a batch that repeats hard state,
-//! snapshot mark and life, so [`Wal::cut`] may remove whole old segments and loses none of them.
-//! A sync that holds a new term or vote is read back from the medium before it returns.
+//! [`Wal::append`] adds a batch to a buffer. [`Wal::sync`] writes the buffer and calls `fdatasync`, so several appends
+//! share one sync. Before a process first appends, [`Wal::begin_life`] records the incarnation, which identifies the
+//! disk, and the boot count.
 //!
-//! # Cutting
-//! A cut is a batch that becomes durable with the next sync. From then on each [`Sweep`] takes the oldest segment away,
-//! beside the appends. [`Wal::roll_ahead`] begins the next segment before an append needs it.
+//! Every write starts on a new page and is zero-padded to a page boundary, so a sector with acknowledged batches is
+//! never rewritten. A small write that extends the file also preallocates many pages of zeros, so that the following
+//! syncs need not update the file length. A sync that includes a new term or vote is read back from the disk and
+//! verified before it returns.
+//!
+//! A full segment is synced before the next one is created. Each segment's first batch repeats the hard state, snapshot
+//! metadata and incarnation, so old segments can be deleted without losing them. [`Wal::roll_ahead`] starts the next
+//! segment early, to keep that work off the append path.
+//!
+//! # Compaction
+//! [`Wal::cut`] appends a batch that moves the start of the log forward, and takes effect with the next sync. After
+//! that, each [`Sweep`] removes the oldest obsolete segment, concurrently with appends.
 //!
 //! # Recycling
-//! A segment that was cut off may stay as a spare, `<16 hex digits>.wal.spare`, and a new segment is written over it.
-//! Such a segment has format version 3, and its batches have a magic that the old bytes cannot know. Zeros are written
-//! over the last old bytes before the next segment begins, so only the last segment holds any. A start removes all spares.
-//! Before a downgrade the log recycles no more, and gets rid of such segments ([`Wal::stop_recycling`]).
+//! An obsolete segment may be kept as a *spare*, `<16 hex digits>.wal.spare`, and overwritten by a new segment. Such a
+//! *recycled* segment has format version 3, and its batches use a magic number that the stale bytes cannot predict. Any
+//! remaining stale bytes are zeroed before the next segment starts, so only the last segment can contain them. Startup
+//! deletes all spares. Before a downgrade, [`Wal::stop_recycling`] disables recycling and removes recycled segments.
 //!
 //! # Recovery
-//! `durable_to` says how far the log was known synced when a batch was written. At the first batch
-//! that does not verify, recovery looks ahead: a later valid batch whose `durable_to` reaches the
-//! bad one proves that the bad one had been durable, so the disk has damaged it, and the log
-//! refuses. Otherwise it is the torn tail of a crash, and is cut off.
-//! What was written after the last recorded `durable_to` is undecidable: damage there looks like a
-//! torn tail. [`Wal::seal`] narrows that window when the log goes idle.
+//! A batch's `durable_to` is the last sequence number known to be synced when the batch was written. At the first
+//! invalid batch, recovery scans ahead. If a later valid batch has a `durable_to` that covers the invalid one, then the
+//! invalid batch was once durable: the disk has corrupted it, and recovery fails. Otherwise it is a torn write from a
+//! crash, and the tail is truncated. Corruption after the last recorded `durable_to` is indistinguishable from a torn
+//! write. [`Wal::seal`] narrows that window when the log becomes idle.
 //!
-//! What recovery read may sit in the page cache only: the process was killed before its
-//! `fdatasync`, or that failed, which leaves the pages clean but not durable, so that a second one
-//! reports success. The last segment is therefore replaced by a synced copy of its valid part
-//! before anybody hears of it. (Not mended in place: a power loss in the middle could tear sectors
-//! that hold acknowledged batches.)
+//! Data that recovery reads may exist only in the page cache. The process may have been killed before its `fdatasync`,
+//! or that call may have failed, which marks the pages clean so that a retry reports success without writing them.
+//! Recovery therefore replaces the last segment with a synced copy of its valid prefix before it returns. It does not
+//! rewrite the file in place, because a power loss could then tear sectors that hold acknowledged batches.
 //!
 //! # Invariants
-//! - A later segment exists only if the one before it is wholly durable.
-//! - After an error of a write or a sync the log is poisoned: nobody knows what the disk holds.
-//! - Recovery returns a prefix of what was appended, and at least what `sync` acknowledged, or it
-//!   refuses.
+//! - A segment exists only if the previous segment is fully durable.
+//! - After a failed write or sync the on-disk state is unknown, so the WAL is poisoned and rejects further operations.
+//! - Recovery either fails or returns a prefix of the appended batches that includes everything `sync` acknowledged.
 
 mod error;
 mod layout;
@@ -65,5 +68,5 @@ pub use recover::Recovered;
 pub use scan::{Scan, damage_in};
 pub use segment::{is_recycled, own_paths, owner, segment_paths};
 
-/// Where a member's log lies in its data directory.
+/// Name of the WAL directory inside a member's data directory.
 pub const DIR: &str = "wal";

@@ -1,4 +1,4 @@
-//! The body of a batch, and what a row of them adds up to.
+//! WAL records, which are the bodies of batches, and their replay into hard state and log entries.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
 use crate::encoding;
 use crate::identity::Life;
 
-/// No log gets beyond this index, and there is room to count on from it.
+/// Highest index accepted from disk. No real log reaches it, and it leaves headroom against overflow.
 const INDEX_MAX: Index = Index::MAX / 2;
 
-/// The body of a batch as it is read.
+/// A decoded batch body. [`RecordRef`] documents the fields.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Record {
     pub(super) hard_state: Option<HardState>,
@@ -22,18 +22,18 @@ pub(super) struct Record {
     pub(super) entries: Vec<Entry>,
 }
 
-/// The body of a batch as it is written: the same fields in the same order as [`Record`].
+/// A borrowed batch body for encoding. It must have the same fields in the same order as [`Record`].
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct RecordRef<'a> {
-    /// New hard state, when it changed.
+    /// The new hard state, if it changed.
     pub(super) hard_state: Option<HardState>,
-    /// A snapshot was installed: every entry so far is gone.
+    /// An installed snapshot, which discards all earlier entries.
     pub(super) restart: Option<&'a SnapshotMark>,
-    /// The log begins after this mark: entries up to it are in the state machine's durable state.
+    /// The new start of the log after compaction. The state machine's durable state covers the entries up to it.
     pub(super) start: Option<&'a SnapshotMark>,
-    /// A process of the member begins to use the log.
+    /// Incarnation and boot count of the process that uses the WAL from this record on.
     pub(super) life: Option<Life>,
-    /// Entries; the first cuts the log from its index on.
+    /// Entries to append. Existing entries at or after the first one's index are truncated.
     pub(super) entries: &'a [Entry],
 }
 
@@ -43,30 +43,30 @@ impl RecordRef<'_> {
     }
 }
 
-/// The state that records add up to.
+/// The state accumulated by replaying WAL records.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     pub(super) hard_state: HardState,
     pub(super) start: SnapshotMark,
-    /// Of the last process that used the log; 0 before the first.
+    /// Incarnation and boot count of the last process that used the WAL, or zeros if there was none.
     pub(super) life: Life,
     entries: BTreeMap<Index, Entry>,
-    /// The highest index a batch since the last [`Content::begin_segment`] carried.
+    /// Highest entry index replayed since the last call to [`Content::begin_segment`].
     highest: Index,
 }
 
 impl Content {
-    /// Forgets the highest index: a new segment begins.
+    /// Resets the per-segment highest index before a new segment is replayed.
     pub(super) fn begin_segment(&mut self) {
         self.highest = 0;
     }
 
-    /// The highest index of an entry since the segment began, overwritten ones included.
+    /// Returns the highest entry index in the current segment, including entries that were later overwritten.
     pub(super) fn highest(&self) -> Index {
         self.highest
     }
 
-    /// Adds the record in `body`.
+    /// Decodes the record in `body` and replays it.
     pub(super) fn add(&mut self, sequence: u64, body: &[u8]) -> Result<(), Damage> {
         let record: Record =
             postcard::from_bytes(body).map_err(|_undecodable| Damage::Body { sequence })?;
@@ -95,7 +95,7 @@ impl Content {
         Ok(())
     }
 
-    /// The entries after the mark, checked to join without a gap.
+    /// Returns the hard state, the start of the log and the entries after it. Fails if entries are missing.
     pub(super) fn finish(self) -> Result<(HardState, SnapshotMark, Vec<Entry>), Damage> {
         let mut entries = self.entries;
         let entries: Vec<Entry> =
@@ -108,7 +108,7 @@ impl Content {
             last = entry.index;
         }
         let start = self.start.index;
-        assert!(start <= last, "the log starts after {start} and ends at {last}");
+        assert!(start <= last, "log start index {start} exceeds last index {last}");
         if self.hard_state.commit > last {
             return Err(Damage::Commit { commit: self.hard_state.commit, last });
         }

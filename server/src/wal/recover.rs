@@ -1,4 +1,4 @@
-//! Reading the log at boot: what is there, what was torn, and when to refuse.
+//! WAL recovery at startup: replays the segments, truncates a torn tail, and rejects corruption.
 
 use std::sync::Arc;
 
@@ -17,47 +17,47 @@ use crate::identity::{Identity, Life};
 use crate::platform::{Disk, File, Open};
 use crate::{planted, probe};
 
-/// What the log held at boot.
+/// The contents of the WAL recovered at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// The last hard state.
     pub hard_state: HardState,
-    /// Where the log begins.
+    /// Start of the log: the last entry that was compacted or covered by a snapshot.
     pub snapshot: SnapshotMark,
-    /// Entries after it, without gaps, overwritten ones gone.
+    /// The consecutive entries after `snapshot`, excluding overwritten ones.
     pub entries: Vec<Entry>,
-    /// The last process that used the log, and its disk; 0 when no process ever did.
+    /// Incarnation and boot count of the last process that used the WAL, or zeros if there was none.
     pub life: Life,
-    /// Bytes of a torn tail that were cut.
+    /// Size of the torn tail that recovery truncated, in bytes.
     pub torn_bytes: u64,
 }
 
 impl Recovered {
-    /// Whether no process ever used this log: nothing was promised. Whoever finds durable state
-    /// beside such a log has lost the log.
+    /// Returns whether no process has ever used this WAL, so it holds no votes or acknowledged entries. A fresh WAL
+    /// next to a non-empty state machine means that the original WAL was lost.
     pub fn is_fresh(&self) -> bool {
         self.life.incarnation == 0
     }
 
-    /// The last index of the log.
+    /// Returns the last index of the recovered log.
     pub fn last_index(&self) -> Index {
         self.entries.last().map_or(self.snapshot.index, |entry| entry.index)
     }
 
-    /// CRC32C over the entries: index, term and payload's CRC of each.
+    /// Returns a CRC32C over the index, term and payload CRC of every entry.
     pub fn digest(&self) -> u32 {
         digest(self.entries.iter().map(|entry| (entry.index, entry.term, entry.payload.crc())))
     }
 }
 
-/// Where the log ends on disk, and what it adds up to.
+/// Result of reading all segments: the end position of the log and its replayed contents.
 pub(super) struct End {
     pub(super) segments: Vec<Segment>,
-    /// The last segment; `None` when there is no log.
+    /// The file of the last segment, or `None` if there is no segment.
     pub(super) file: Option<Arc<dyn File>>,
-    /// Where the last batch ends in its segment.
+    /// Offset in the last segment at which the last batch ends.
     pub(super) at: u64,
-    /// Of the last segment.
+    /// Magic number and checksum salt for batches in the last segment.
     pub(super) stamp: Stamp,
     pub(super) sequence: u64,
     pub(super) crc: u32,
@@ -65,7 +65,7 @@ pub(super) struct End {
     pub(super) torn_bytes: u64,
 }
 
-/// Reads the segments `numbers` (ascending) of `dir`, checks them and cuts a torn tail.
+/// Reads and verifies the segments `numbers` (in ascending order) in `dir`, and truncates a torn tail.
 pub(super) async fn read(
     disk: &dyn Disk,
     dir: &str,
@@ -98,7 +98,7 @@ pub(super) async fn read(
     Ok(reader.end)
 }
 
-/// Ends the name of a segment's copy until it takes the segment's place.
+/// File name suffix of the temporary copy with which recovery replaces the last segment.
 pub(super) const COPY_SUFFIX: &str = ".new";
 
 struct Reader<'a> {
@@ -109,14 +109,14 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// An existing file and its length.
+    /// Opens an existing file and returns it with its length.
     async fn open(&self, path: &str) -> Result<(Arc<dyn File>, u64), WalError> {
         let file = self
             .disk
             .open(path, Open::Existing)
             .await
             .map_err(|source| io_error("open", path, source))?;
-        let len = file.len().await.map_err(|source| io_error("measure", path, source))?;
+        let len = file.len().await.map_err(|source| io_error("stat", path, source))?;
         Ok((file, len))
     }
 
@@ -161,7 +161,7 @@ impl Reader<'_> {
         self.batches(&header, &bytes, last).await
     }
 
-    /// Reads the batches of a segment whose header verified.
+    /// Replays the batches of a segment whose header is valid.
     async fn batches(
         &mut self,
         header: &SegmentHeader,
@@ -172,7 +172,7 @@ impl Reader<'_> {
         self.end.stamp = stamp;
         self.end.content.begin_segment();
         let mut at = SEGMENT_HEADER_LEN;
-        while let Some((start, batch)) = next_batch(bytes, at, stamp, self.come_to(number)) {
+        while let Some((start, batch)) = next_batch(bytes, at, stamp, self.log_end(number)) {
             let sequence = batch.header.sequence;
             self.end
                 .content
@@ -185,12 +185,12 @@ impl Reader<'_> {
         self.end.segments.push(Segment { number, highest, is_recycled: header.is_recycled });
         self.end.at = at as u64;
         if last {
-            self.refuse_if_proven(number, &bytes[at..], at)?;
+            self.reject_proven_corruption(number, &bytes[at..], at)?;
             self.end.torn_bytes = torn_len(&bytes[at..], header) as u64;
-            return self.write_again(number, &bytes[..at]).await;
+            return self.rewrite_last_segment(number, &bytes[..at]).await;
         }
         if bytes[at..].iter().any(|byte| *byte != 0) {
-            // A segment is created only when the segment before is durable as a whole, and holds no old bytes.
+            // This cannot be a torn write: a segment is fully synced, with stale bytes zeroed, before the next exists.
             probe!("wal older segment damaged");
             let damage = Damage::BatchBeforeSegment { sequence: self.end.sequence + 1 };
             return Err(self.corrupt(number, at as u64, damage));
@@ -198,28 +198,38 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Where the log has come to while segment `segment` is read.
-    fn come_to(&self, segment: u64) -> LogEnd {
+    /// Returns the end of the log read so far, which the next batch in `segment` must chain to.
+    fn log_end(&self, segment: u64) -> LogEnd {
         LogEnd { segment, sequence: self.end.sequence, crc: self.end.crc }
     }
 
-    /// Looks ahead of the bad batch at `rest`: a later one that knew it to be durable?
-    fn refuse_if_proven(&self, number: u64, rest: &[u8], at: usize) -> Result<(), WalError> {
-        let witness = witness(rest, self.end.stamp, self.come_to(number));
-        let Some(witness) = witness.filter(|_| !planted!("C16")) else { return Ok(()) };
+    /// Fails if `rest`, the bytes after the last valid batch, has a batch that records the invalid one as durable.
+    fn reject_proven_corruption(
+        &self,
+        number: u64,
+        rest: &[u8],
+        at: usize,
+    ) -> Result<(), WalError> {
+        // Bug: treats corruption in the middle of the log as a torn tail.
+        if planted!("C16") {
+            return Ok(());
+        }
+        let Some(witness) = witness(rest, self.end.stamp, self.log_end(number)) else {
+            return Ok(());
+        };
         probe!("wal corruption proven");
         let damage = Damage::Batch { sequence: self.end.sequence + 1, witness: witness.sequence };
         let zeros = rest.iter().take_while(|byte| **byte == 0).count();
         Err(self.corrupt(number, (at + zeros) as u64, damage))
     }
 
-    /// Replaces the last segment by a copy of what was read from it: durable for certain, and
-    /// without the torn tail.
-    async fn write_again(&mut self, number: u64, kept: &[u8]) -> Result<(), WalError> {
+    /// Replaces the last segment with a synced copy of its valid prefix `kept`. This drops the torn tail, and makes
+    /// data durable that may have been only in the page cache.
+    async fn rewrite_last_segment(&mut self, number: u64, kept: &[u8]) -> Result<(), WalError> {
         let len = kept.len();
         assert!(
             len >= SEGMENT_HEADER_LEN,
-            "segment {number} is copied, but only {len} bytes of it"
+            "valid prefix of segment {number} is only {len} bytes, shorter than its header"
         );
         if self.end.torn_bytes > 0 {
             probe!("wal torn tail cut");
@@ -236,20 +246,18 @@ impl Reader<'_> {
         file.write_at(0, Bytes::from(bytes))
             .await
             .map_err(|source| io_error("write", &copy, source))?;
-        if !planted!("M10") {
-            file.sync_data().await.map_err(|source| io_error("sync", &copy, source))?;
-        }
+        sync_copy(&*file, &copy).await?;
         self.disk.rename(&copy, &path).await.map_err(|source| io_error("rename", &copy, source))?;
         self.disk.sync_dir(self.dir).await.map_err(|source| io_error("sync", self.dir, source))?;
         self.end.file = Some(file);
         Ok(())
     }
 
-    /// The last segment's header does not verify: the crash came while it was created, unless a
-    /// batch in it proves otherwise.
+    /// Handles an invalid header in the last segment. Deletes the segment as torn by a crash during its creation,
+    /// unless one of its batches proves that the header had been durable.
     async fn torn_creation(&mut self, number: u64, bytes: &[u8]) -> Result<(), WalError> {
         if self.end.segments.is_empty() && number > 1 {
-            // Earlier segments are removed only when a later segment is durable.
+            // Earlier segments are deleted only after a later one is durable, so this header had been synced.
             return Err(self.corrupt(number, 0, Damage::SegmentHeader));
         }
         let stamps = [Stamp::plain(self.identity), Stamp::recycled(self.identity, self.end.crc)];
@@ -257,7 +265,7 @@ impl Reader<'_> {
             let batch = stamps.iter().find_map(|stamp| decode_batch(&bytes[offset..], *stamp));
             let Some(batch) = batch else { continue };
             let header = batch.header;
-            // Its first batch knows the segment before to be durable, a later one this segment.
+            // The first batch's `durable_to` covers only the previous segment. A higher value covers this header too.
             if header.segment == number && header.durable_to > self.end.sequence {
                 probe!("wal corruption proven");
                 return Err(self.corrupt(number, 0, Damage::SegmentHeader));
@@ -278,4 +286,11 @@ impl Reader<'_> {
     fn corrupt(&self, number: u64, offset: u64, damage: Damage) -> WalError {
         WalError::Corrupt { path: segment_path(self.dir, number), offset, damage }
     }
+}
+/// Syncs the copy of the last segment, which must be durable before it is renamed over the original.
+async fn sync_copy(file: &dyn File, path: &str) -> Result<(), WalError> {
+    if planted!("M10") {
+        return Ok(());
+    }
+    file.sync_data().await.map_err(|source| io_error("sync", path, source))
 }

@@ -1,4 +1,4 @@
-//! Reads the intact batches of a damaged log, without writing to it.
+//! Reads the intact batches of a corrupt WAL, without writing to it.
 //!
 //! A lost batch may have overwritten entries that were not committed yet. Such entries stay *unconfirmed* unless a
 //! later hard state of their own term commits them: only the leader of a higher term overwrites an entry.
@@ -17,21 +17,21 @@ use crate::consensus::types::{Entry, Index};
 use crate::identity::Identity;
 use crate::platform::{Disk, Open};
 
-/// What is left of a log.
+/// The entries and commit index that could be salvaged from a WAL.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
-    /// May have gaps, and includes entries that were cut but whose segments remain.
+    /// Salvaged entries by index. May have gaps, and includes compacted entries whose segments still exist.
     pub(crate) entries: BTreeMap<Index, Entry>,
-    /// One message for each part that could not be read.
+    /// One warning for each part of the WAL that could not be read.
     pub(crate) warnings: Vec<String>,
     commit: Index,
     unconfirmed: BTreeSet<Index>,
-    /// The sequence number and the checksum of the last batch.
+    /// Sequence number of the last batch read. `crc` is that batch's checksum.
     sequence: u64,
     crc: u32,
 }
 
-/// The identity in the first intact segment header.
+/// Returns the cluster and member IDs in the first intact segment header.
 pub(crate) async fn owner(disk: &dyn Disk) -> Option<Identity> {
     for number in numbers(disk).await.unwrap_or_default() {
         let bytes = content(disk, &segment_path(DIR, number)).await.unwrap_or_default();
@@ -47,7 +47,7 @@ async fn numbers(disk: &dyn Disk) -> io::Result<Vec<u64>> {
     Ok(names.iter().map(String::as_str).filter_map(segment_number).collect())
 }
 
-/// The bytes of a file, with filler for unreadable pages.
+/// Reads a whole file, substituting filler bytes for unreadable pages.
 async fn content(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
     let file = disk.open(path, Open::Existing).await?;
     let len = file.len().await? as usize;
@@ -56,7 +56,7 @@ async fn content(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
     }
     let mut bytes = Vec::with_capacity(len);
     for offset in (0..len).step_by(PAGE) {
-        // Not zeros: an unreadable last page must not pass for padding.
+        // Fill with 0xff rather than zeros, so that an unreadable last page is not mistaken for padding.
         let page = file.read_at(offset as u64, PAGE).await.unwrap_or_else(|_| vec![0xff; PAGE]);
         bytes.extend(page);
     }
@@ -64,19 +64,19 @@ async fn content(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
 }
 
 impl Log {
-    /// Reads the batches that verify for `identity`.
+    /// Reads every batch whose checksum is valid for the member `identity`.
     pub(crate) async fn read(disk: &dyn Disk, identity: Identity) -> Log {
         let mut log = Log::default();
         let numbers = match numbers(disk).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                log.warnings.push(format!("the log cannot be listed: {error}"));
+                log.warnings.push(format!("cannot list the WAL directory: {error}"));
                 return log;
             }
             numbers => numbers.unwrap_or_default(),
         };
         if numbers.is_empty() {
             log.warnings
-                .push("the log is missing: writes that only the log had are lost".to_owned());
+                .push("the WAL is missing: writes that were only in the WAL are lost".to_owned());
         }
         for number in numbers {
             let path = segment_path(DIR, number);
@@ -88,12 +88,12 @@ impl Log {
         log
     }
 
-    /// Whether the entry that the log has at an index is known to be committed.
+    /// Returns whether the salvaged entry at `index` is known to be committed.
     pub(crate) fn is_committed(&self, index: Index) -> bool {
         index <= self.commit && !self.unconfirmed.contains(&index)
     }
 
-    /// The highest index that the log is known to have reached.
+    /// Returns the highest index that the log is known to have reached.
     pub(crate) fn last_index(&self) -> Index {
         self.entries.last_key_value().map_or(0, |(index, _)| *index).max(self.commit)
     }
@@ -117,8 +117,8 @@ impl Log {
                 vec![header.stamp()]
             }
             Err(HeaderFault::Unreadable) => {
-                self.warnings.push(format!("{path} has a damaged header"));
-                // The first batch repeats the checksum from which a recycled segment derives its stamp.
+                self.warnings.push(format!("{path} has a corrupt header"));
+                // A recycled segment's magic number depends on the header's `prev_crc`, which the first batch repeats.
                 let field = bytes.get(SEGMENT_HEADER_LEN + BATCH_HEADER_LEN - 8..);
                 let repeated = field.and_then(<[u8]>::first_chunk::<4>);
                 let repeated = repeated.map_or(0, |crc| u32::from_le_bytes(*crc));
@@ -139,7 +139,7 @@ impl Log {
             };
             if let Ok(record) = postcard::from_bytes::<Record>(batch.body) {
                 if batch.header.sequence != self.sequence + 1 {
-                    self.warnings.push(format!("the log is damaged before byte {at} of {path}"));
+                    self.warnings.push(format!("the WAL is corrupt before byte {at} of {path}"));
                     self.unconfirmed
                         .extend(self.entries.range(self.commit + 1..).map(|(at, _)| *at));
                 }
@@ -150,12 +150,12 @@ impl Log {
             at += batch.len();
         }
         if header.is_ok_and(|header| torn_len(&bytes[end..], &header) > 0) {
-            self.warnings.push(format!("{path} is torn or damaged after byte {end}"));
+            self.warnings.push(format!("{path} is torn or corrupt after byte {end}"));
         }
     }
 
     fn add_record(&mut self, record: Record) {
-        // Committed entries from before a snapshot may still continue an older state.
+        // Keep the committed entries from before a snapshot: they can still be applied to an older state machine.
         if record.restart.is_some() {
             self.truncate(self.commit + 1);
         }
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::consensus::types::{HardState, Payload};
 
-    /// Batch 1 has entry 1 of term 1, batch 2 is lost, and batch 3 commits index 1 in `term`.
+    /// Salvages a WAL in which batch 1 has entry 1 of term 1, batch 2 is lost, and batch 3 commits index 1 in `term`.
     fn after_a_lost_batch(term: u64) -> Log {
         let identity = Identity { cluster_id: 1, member_id: 2 };
         let entries = [Entry { index: 1, term: 1, payload: Payload::Empty }];

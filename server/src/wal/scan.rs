@@ -1,5 +1,6 @@
-//! Reads a log's bytes without opening it: what would a restart find? For whoever watches a disk
-//! from outside; nothing is repaired, and nobody has to be stopped.
+//! Read-only WAL parser that computes what recovery would find, for the simulator and for integrity checks.
+//!
+//! It works on raw segment bytes, repairs nothing, and can be used while the member is running.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +10,20 @@ use super::segment::segment_path;
 use crate::consensus::types::{HardState, Index, Term};
 use crate::identity::Identity;
 
-/// What the bytes of a log say so far; segments are given in order and may grow.
+/// An incremental, read-only replay of a WAL. Segments must be supplied in order, and may grow between calls.
 #[derive(Debug, Default)]
 pub struct Scan {
-    /// Of the segment being read.
+    /// Header of the segment being read.
     header: Option<SegmentHeader>,
-    /// The segment being read, and how far.
+    /// Number of the segment being read, and the offset reached in it.
     at: Option<(u64, usize)>,
-    /// The last batch: its sequence and CRC.
+    /// Sequence number and CRC of the last batch read.
     last: Option<(u64, u32)>,
-    /// The last batch that says something which a restart must know.
-    told: u64,
-    /// Up to here the last batch knew the log to be durable.
+    /// Sequence number of the last batch with data that must survive a restart: hard state, entries or a snapshot.
+    last_essential: u64,
+    /// The `durable_to` field of the last batch read.
     durable_to: u64,
-    /// The first batch that calls a batch of its own write durable.
+    /// Sequence number of the first batch whose `durable_to` wrongly covers a batch of the same write.
     premature: Option<u64>,
     hard_state: HardState,
     start: Index,
@@ -30,13 +31,13 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Reads on in segment `number`, all of whose bytes are given. Bytes that do not continue the
-    /// log, the torn tail of a write, are left for the next time.
+    /// Continues reading segment `number`, given its full contents. Trailing bytes that do not form the next batch,
+    /// such as a torn write, are examined again on the next call.
     pub fn read(&mut self, number: u64, bytes: &[u8]) {
         if self.at.is_none_or(|(segment, _)| segment != number) {
             let Ok(header) = SegmentHeader::decode(bytes) else { return };
             if header.segment != number {
-                // The disk has not kept the header that was written over an old one.
+                // The disk lost the write of this recycled file's new header.
                 return;
             }
             self.header = Some(header);
@@ -48,7 +49,7 @@ impl Scan {
             && let end = (LogEnd { segment: number, sequence, crc })
             && let Some((start, batch)) = next_batch(bytes, at, header.stamp(), end)
         {
-            // Every write begins on a page of its own, or with the header of a segment.
+            // Every write starts on a page boundary or with a segment header, so other batches continue a write.
             let shares_write = start != SEGMENT_HEADER_LEN && !start.is_multiple_of(PAGE);
             if shares_write && batch.header.durable_to >= sequence {
                 self.premature.get_or_insert(batch.header.sequence);
@@ -57,16 +58,16 @@ impl Scan {
             self.last = Some((batch.header.sequence, batch.crc));
             self.durable_to = batch.header.durable_to;
             let Ok(record) = postcard::from_bytes::<Record>(batch.body) else { break };
-            if self.is_told_by(&record) {
-                self.told = batch.header.sequence;
+            if self.must_survive_restart(&record) {
+                self.last_essential = batch.header.sequence;
             }
             self.add(&record);
         }
         self.at = Some((number, at));
     }
 
-    /// Whether segment `number`, the last one, holds more than was read, and a batch there says that what
-    /// comes in between was durable: no power loss tears a log like that.
+    /// Returns whether the last segment, `number`, is provably corrupt: a batch beyond the point where reading stopped
+    /// records the unreadable batch as durable. A power loss cannot cause that.
     pub fn is_damaged(&self, number: u64, bytes: &[u8]) -> bool {
         let (Some((segment, at)), Some(header), Some((sequence, crc))) =
             (self.at, self.header, self.last)
@@ -77,23 +78,23 @@ impl Scan {
         witness(rest, header.stamp(), LogEnd { segment, sequence, crc }).is_some()
     }
 
-    /// Whether the log would say something else without this record. Where it begins is no promise: the state
-    /// covers what was cut.
-    fn is_told_by(&self, record: &Record) -> bool {
+    /// Returns whether `record` has data that must survive a restart. A compaction record does not count, because the
+    /// state machine's durable state covers the compacted entries.
+    fn must_survive_restart(&self, record: &Record) -> bool {
         let is_new = |state: HardState| state != self.hard_state;
         record.hard_state.is_some_and(is_new)
             || record.restart.is_some()
             || !record.entries.is_empty()
     }
 
-    /// Whether a later batch shows that all which a restart must know had been durable: then damage to it cannot
-    /// pass for the torn tail of a crash. An idle log is sealed so ([`Wal::seal`](super::Wal::seal)).
+    /// Returns whether a later batch records all hard state, entries and snapshots as durable, so that their corruption
+    /// cannot be mistaken for a torn write. [`Wal::seal`](super::Wal::seal) establishes this for an idle WAL.
     pub fn is_sealed(&self) -> bool {
-        self.durable_to >= self.told
+        self.durable_to >= self.last_essential
     }
 
-    /// The first batch that calls a batch of its own write durable. A power loss could tear that write, and the
-    /// tear would pass for damage.
+    /// Returns the sequence number of the first batch whose `durable_to` covers a batch of the same write, if any. That
+    /// is a bug: a power loss could tear the write, and recovery would mistake the tear for corruption.
     pub fn premature(&self) -> Option<u64> {
         self.premature
     }
@@ -119,48 +120,48 @@ impl Scan {
         }
     }
 
-    /// The segment it has come to.
+    /// Returns the number of the segment being read.
     pub fn segment(&self) -> Option<u64> {
         self.at.map(|(segment, _)| segment)
     }
 
-    /// Where the last batch ends in [`Scan::segment`], if old bytes may follow it there.
+    /// Returns the end offset of the last batch in [`Scan::segment`], if it is recycled and stale bytes may follow.
     pub fn recycled_end(&self) -> Option<usize> {
         self.at.filter(|_| self.header.is_some_and(|header| header.is_recycled)).map(|(_, at)| at)
     }
 
-    /// Up to here the entries are in the durable state, and need not be in the log.
+    /// Returns the index up to which the log is compacted. The state machine's durable state covers those entries.
     pub fn start(&self) -> Index {
         self.start
     }
 
-    /// Term, vote and commit index.
+    /// Returns the last hard state read: term, vote and commit index.
     pub fn hard_state(&self) -> HardState {
         self.hard_state
     }
 
-    /// The last entry, or [`Scan::start`].
+    /// Returns the index of the last entry, or [`Scan::start`] if there is no entry after it.
     pub fn last(&self) -> Index {
         self.entries.last_key_value().map_or(self.start, |(index, _)| self.start.max(*index))
     }
 
-    /// Over the entries after [`Scan::start`], as [`Recovered::digest`](super::Recovered::digest).
+    /// Returns the digest of the entries after [`Scan::start`], like [`Recovered::digest`](super::Recovered::digest).
     pub fn digest(&self) -> u32 {
         let after = self.entries.range(self.start + 1..);
         digest(after.map(|(index, (term, crc))| (*index, *term, *crc)))
     }
 
-    /// Term and payload's CRC of an entry.
+    /// Returns the term and payload CRC of the entry at `index`.
     pub fn entry(&self, index: Index) -> Option<(Term, u32)> {
         self.entries.get(&index).copied()
     }
 }
 
-/// Where the bytes of the segment at `path` that is written to no more stop verifying; nowhere if all is well.
+/// Verifies a closed segment, given its path and contents. Returns the offset of the first corruption, if any.
 pub fn damage_in(path: &str, bytes: &[u8], identity: Identity) -> Option<usize> {
     let Ok(header) = SegmentHeader::decode(bytes) else { return Some(0) };
     if !path.ends_with(&segment_path("", header.segment)) {
-        // A recycled file has kept none of its new writes.
+        // The header is an older segment's: the disk lost every write to this recycled file.
         return Some(0);
     }
     let stamp = SegmentHeader { identity, ..header }.stamp();
@@ -174,7 +175,7 @@ pub fn damage_in(path: &str, bytes: &[u8], identity: Identity) -> Option<usize> 
     bytes[at..].iter().any(|byte| *byte != 0).then_some(at)
 }
 
-/// CRC32C over entries: index, term and payload's CRC of each.
+/// Returns a CRC32C over the index, term and payload CRC of every entry.
 pub(super) fn digest(entries: impl Iterator<Item = (Index, Term, u32)>) -> u32 {
     entries.fold(0, |digest, (index, term, crc)| {
         let digest = crc32c::crc32c_append(digest, &index.to_le_bytes());

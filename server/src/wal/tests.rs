@@ -1,4 +1,4 @@
-//! What the tests of the log share: a disk in memory, and small logs on it.
+//! Shared helpers for the WAL tests, which build small logs on an in-memory disk.
 
 mod asserted;
 mod damaged;
@@ -35,9 +35,9 @@ const LIFE: Life = Life { incarnation: 0xf00d, boot: 1 };
 const FIRST: &str = "wal/0000000000000001.wal";
 const SECOND: &str = "wal/0000000000000002.wal";
 
-/// The memory disk never waits.
+/// Returns the output of a future that completes immediately, as all operations on the in-memory disk do.
 fn now<T>(future: impl Future<Output = T>) -> T {
-    future.now_or_never().expect("the memory disk never waits")
+    future.now_or_never().expect("in-memory disk operations complete immediately")
 }
 
 fn open_sized(disk: &MemoryDisk, segment_bytes: u64) -> Result<(Wal, Recovered), WalError> {
@@ -74,7 +74,7 @@ fn hard(term: u64, vote: u64, commit: u64) -> HardState {
     HardState { term, vote, commit }
 }
 
-/// Four appends, the first three synced one by one; and what the log held after each batch.
+/// Builds a WAL with four separately synced appends. Returns its disk and the expected contents after each batch.
 fn small_log() -> (MemoryDisk, Vec<Recovered>) {
     let disk = MemoryDisk::default();
     let (mut wal, fresh) = open(&disk).unwrap();
@@ -103,7 +103,7 @@ fn small_log() -> (MemoryDisk, Vec<Recovered>) {
     (disk, states)
 }
 
-/// Where each batch of a segment ends, and its `durable_to`.
+/// Returns the end offset and the `durable_to` field of each batch in a segment.
 fn batches(bytes: &[u8]) -> Vec<(usize, u64)> {
     let mut at = SEGMENT_HEADER_LEN;
     let mut ends = Vec::new();
@@ -119,14 +119,14 @@ fn batches(bytes: &[u8]) -> Vec<(usize, u64)> {
     ends
 }
 
-/// Cuts the log and removes what that leaves over; answers how many segments.
+/// Compacts the log up to `mark`, removes the obsolete segments, and returns their number.
 fn cut(wal: &mut Wal, mark: &SnapshotMark) -> usize {
     now(wal.cut(mark)).unwrap();
     now(wal.sync()).unwrap();
     std::iter::from_fn(|| now(wal.remove_oldest(true)).unwrap().then_some(())).count()
 }
 
-/// A log of several segments with 40 entries.
+/// Builds a WAL with 40 entries spread over several segments.
 fn long_log() -> MemoryDisk {
     let disk = MemoryDisk::default();
     let (mut wal, _) = open_sized(&disk, 20_000).unwrap();

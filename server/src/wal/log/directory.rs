@@ -1,4 +1,4 @@
-//! Syncs the log's directory for rolls and for sweeps, which run at the same time.
+//! Serializes fsyncs of the WAL directory between segment creation and segment removal, which run concurrently.
 
 use std::io;
 use std::sync::Arc;
@@ -7,13 +7,15 @@ use tokio::sync::Mutex;
 
 use crate::platform::Disk;
 
-/// The system may report an error to one sync only. A roll must not trust a sync after a sweep has got that error.
-/// So the syncs take turns, and none succeeds after one has failed.
+/// A shared handle for syncing the WAL directory.
+///
+/// The kernel may report a write error to only one fsync. If segment removal got that error, segment creation must not
+/// trust its own successful fsync. So syncs are serialized, and all of them fail after the first failure.
 #[derive(Clone)]
 pub(super) struct Directory {
     disk: Arc<dyn Disk>,
     path: String,
-    /// What the sync that failed has said.
+    /// Error message of the first failed sync, if any.
     failure: Arc<Mutex<Option<String>>>,
 }
 
@@ -22,11 +24,11 @@ impl Directory {
         Directory { disk, path: path.to_owned(), failure: Arc::default() }
     }
 
-    /// Makes the names in the directory durable.
+    /// Makes the directory entries durable.
     pub(super) async fn sync(&self) -> io::Result<()> {
         let mut failure = self.failure.lock().await;
-        if let Some(said) = failure.as_deref() {
-            return Err(io::Error::other(format!("an earlier sync has failed: {said}")));
+        if let Some(cause) = failure.as_deref() {
+            return Err(io::Error::other(format!("an earlier directory fsync failed: {cause}")));
         }
         let done = self.disk.sync_dir(&self.path).await;
         *failure = done.as_ref().err().map(ToString::to_string);

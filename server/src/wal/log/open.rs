@@ -1,4 +1,4 @@
-//! Opens a log: reads its segments, or begins the first one.
+//! Opens the WAL: recovers the existing segments, or creates the first one.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::wal::recover::{self, COPY_SUFFIX, Recovered};
 use crate::wal::segment::{SPARE_SUFFIX, segment_number, segment_path};
 
 impl Wal {
-    /// Opens the log in `dir`, or begins one, and returns what it held.
+    /// Opens the WAL in `dir`, creating it if necessary, and returns it with its recovered contents.
     pub async fn open(
         disk: Arc<dyn Disk>,
         dir: &str,
@@ -31,7 +31,7 @@ impl Wal {
             let path = format!("{dir}/{name}");
             disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
         }
-        // Nobody knows what an earlier process has written into a spare.
+        // Spare files from an earlier process have unknown contents, so they are unsafe to reuse.
         for name in names.iter().filter(|name| name.ends_with(SPARE_SUFFIX)) {
             let path = format!("{dir}/{name}");
             disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
@@ -66,7 +66,7 @@ impl Wal {
             stamp: end.stamp,
             written: end.at,
             filled: next_page(end.at),
-            old_end: 0,
+            stale_end: 0,
             buffer: Vec::new(),
             unsynced_bytes: 0,
             synced_bytes: 0,

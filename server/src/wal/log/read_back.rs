@@ -1,14 +1,14 @@
-//! Reads a new term or vote back from the medium before anybody hears of it (docs/decisions/0027).
+//! Read-back verification: rereads a new term or vote from the disk before it is acknowledged.
 //!
-//! A disk may answer a write and its sync, and keep nothing. At the end of the log, recovery cannot tell such a loss
-//! from a torn tail, and the member would vote again in the same term. Entries are read back only on request,
-//! since that costs a read for every sync.
+//! A faulty disk can acknowledge a write and its fsync without storing the data. At the end of the log, recovery cannot
+//! distinguish such a lost write from a torn one, and the member could vote twice in one term. Entries are verified
+//! only if `Options::reads_back` is set, since that costs one read per sync. See `docs/design/storage.md`.
 
 use super::Wal;
 use crate::wal::error::{Damage, WalError};
 use crate::{planted, probe};
 
-/// A write to the last segment, without the zeros behind its batches.
+/// Position and checksum of one write to the active segment, excluding its zero padding.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     offset: u64,
@@ -23,14 +23,17 @@ impl Write {
 }
 
 impl Wal {
-    /// Whether the next sync is read back.
+    /// Returns whether the next sync must be read back and verified.
     pub(super) fn must_read_back(&self) -> bool {
-        (self.holds_vote && !planted!("S38")) || self.options.reads_back
+        if planted!("S38") {
+            return self.options.reads_back;
+        }
+        self.holds_vote || self.options.reads_back
     }
 
-    /// After a sync: compares the medium with every write of that sync, if the log must.
+    /// After a sync, rereads all of its writes from the disk and compares their checksums, if verification is required.
     ///
-    /// Recovery ends at the first batch that is missing, so the writes before the vote count too.
+    /// Writes that precede the vote are verified too, because recovery stops at the first missing batch.
     pub(super) async fn read_back(&mut self) -> Result<(), WalError> {
         let writes = std::mem::take(&mut self.writes);
         if !self.must_read_back() {

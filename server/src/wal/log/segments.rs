@@ -1,4 +1,4 @@
-//! Cuts the log, and begins a segment when the last one is full or nearly so.
+//! WAL compaction, and rolling over to a new segment when the active one is full or nearly full.
 
 use super::Wal;
 use crate::consensus::types::SnapshotMark;
@@ -9,46 +9,51 @@ use crate::wal::record::RecordRef;
 use crate::wal::segment::{Segment, segment_path};
 use crate::{planted, probe};
 
-/// A roll ahead leaves at most this part of a segment unused.
-const UNUSED: u64 = 8;
+/// Maximum space that an early roll leaves unused, as a divisor of the segment size.
+const UNUSED_DIVISOR: u64 = 8;
 
 impl Wal {
-    /// Lets the log begin after `mark`, which the state machine's durable state must cover. The cut counts from the next
-    /// [`Wal::sync`] on. What it leaves over goes with [`Wal::sweep`].
+    /// Compacts the log up to and including `mark`, which the state machine's durable state must cover.
+    ///
+    /// The compaction takes effect with the next [`Wal::sync`]. [`Wal::sweep`] then removes the obsolete segments.
     pub async fn cut(&mut self, mark: &SnapshotMark) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         if mark.index <= self.start.index {
             return Ok(());
         }
         assert!(
             mark.index <= self.last_index,
-            "cut at {}, but the log ends at {}",
+            "cannot compact up to index {}: the log ends at {}",
             mark.index,
             self.last_index
         );
         let body = RecordRef { start: Some(mark), ..RecordRef::default() }.encode();
-        self.make_room(body.len()).await?;
+        self.ensure_capacity(body.len()).await?;
         self.start = mark.clone();
         self.unsealed = true;
         self.encode(&body);
-        self.next_cut = mark.index + u64::from(planted!("M08"));
+        self.next_cut = mark.index;
+        // Bug: also discards the first entry that must be kept.
+        if planted!("M08") {
+            self.next_cut += 1;
+        }
         Ok(())
     }
 
-    /// Begins a new segment if this one has no room for two more syncs like the last. The caller has time for that now,
-    /// and the next append may have none.
+    /// Starts a new segment early if the active one cannot fit two more syncs the size of the last one. Call it when
+    /// the writer is idle, so that a later append does not have to wait for the roll.
     pub async fn roll_ahead(&mut self) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         let size = self.options.segment_bytes;
         let rest = size.saturating_sub(next_page(self.written));
-        if rest < (2 * next_page(self.synced_bytes)).min(size / UNUSED) {
+        if rest < (2 * next_page(self.synced_bytes)).min(size / UNUSED_DIVISOR) {
             self.roll().await?;
         }
         Ok(())
     }
 
-    /// Begins a new segment when this one has no room for a body of `len` bytes.
-    pub(super) async fn make_room(&mut self, len: usize) -> Result<(), WalError> {
+    /// Starts a new segment if the active one cannot fit a batch body of `len` bytes.
+    pub(super) async fn ensure_capacity(&mut self, len: usize) -> Result<(), WalError> {
         let grown = next_page(self.written) + (self.buffer.len() + BATCH_HEADER_LEN + len) as u64;
         if grown > self.options.segment_bytes {
             self.roll().await?;
@@ -58,7 +63,7 @@ impl Wal {
 
     pub(super) async fn roll(&mut self) -> Result<(), WalError> {
         self.sync().await?;
-        self.clear_old_bytes().await?;
+        self.zero_stale_bytes().await?;
         let number = self.active().number + 1;
         self.begin_segment(number).await?;
         self.sweeps.behind += 1;
@@ -66,13 +71,14 @@ impl Wal {
         Ok(())
     }
 
-    /// Creates a segment and makes its head durable. Everything before it is durable already.
+    /// Creates segment `number` and syncs its header and first batch. All earlier batches must already be durable.
     ///
-    /// A spare gets the segment's name only when its head is durable: no crash shows an old header under a new name.
+    /// A spare file is renamed only after its new header is durable, so a crash never leaves an old header under the
+    /// new name.
     pub(super) async fn begin_segment(&mut self, number: u64) -> Result<(), WalError> {
         let last = self.segments.last().map_or(0, |segment| segment.number);
-        assert_eq!(number, last + 1, "a segment follows segment {last}");
-        assert_eq!(self.durable, self.sequence, "batches durable and written before a segment");
+        assert_eq!(number, last + 1, "the new segment must directly follow segment {last}");
+        assert_eq!(self.durable, self.sequence, "all batches must be durable before a new segment");
         let path = segment_path(&self.dir, number);
         let spare = self.spares.pop();
         self.file = if let Some(spare) = &spare {
@@ -91,7 +97,7 @@ impl Wal {
             is_recycled: spare.is_some(),
         };
         let len = spare.as_ref().map_or(0, |spare| spare.len);
-        (self.written, self.filled, self.old_end) = (0, len, len);
+        (self.written, self.filled, self.stale_end) = (0, len, len);
         self.stamp = header.stamp();
         self.buffer = header.encode();
         self.segments.push(Segment { number, highest: 0, is_recycled: header.is_recycled });
@@ -108,6 +114,7 @@ impl Wal {
             self.checked("rename", &spare.path, done)?;
             probe!("wal segment recycled");
         }
+        // Bug: skips the directory fsync.
         if planted!("M09") {
             return Ok(());
         }

@@ -1,7 +1,7 @@
-//! Keeps the files of old segments for new ones (docs/decisions/0032).
+//! Segment recycling: keeps obsolete segment files as spares for new segments. See `docs/design/storage.md`.
 //!
-//! A file that is written already takes a large write faster, and a rename costs less than a removal. A spare is a
-//! segment that this process has cut off this log, so it holds only batches of earlier segments.
+//! Large writes are faster into blocks that are already allocated, and a rename is cheaper than a delete. A spare is
+//! always a segment that this process compacted from this WAL, so it contains only batches of earlier segments.
 
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ use crate::planted;
 use crate::wal::error::WalError;
 use crate::wal::layout::next_page;
 
-/// A file that waits for a new segment.
+/// An obsolete segment file that is kept for reuse by a new segment.
 #[derive(Debug)]
 pub(super) struct Spare {
     pub(super) path: String,
@@ -18,42 +18,53 @@ pub(super) struct Spare {
 }
 
 impl Wal {
-    /// Writes only segments of format version 2 from now on, and removes all segments that are cut off. Answers whether no
-    /// recycled segment is left. If one is, the caller cuts the log and asks again.
+    /// Prepares a downgrade: writes only format version 2 from now on, and deletes all spares and obsolete segments.
     ///
-    /// No sweep may be under way.
+    /// Returns whether all recycled segments are gone. If not, the caller should compact the log and call this again.
+    /// No sweep may be in progress.
     pub async fn stop_recycling(&mut self) -> Result<bool, WalError> {
-        assert!(!self.is_sweeping(), "a sweep could bring a spare");
-        if !planted!("M67") {
-            self.spares_max = 0;
-        }
+        assert!(
+            !self.is_sweeping(),
+            "cannot stop recycling while a sweep may still create a spare"
+        );
+        self.disable_spares();
         self.remove_spares().await?;
-        // The earlier program would never remove a spare that a power loss brings back.
+        // Make the deletions durable: the older release would never delete a spare that reappears after a power loss.
         let synced = self.directory.sync().await;
         self.checked("sync", &self.active_path(), synced)?;
         if self.active().is_recycled {
             self.roll().await?;
         }
         self.sync().await?;
-        // An idle log may never be cut again. So a cut of an earlier process counts, and overwritten entries do not.
+        // An idle log may never be compacted again, so free as many segments as possible now: honour compactions by
+        // earlier processes, and ignore overwritten entries beyond the end of the log.
         (self.cut, self.next_cut) = (self.start.index, self.start.index);
         for segment in &mut self.segments {
             segment.highest = segment.highest.min(self.last_index);
         }
         while self.remove_oldest(false).await? {}
-        Ok(planted!("M66") || self.segments.iter().all(|segment| !segment.is_recycled))
+        if planted!("M66") {
+            return Ok(true);
+        }
+        Ok(self.segments.iter().all(|segment| !segment.is_recycled))
     }
 
-    /// Undoes [`Wal::stop_recycling`].
+    fn disable_spares(&mut self) {
+        if planted!("M67") {
+            return;
+        }
+        self.spares_max = 0;
+    }
+    /// Enables segment recycling again after [`Wal::stop_recycling`].
     pub fn resume_recycling(&mut self) {
         self.spares_max = self.options.spare_segments;
     }
 
-    /// Gives the space of all spares back. A spare that a power loss brings back goes at the next start.
+    /// Deletes all spare files to free disk space. A spare that reappears after a power loss is deleted at startup.
     ///
-    /// A sweep that is under way may bring another one, so the caller ends that first.
+    /// A sweep in progress may create another spare, so the caller should finish it first.
     pub async fn remove_spares(&mut self) -> Result<(), WalError> {
-        self.refuse_poisoned()?;
+        self.check_not_poisoned()?;
         while let Some(Spare { path, .. }) = self.spares.pop() {
             let done = self.disk.remove(&path).await;
             self.checked("remove", &path, done)?;
@@ -61,16 +72,19 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes zeros over the old bytes behind the last batch of a full segment, durably. Then a reader takes any other
-    /// byte there for damage, as in every segment that another one follows.
+    /// Durably zeroes the stale bytes after the last batch of a full recycled segment. Recovery can then treat any
+    /// non-zero byte there as corruption, as it does in every segment but the last.
     ///
-    /// They are fewer than the batch that found no room, and a page; or than what a roll ahead leaves unused.
-    pub(super) async fn clear_old_bytes(&mut self) -> Result<(), WalError> {
-        let offset = next_page(self.written);
-        if offset >= self.old_end || planted!("M65") {
+    /// The cost is small: less than the batch that did not fit plus one page, or the space an early roll leaves unused.
+    pub(super) async fn zero_stale_bytes(&mut self) -> Result<(), WalError> {
+        if planted!("M65") {
             return Ok(());
         }
-        let zeros = Bytes::from(vec![0; (self.old_end - offset) as usize]);
+        let offset = next_page(self.written);
+        if offset >= self.stale_end {
+            return Ok(());
+        }
+        let zeros = Bytes::from(vec![0; (self.stale_end - offset) as usize]);
         let done = self.file.write_and_sync(offset, zeros, || ()).await;
         let synced = self.written_to_active(done)?;
         self.checked("sync", &self.active_path(), synced)

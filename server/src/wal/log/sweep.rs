@@ -1,7 +1,8 @@
-//! Takes the segments away that were cut off, while the log goes on (docs/decisions/0032).
+//! Removes obsolete WAL segments concurrently with appends. See `docs/design/storage.md`.
 //!
-//! A sweep takes the oldest segment. The next one begins only when that is durable, so no crash leaves a gap. The file
-//! becomes a spare only then too, so no crash shows new bytes under its old name.
+//! A *sweep* deletes the oldest segment, or renames it to a spare for reuse. The next sweep starts only once that is
+//! durable, so a crash never leaves a gap in the segment numbers. A spare is likewise reused only once its rename is
+//! durable, so a crash never leaves new data under the old name.
 
 use std::io;
 use std::sync::Arc;
@@ -15,41 +16,41 @@ use crate::wal::error::WalError;
 use crate::wal::layout::next_page;
 use crate::wal::segment::{SPARE_SUFFIX, segment_path};
 
-/// While old segments wait, the log may begin so many more segments than the sweeps take away.
+/// Maximum number of segments by which segment creation may outpace removal while obsolete segments remain.
 const BEHIND_MAX: usize = 2;
 
-/// What the log knows of its sweeps.
+/// Progress of the removal of obsolete segments.
 #[derive(Debug, Default)]
 pub(super) struct Sweeps {
-    is_under_way: bool,
-    /// Segments that were begun, less those that went, since no old segment was left.
+    is_in_progress: bool,
+    /// Segments created minus segments removed since the last time that no obsolete segment remained.
     pub(super) behind: usize,
 }
 
-/// The removal of one segment. It borrows nothing of the log.
-#[must_use = "no other sweep begins until this one has run"]
+/// A task that removes one obsolete segment. It does not borrow the WAL, so it can run concurrently with appends.
+#[must_use = "no other sweep can start until this one has run"]
 pub struct Sweep {
     disk: Arc<dyn Disk>,
     directory: Directory,
     path: String,
-    /// The file becomes a spare if it is no longer than this.
+    /// Maximum file size, in bytes, for keeping the segment as a spare. `None` to always delete it.
     spare_bytes_max: Option<u64>,
 }
 
-/// What a sweep came to.
-#[must_use = "the log must hear of it"]
+/// The result of a [`Sweep`], to be passed to [`Wal::swept`].
+#[must_use = "pass this result to `Wal::swept`"]
 pub struct Swept(Result<Option<Spare>, Failed>);
 
-/// What a sweep has tried, and what the system said.
+/// The name of a failed file operation, and its I/O error.
 type Failed = (&'static str, io::Error);
 
 impl Sweep {
-    /// Removes the segment or makes a spare of it, durably. The answer is for [`Wal::swept`].
+    /// Durably deletes the segment or renames it to a spare. Pass the result to [`Wal::swept`].
     pub async fn run(self) -> Swept {
-        Swept(self.take_away().await)
+        Swept(self.remove_or_recycle().await)
     }
 
-    async fn take_away(&self) -> Result<Option<Spare>, Failed> {
+    async fn remove_or_recycle(&self) -> Result<Option<Spare>, Failed> {
         let spare = self.spare().await?;
         if let Some(spare) = &spare {
             self.disk.rename(&self.path, &spare.path).await.map_err(|error| ("rename", error))?;
@@ -60,29 +61,30 @@ impl Sweep {
         Ok(spare)
     }
 
-    /// The spare that the segment becomes, unless none is wanted or the file is too long.
+    /// Returns the spare that the segment should become, or `None` if no spare is needed or the file is too large.
     async fn spare(&self) -> Result<Option<Spare>, Failed> {
         let Some(bytes_max) = self.spare_bytes_max else { return Ok(None) };
         let file = self.disk.open(&self.path, Open::Existing).await;
         let file = file.map_err(|error| ("open", error))?;
-        let len = file.len().await.map_err(|error| ("measure", error))?;
+        let len = file.len().await.map_err(|error| ("stat", error))?;
         Ok((len <= bytes_max).then(|| Spare { path: format!("{}{SPARE_SUFFIX}", self.path), len }))
     }
 }
 
 impl Wal {
-    /// The sweep of the oldest segment, if the log is durably cut after all of it and no sweep is under way. The file may
-    /// become a spare if the disk `has_space`.
+    /// Returns a task that removes the oldest segment, if all of it is durably compacted and no sweep is in progress.
+    ///
+    /// The file may be kept as a spare only if `has_space` is true, meaning that the disk has enough free space.
     pub fn sweep(&mut self, has_space: bool) -> Result<Option<Sweep>, WalError> {
-        self.refuse_poisoned()?;
-        if self.sweeps.is_under_way {
+        self.check_not_poisoned()?;
+        if self.sweeps.is_in_progress {
             return Ok(None);
         }
         if self.segments.len() < 2 || self.segments[0].highest > self.cut {
             self.sweeps.behind = 0;
             return Ok(None);
         }
-        self.sweeps.is_under_way = true;
+        self.sweeps.is_in_progress = true;
         let wants_spare = has_space && self.spares.len() < self.spares_max;
         Ok(Some(Sweep {
             disk: self.disk.clone(),
@@ -92,32 +94,39 @@ impl Wal {
         }))
     }
 
-    /// Ends the sweep that is under way. Its error poisons the log.
+    /// Completes the sweep in progress. A failed sweep poisons the WAL.
     pub fn swept(&mut self, swept: Swept) -> Result<(), WalError> {
         let number = self.segments[0].number;
-        assert!(self.sweeps.is_under_way, "segment {number} is swept, and no sweep was begun");
-        self.sweeps.is_under_way = false;
+        assert!(
+            self.sweeps.is_in_progress,
+            "sweep result for segment {number}, but no sweep is in progress"
+        );
+        self.sweeps.is_in_progress = false;
         let path = segment_path(&self.dir, number);
         let spare = swept.0.or_else(|(action, error)| self.checked(action, &path, Err(error)))?;
         self.spares.extend(spare);
         self.segments.remove(0);
-        assert_eq!(self.segments[0].number, number + 1, "a segment follows segment {number}");
+        assert_eq!(
+            self.segments[0].number,
+            number + 1,
+            "segment numbers have a gap after {number}"
+        );
         self.sweeps.behind = self.sweeps.behind.saturating_sub(1);
         probe!("wal segments removed");
         Ok(())
     }
 
-    /// Whether a sweep was begun and not ended.
+    /// Returns whether a segment removal has been started with [`Wal::sweep`] and not yet completed.
     pub fn is_sweeping(&self) -> bool {
-        self.sweeps.is_under_way
+        self.sweeps.is_in_progress
     }
 
-    /// Whether the next append has to wait for the sweep that is under way. Else old segments could fill the disk.
+    /// Returns whether appends must wait for the sweep in progress, so that obsolete segments cannot fill the disk.
     pub fn outruns_sweeps(&self) -> bool {
-        self.sweeps.is_under_way && self.sweeps.behind > BEHIND_MAX
+        self.sweeps.is_in_progress && self.sweeps.behind > BEHIND_MAX
     }
 
-    /// A whole [`Wal::sweep`], for a caller that has nothing else to do. Answers whether a segment went.
+    /// Runs one [`Wal::sweep`] to completion, without concurrent appends. Returns whether a segment was removed.
     pub async fn remove_oldest(&mut self, has_space: bool) -> Result<bool, WalError> {
         let Some(sweep) = self.sweep(has_space)? else { return Ok(false) };
         let swept = sweep.run().await;

@@ -1,8 +1,8 @@
-//! A start cuts a torn tail off, and refuses all other damage.
+//! Tests that recovery truncates a torn tail and rejects all other corruption.
 
 use super::*;
 
-/// Every byte that a batch or header occupies, and some of the zeros between.
+/// Returns the offsets to test: every byte of a header or batch, and a sample of the zero padding.
 fn places(bytes: &[u8]) -> impl Iterator<Item = usize> {
     let mut used = vec![false; bytes.len()];
     used[..SEGMENT_HEADER_LEN].fill(true);
@@ -20,7 +20,7 @@ fn places(bytes: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 #[test]
-fn a_log_cut_at_every_byte_recovers_the_batches_before_the_cut() {
+fn truncation_at_any_byte_recovers_the_preceding_batches() {
     let (disk, states) = small_log();
     let bytes = disk.bytes(FIRST);
     let ends = batches(&bytes);
@@ -30,20 +30,20 @@ fn a_log_cut_at_every_byte_recovers_the_batches_before_the_cut() {
         let (mut wal, recovered) = open(&disk).unwrap();
         let whole = ends.iter().filter(|(end, _)| *end <= len).count();
         let expected = &states[whole.saturating_sub(1)];
-        assert_eq!(recovered.entries, expected.entries, "cut at {len}");
-        assert_eq!(recovered.hard_state, expected.hard_state, "cut at {len}");
-        assert_eq!(recovered.life, expected.life, "cut at {len}");
-        assert_eq!(recovered.is_fresh(), whole < 2, "cut at {len}");
-        // And it goes on from there.
+        assert_eq!(recovered.entries, expected.entries, "truncated at byte {len}");
+        assert_eq!(recovered.hard_state, expected.hard_state, "truncated at byte {len}");
+        assert_eq!(recovered.life, expected.life, "truncated at byte {len}");
+        assert_eq!(recovered.is_fresh(), whole < 2, "truncated at byte {len}");
+        // The recovered WAL must accept further appends.
         let next = entry(recovered.last_index() + 1, 9, "next");
         now(wal.append(&batch(None, vec![next.clone()]))).unwrap();
         now(wal.sync()).unwrap();
-        assert_eq!(open(&disk).unwrap().1.entries.last(), Some(&next), "cut at {len}");
+        assert_eq!(open(&disk).unwrap().1.entries.last(), Some(&next), "truncated at byte {len}");
     }
 }
 
 #[test]
-fn every_flipped_byte_is_refused_or_lies_beyond_what_is_known_durable() {
+fn every_bit_flip_in_known_durable_data_is_rejected() {
     let (disk, states) = small_log();
     let bytes = disk.bytes(FIRST);
     let ends = batches(&bytes);
@@ -60,38 +60,44 @@ fn every_flipped_byte_is_refused_or_lies_beyond_what_is_known_durable() {
             disk.set_bytes(FIRST, damaged);
             let opened = open(&disk);
             let is_seen = opened.is_err() && at >= SEGMENT_HEADER_LEN;
-            assert_eq!(shows_damage, is_seen, "flip at {at}, seen from outside");
+            assert_eq!(
+                shows_damage, is_seen,
+                "scan and recovery disagree on a bit flip at byte {at}"
+            );
             match opened {
                 Ok((_, recovered)) => {
                     let whole = ends.iter().filter(|(end, _)| *end <= at).count();
-                    assert!(whole >= proven, "flip at {at} lost a durable batch");
+                    assert!(whole >= proven, "bit flip at byte {at} silently lost a durable batch");
                     assert_eq!(recovered.entries, states[whole - 1].entries);
                     assert_eq!(recovered.hard_state, states[whole - 1].hard_state);
                     cut += 1;
                 }
                 Err(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => refused += 1,
-                Err(other) => panic!("flip at {at}: {other}"),
+                Err(other) => panic!("unexpected error for a bit flip at byte {at}: {other}"),
             }
         }
     }
-    assert!(refused > 3 * SEGMENT_HEADER_LEN && cut > 0, "{refused} refused, {cut} cut");
+    assert!(
+        refused > 3 * SEGMENT_HEADER_LEN && cut > 0,
+        "{refused} flips rejected, {cut} truncated"
+    );
 }
 
 #[test]
-fn a_sealed_log_refuses_every_flip_in_what_it_says() {
+fn a_sealed_log_rejects_every_bit_flip_before_the_seal() {
     let (disk, _) = small_log();
     let (mut wal, _) = open(&disk).unwrap();
     let before = batches(&disk.bytes(FIRST)).last().unwrap().0;
     now(wal.seal()).unwrap();
     let sealed = disk.bytes(FIRST);
     now(wal.seal()).unwrap();
-    assert_eq!(disk.bytes(FIRST), sealed, "a sealed log is left alone");
+    assert_eq!(disk.bytes(FIRST), sealed, "sealing a sealed WAL must not write");
     for at in places(&sealed[..before]) {
         let disk = disk.copy();
         let mut damaged = sealed.clone();
         damaged[at] ^= 0x10;
         disk.set_bytes(FIRST, damaged);
-        assert!(open(&disk).is_err(), "flip at {at}");
+        assert!(open(&disk).is_err(), "bit flip at byte {at} was not detected");
     }
 }
 
@@ -104,8 +110,8 @@ fn damage_names_segment_offset_and_remedy() {
     disk.set_bytes(FIRST, bytes);
     let error = open(&disk).err().unwrap();
     let expected = expect![
-        "log: wal/0000000000000001.wal is corrupt at byte 4096: batch 2 does not verify, and \
-         batch 3 proves that it had been synced"
+        "WAL: wal/0000000000000001.wal is corrupt at byte 4096: batch 2 is invalid, although \
+         batch 3 records it as synced"
     ];
     expected.assert_eq(&error.to_string());
 }
@@ -115,7 +121,7 @@ fn a_missing_segment_is_refused() {
     let disk = long_log();
     disk.lose(SECOND);
     let expected =
-        expect!["log: wal/0000000000000002.wal is corrupt at byte 0: the segment is missing"];
+        expect!["WAL: wal/0000000000000002.wal is corrupt at byte 0: the segment is missing"];
     expected.assert_eq(&open(&disk).err().unwrap().to_string());
 }
 

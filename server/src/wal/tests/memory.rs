@@ -1,4 +1,4 @@
-//! A disk in memory that forgets, tears and fails like a real one.
+//! An in-memory disk for tests that simulates a page cache, lost and torn writes, and I/O errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,34 +8,34 @@ use bytes::Bytes;
 
 use crate::platform::{BoxFuture, Disk, File, Open, StateFile};
 
-/// Bytes that reach the medium together.
+/// Sector size, in bytes. On power loss, each dirty sector is independently kept, lost or torn.
 const SECTOR: usize = 512;
 
-/// The disk. A clone sees the same files.
+/// An in-memory disk. Clones share the same files.
 #[derive(Clone, Default)]
 pub(crate) struct MemoryDisk(Arc<Mutex<State>>);
 
 #[derive(Clone, Default)]
 struct State {
-    /// Names in the directory as the process sees them, and the file each points to.
+    /// Directory entries visible to the process: each maps a path to an index into `files`.
     names: BTreeMap<String, usize>,
-    /// Names that survive a power loss.
+    /// Directory entries that survive a power loss.
     durable_names: BTreeMap<String, usize>,
     files: Vec<Contents>,
-    /// The next syncs that fail, leaving the pages clean.
+    /// Number of upcoming syncs that fail and mark the dirty pages clean.
     failing_syncs: u32,
-    /// The next syncs that succeed and write no page.
+    /// Number of upcoming syncs that report success without writing any page.
     empty_syncs: u32,
-    /// The power goes in the middle of the next sync.
+    /// Whether file syncs fail without effect, as if power were lost during the sync.
     interrupted: bool,
-    /// So many more syncs of files and of the directory succeed before the power goes.
+    /// Number of file and directory syncs that still succeed before a simulated power loss.
     syncs_left: Option<u32>,
-    /// No more room for growing files.
+    /// Whether the disk is full, so that files cannot grow.
     full: bool,
 }
 
 impl State {
-    /// Counts a sync; answers whether the power goes in it.
+    /// Counts a sync against `syncs_left`, and returns whether the power loss interrupts it.
     fn ends_in_sync(&mut self) -> bool {
         let left = self.syncs_left;
         self.syncs_left = left.map(|left| left.saturating_sub(1));
@@ -77,14 +77,14 @@ impl Contents {
         }
     }
 
-    /// Copies one sector from the cache to the medium, as far as both have it.
+    /// Copies one sector from the page cache to durable storage, up to the length of the shorter of the two.
     fn keep(&mut self, sector: usize) {
         let end = ((sector + 1) * SECTOR).min(self.cache.len()).min(self.durable.len());
         let start = (sector * SECTOR).min(end);
         self.durable[start..end].copy_from_slice(&self.cache[start..end]);
     }
 
-    /// What a power loss leaves: `choose` draws a number below its argument.
+    /// Simulates a power loss: keeps, drops or tears each dirty sector. `choose(n)` returns a number below `n`.
     fn lose_power(&mut self, choose: &mut dyn FnMut(u64) -> u64) {
         if std::mem::take(&mut self.len_dirty) && choose(2) == 1 {
             self.durable.resize(self.cache.len(), 0);
@@ -112,15 +112,15 @@ impl Contents {
 
 impl MemoryDisk {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no test panics while it holds the disk")
+        self.0.lock().expect("the disk mutex is not poisoned")
     }
 
-    /// An independent copy.
+    /// Returns an independent deep copy of the disk.
     pub(crate) fn copy(&self) -> MemoryDisk {
         MemoryDisk(Arc::new(Mutex::new(self.state().clone())))
     }
 
-    /// Loses what was not synced; `choose` draws a number below its argument.
+    /// Simulates a power loss, which may drop or tear anything not synced. `choose(n)` returns a number below `n`.
     pub(crate) fn lose_power(&self, choose: &mut dyn FnMut(u64) -> u64) {
         let mut state = self.state();
         let (names, durable) = (state.names.clone(), state.durable_names.clone());
@@ -139,43 +139,43 @@ impl MemoryDisk {
         }
     }
 
-    /// The next `count` syncs fail and leave the pages clean, as Linux does.
+    /// Makes the next `count` syncs fail and mark the dirty pages clean, as Linux does.
     pub(crate) fn fail_syncs(&self, count: u32) {
         self.state().failing_syncs = count;
     }
 
-    /// The next `count` syncs succeed, and the medium keeps none of their pages.
+    /// Makes the next `count` syncs report success without persisting any page, to simulate lost writes.
     pub(crate) fn swallow_syncs(&self, count: u32) {
         self.state().empty_syncs = count;
     }
 
-    /// From now on (or no longer) a sync changes nothing and fails: the power goes while it runs.
+    /// Sets whether file syncs fail without effect, as if power were lost during the sync.
     pub(crate) fn interrupt_syncs(&self, interrupted: bool) {
         self.state().interrupted = interrupted;
     }
 
-    /// After `count` more syncs, those of the directory included, each changes nothing and fails.
+    /// Lets `count` more file or directory syncs succeed. All later ones fail without effect.
     pub(crate) fn interrupt_after(&self, count: Option<u32>) {
         self.state().syncs_left = count;
     }
 
-    /// From now on (or no longer) files cannot grow.
+    /// Sets whether the disk is full, so that files cannot grow.
     pub(crate) fn set_full(&self, full: bool) {
         self.state().full = full;
     }
 
-    /// Names of all files.
+    /// Returns the paths of all files.
     pub(crate) fn names(&self) -> Vec<String> {
         self.state().names.keys().cloned().collect()
     }
 
-    /// What the process reads from a file.
+    /// Returns a file's contents as the process sees them, including unsynced writes.
     pub(crate) fn bytes(&self, path: &str) -> Vec<u8> {
         let state = self.state();
         state.files[state.names[path]].cache.clone()
     }
 
-    /// Replaces a file, on the medium too.
+    /// Replaces a file's contents, both in the page cache and in durable storage.
     pub(crate) fn set_bytes(&self, path: &str, bytes: Vec<u8>) {
         let mut state = self.state();
         let file = state.names[path];
@@ -183,7 +183,7 @@ impl MemoryDisk {
             Contents { durable: bytes.clone(), cache: bytes, ..Contents::default() };
     }
 
-    /// Removes a file, on the medium too.
+    /// Deletes a file durably.
     pub(crate) fn lose(&self, path: &str) {
         let mut state = self.state();
         state.names.remove(path);

@@ -1,4 +1,4 @@
-//! The log beside a model of what it holds, through crashes and failed syncs.
+//! Property test that compares the WAL with a reference model across crashes and failed syncs.
 
 use proptest::prelude::*;
 
@@ -35,23 +35,23 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The log beside a model of it: one state for each append that may still be lost.
-struct Trial {
+/// A WAL under test, together with its reference model.
+struct ModelTest {
     disk: MemoryDisk,
     wal: Wal,
-    /// The first is known durable.
+    /// The states that recovery may return: the last durable state, then one for each unsynced batch.
     states: Vec<Recovered>,
     term: u64,
     spares: usize,
 }
 
-const TRIAL_SEGMENT_BYTES: u64 = 20_000;
+const MODEL_SEGMENT_BYTES: u64 = 20_000;
 
-impl Trial {
-    fn new(spares: usize) -> Trial {
+impl ModelTest {
+    fn new(spares: usize) -> ModelTest {
         let disk = MemoryDisk::default();
-        let (wal, state) = open_with_spares(&disk, TRIAL_SEGMENT_BYTES, spares).unwrap();
-        Trial { disk, wal, states: vec![state], term: 1, spares }
+        let (wal, state) = open_with_spares(&disk, MODEL_SEGMENT_BYTES, spares).unwrap();
+        ModelTest { disk, wal, states: vec![state], term: 1, spares }
     }
 
     fn last(&self) -> Recovered {
@@ -78,9 +78,13 @@ impl Trial {
 
     fn reopen(&mut self) {
         let (wal, mut found) =
-            open_with_spares(&self.disk, TRIAL_SEGMENT_BYTES, self.spares).unwrap();
+            open_with_spares(&self.disk, MODEL_SEGMENT_BYTES, self.spares).unwrap();
         found.torn_bytes = 0;
-        assert!(self.states.contains(&found), "{found:#?} is none of {:#?}", self.states);
+        assert!(
+            self.states.contains(&found),
+            "recovered {found:#?}, expected one of {:#?}",
+            self.states
+        );
         self.states = vec![found];
         self.wal = wal;
     }
@@ -123,7 +127,7 @@ impl Trial {
                 let append = batch(Some(hard(self.term, 0, index)), vec![]);
                 self.append(AppendBatch { snapshot: Some(mark(index, self.term)), ..append });
             }
-            // A start removes the spares, so single steps seldom come as far as to use one.
+            // Every restart deletes the spare files, so random single steps rarely get as far as reusing one.
             Step::Recycle => {
                 for round in 0..12 {
                     self.take(Step::Append { back: 0, count: 1, size: 700 * round, vote: false });
@@ -169,7 +173,7 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..60),
         spares in 0..3usize,
     ) {
-        let mut trial = Trial::new(spares);
+        let mut trial = ModelTest::new(spares);
         for step in steps {
             trial.take(step);
         }

@@ -1,8 +1,8 @@
-//! A vote that the disk has not kept is never acknowledged.
+//! Tests that read-back verification detects a lost write of a term or vote before it is acknowledged.
 
 use super::*;
 
-/// A log in term 1 whose next sync keeps nothing.
+/// Returns a WAL in term 1 whose next sync reports success but persists nothing.
 fn swallowing(options: Options) -> (MemoryDisk, Wal) {
     let disk = MemoryDisk::default();
     let (mut wal, _) = now(Wal::open(Arc::new(disk.clone()), "wal", IDENTITY, options)).unwrap();
@@ -17,7 +17,7 @@ fn is_not_kept(synced: &Result<(), WalError>) -> bool {
 }
 
 #[test]
-fn a_swallowed_term_or_vote_ends_the_log() {
+fn a_lost_write_of_a_term_or_vote_poisons_the_log() {
     for promise in [hard(2, 0, 0), hard(1, 3, 0)] {
         let (_, mut wal) = swallowing(Options::default());
         now(wal.append(&batch(Some(promise), vec![]))).unwrap();
@@ -27,7 +27,7 @@ fn a_swallowed_term_or_vote_ends_the_log() {
 }
 
 #[test]
-fn a_vote_needs_the_writes_before_it() {
+fn writes_before_a_vote_are_verified_too() {
     let (disk, mut wal) = swallowing(Options { buffer_bytes: 0, ..Options::default() });
     disk.swallow_syncs(0);
     let before = disk.bytes(FIRST);

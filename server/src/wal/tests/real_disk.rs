@@ -1,4 +1,4 @@
-//! The log on a real disk.
+//! Tests the WAL on a real file system.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use crate::platform::{Disk, real};
 use crate::wal::{Options, Wal};
 
 #[tokio::test]
-async fn the_log_lives_on_the_real_disk() {
-    let folder = std::env::temp_dir().join(format!("mettle-log-{}", std::process::id()));
-    drop(std::fs::remove_dir_all(&folder));
-    let disk = || -> Arc<dyn Disk> { real::platform(&folder).unwrap().disk };
+async fn the_log_round_trips_on_a_real_disk() {
+    let dir = std::env::temp_dir().join(format!("mettle-log-{}", std::process::id()));
+    drop(std::fs::remove_dir_all(&dir));
+    let disk = || -> Arc<dyn Disk> { real::platform(&dir).unwrap().disk };
     let identity = Identity { cluster_id: 1, member_id: 2 };
     let options = Options { segment_bytes: 64 * 1024, ..Options::default() };
     let entry = |index| Entry { term: 1, index, payload: Payload::Command(vec![7; 900].into()) };
@@ -31,5 +31,5 @@ async fn the_log_lives_on_the_real_disk() {
     let (_, recovered) = Wal::open(disk(), "wal", identity, options).await.unwrap();
     assert_eq!(recovered.entries, (1..=100).map(entry).collect::<Vec<_>>());
     assert!(disk().list("wal").await.unwrap().len() > 1);
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
 }

@@ -1,4 +1,4 @@
-//! Segments that are written over old ones: the old bytes say nothing, and hide nothing.
+//! Tests of recycled segments: stale bytes are never taken for batches, and never mask corruption.
 
 use super::*;
 use crate::wal::layout::{BatchHeader, PAGE, SegmentHeader, encode_batch};
@@ -11,13 +11,14 @@ fn reopen(disk: &MemoryDisk) -> Result<Recovered, WalError> {
     open_with_spares(disk, SEGMENT_BYTES, 1).map(|(_, recovered)| recovered)
 }
 
-/// Appends an entry of so many bytes, durably.
+/// Appends and syncs one entry with a payload of `len` bytes.
 fn put(wal: &mut Wal, len: usize) -> Result<(), WalError> {
     now(wal.append(&batch(None, vec![entry(wal.last_index() + 1, 1, &"v".repeat(len))])))?;
     now(wal.sync())
 }
 
-/// Entries 1 to 5 fill segment 1, which is a spare. Entries 6 to 9 and the cut fill segment 2. Each entry is `value`.
+/// Builds a WAL in which segment 1 (entries 1 to 5) has become a spare, and segment 2 is filled by entries 6 to 9 and
+/// the compaction record. Every entry's payload is `value`.
 fn with_a_spare(value: &[u8]) -> (MemoryDisk, Wal) {
     let disk = MemoryDisk::default();
     let (mut wal, _) = open_with_spares(&disk, SEGMENT_BYTES, 1).unwrap();
@@ -31,7 +32,8 @@ fn with_a_spare(value: &[u8]) -> (MemoryDisk, Wal) {
     (disk, wal)
 }
 
-/// Segment 3 has a page for its head, one for each of the entries 10 to 12, and two old ones. Answers the spare too.
+/// Builds a WAL whose segment 3 is recycled: one page for the header, one each for entries 10 to 12, and two stale
+/// pages. Also returns the file's contents from before it was reused.
 fn recycled(value: &[u8]) -> (MemoryDisk, Wal, Vec<u8>) {
     let (disk, mut wal) = with_a_spare(value);
     let old = disk.bytes(SPARE);
@@ -43,7 +45,7 @@ fn recycled(value: &[u8]) -> (MemoryDisk, Wal, Vec<u8>) {
     (disk, wal, old)
 }
 
-/// The last entry that a start finds if segment 3 has these bytes; nothing if it refuses the log.
+/// Returns the last index that recovery finds if segment 3 contains `bytes`, or `None` if it reports corruption.
 fn last_with(disk: &MemoryDisk, bytes: Vec<u8>) -> Option<u64> {
     let disk = disk.copy();
     disk.set_bytes(THIRD, bytes);
@@ -54,16 +56,16 @@ fn last_with(disk: &MemoryDisk, bytes: Vec<u8>) -> Option<u64> {
     }
 }
 
-/// Where the batch on a page of an entry ends.
+/// Returns the end offset of the batch that starts on page `page`.
 fn end_on(bytes: &[u8], page: usize) -> usize {
     let stamp = SegmentHeader::decode(bytes).unwrap().stamp();
     page * PAGE + decode_batch(&bytes[page * PAGE..], stamp).unwrap().len()
 }
 
 #[test]
-fn old_bytes_are_no_torn_tail_and_the_log_goes_on_after_a_start() {
+fn stale_bytes_are_not_a_torn_tail() {
     let (disk, ..) = recycled(b"old");
-    assert_eq!(disk.bytes(THIRD)[8], 3, "the version, which an earlier program refuses");
+    assert_eq!(disk.bytes(THIRD)[8], 3, "a recycled segment must have format version 3");
     let mut scan = Scan::default();
     scan.read(3, &disk.bytes(THIRD));
     assert_eq!((scan.last(), scan.recycled_end()), (12, Some(end_on(&disk.bytes(THIRD), 3))));
@@ -83,7 +85,7 @@ fn a_value_that_looks_like_a_later_batch_proves_nothing() {
 }
 
 #[test]
-fn new_bytes_that_end_anywhere_recover_the_batches_before() {
+fn a_write_torn_at_any_byte_recovers_the_preceding_batches() {
     let (disk, _, old) = recycled(&[7; 3000]);
     let new = disk.bytes(THIRD);
     for page in 1..=3 {
@@ -91,7 +93,7 @@ fn new_bytes_that_end_anywhere_recover_the_batches_before() {
         for len in page * PAGE..=end {
             let bytes = [&new[..len], &old[len..]].concat();
             let whole = page - usize::from(bytes[..end] != new[..end]);
-            assert_eq!(last_with(&disk, bytes), Some(9 + whole as u64), "cut at {len}");
+            assert_eq!(last_with(&disk, bytes), Some(9 + whole as u64), "write torn at byte {len}");
         }
     }
 }
@@ -107,10 +109,10 @@ fn every_flip_and_every_lost_write_is_refused_but_in_the_last_batch() {
         for at in start..end {
             let mut bytes = new.clone();
             bytes[at] ^= 0x10;
-            assert_eq!(last_with(&disk, bytes), expected, "flip at {at}");
+            assert_eq!(last_with(&disk, bytes), expected, "bit flip at byte {at}");
         }
         let bytes = [&new[..start], &old[start..next], &new[next..]].concat();
-        assert_eq!(last_with(&disk, bytes), expected, "page {page} is lost");
+        assert_eq!(last_with(&disk, bytes), expected, "lost write of page {page}");
     }
 }
 
@@ -121,14 +123,14 @@ fn a_full_segment_holds_no_old_bytes() {
     assert_eq!(reopen(&disk.copy()).unwrap().last_index(), 13);
     let mut bytes = disk.bytes(THIRD);
     assert_eq!(damage_in(THIRD, &bytes, IDENTITY), None);
-    assert_eq!(damage_in(THIRD, &old, IDENTITY), Some(0), "no write was kept");
+    assert_eq!(damage_in(THIRD, &old, IDENTITY), Some(0), "losing every write must be detected");
     bytes[3 * PAGE + 20] ^= 1;
     assert!(damage_in(THIRD, &bytes, IDENTITY).is_some());
     assert_eq!(last_with(&disk, bytes), None);
 }
 
 #[test]
-fn the_power_may_go_in_every_sync_of_rolls_and_cuts() {
+fn rolls_and_compactions_survive_power_loss_in_any_sync() {
     for (syncs, seed) in (0..24).flat_map(|syncs| (0..8u64).map(move |seed| (syncs, seed))) {
         let (disk, mut wal) = with_a_spare(b"old");
         disk.interrupt_after(Some(syncs));
@@ -152,7 +154,7 @@ fn the_power_may_go_in_every_sync_of_rolls_and_cuts() {
 }
 
 #[test]
-fn spares_are_few_and_small_and_go_at_a_start_or_on_a_full_disk() {
+fn spares_are_limited_and_deleted_at_startup_or_on_a_full_disk() {
     let spares = |disk: &MemoryDisk| disk.names().iter().filter(|it| it.contains("spare")).count();
     for (len, has_space, kept) in [(3 * PAGE, true, 2), (3 * PAGE, false, 0), (7 * PAGE, true, 1)] {
         let disk = MemoryDisk::default();
@@ -163,7 +165,7 @@ fn spares_are_few_and_small_and_go_at_a_start_or_on_a_full_disk() {
         now(wal.cut(&mark(5, 1))).unwrap();
         now(wal.sync()).unwrap();
         while now(wal.remove_oldest(has_space)).unwrap() {}
-        // Among segments that are too long, the first holds only its head.
+        // With oversized entries, only the first segment is small enough to keep: it has no entries.
         assert_eq!(spares(&disk), kept, "entries of {len} bytes");
         let started = disk.copy();
         reopen(&started).unwrap();

@@ -1,9 +1,9 @@
-//! Whoever reads the bytes of a log from outside finds what a restart finds.
+//! Tests that a read-only `Scan` of the WAL agrees with recovery.
 
 use super::*;
 
 #[test]
-fn whoever_reads_a_log_sees_whether_it_is_sealed() {
+fn a_scan_reports_whether_the_log_is_sealed() {
     let (disk, _) = small_log();
     let (mut wal, _) = open(&disk).unwrap();
     let is_sealed = || {
@@ -18,10 +18,10 @@ fn whoever_reads_a_log_sees_whether_it_is_sealed() {
     assert!(is_sealed());
     now(wal.cut(&mark(3, 2))).unwrap();
     now(wal.sync()).unwrap();
-    assert!(is_sealed(), "the state covers what is cut");
+    assert!(is_sealed(), "a compaction record must not need a new seal");
 }
 
-/// Whatever the log held, whoever reads its bytes from outside finds what a restart would.
+/// An incremental scan finds the same entries as recovery, across overwrites and segment boundaries.
 #[test]
 fn a_scan_finds_what_a_restart_finds() {
     let disk = MemoryDisk::default();
@@ -58,5 +58,5 @@ fn a_scan_finds_what_a_restart_finds() {
         }
         assert_eq!(scan.entry(recovered.last_index() + 1), None);
     }
-    assert!(scan.segment() > Some(2), "the log has several segments");
+    assert!(scan.segment() > Some(2), "the test must span several segments");
 }

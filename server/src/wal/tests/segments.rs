@@ -1,8 +1,8 @@
-//! Segments grow, roll and go, and the log keeps what it holds.
+//! Tests that the WAL keeps its contents while segments are preallocated, rolled and removed.
 
 use super::*;
 
-/// A sync of a file that has grown writes its length too.
+/// Small writes must rarely extend the file, because a sync then has to write the file length too.
 #[test]
 fn a_segment_grows_by_many_small_writes_at_a_time() {
     let disk = MemoryDisk::default();
@@ -21,7 +21,7 @@ fn a_segment_grows_by_many_small_writes_at_a_time() {
 }
 
 #[test]
-fn every_segment_repeats_the_life() {
+fn every_segment_repeats_the_incarnation() {
     let disk = MemoryDisk::default();
     let (mut wal, _) = open_sized(&disk, 20_000).unwrap();
     now(wal.begin_life(LIFE)).unwrap();
@@ -33,7 +33,7 @@ fn every_segment_repeats_the_life() {
     let (mut wal, recovered) = open_sized(&disk, 20_000).unwrap();
     assert!(
         !disk.names().iter().any(|name| FIRST.ends_with(name)),
-        "the segment that the life was written to is gone"
+        "the segment with the original incarnation record must have been removed"
     );
     assert_eq!(recovered.life, LIFE);
     let next = Life { boot: 2, ..LIFE };
@@ -55,7 +55,7 @@ fn a_cut_removes_whole_segments_and_keeps_state_and_mark() {
     let disk = long_log();
     let (mut wal, _) = open_sized(&disk, 20_000).unwrap();
     assert!(cut(&mut wal, &mark(25, 1)) > 1);
-    assert_eq!(cut(&mut wal, &mark(25, 1)), 0, "nothing to do the second time");
+    assert_eq!(cut(&mut wal, &mark(25, 1)), 0, "a repeated compaction must remove nothing");
     assert!(!disk.names().contains(&FIRST.to_owned()));
     let (_, recovered) = open_sized(&disk, 20_000).unwrap();
     assert_eq!(recovered.snapshot, mark(25, 1));
@@ -83,7 +83,7 @@ fn an_installed_snapshot_ends_the_log_before_it() {
 }
 
 #[test]
-fn what_a_file_system_keeps_in_the_folder_is_not_the_logs() {
+fn foreign_files_do_not_belong_to_the_wal() {
     let disk = long_log();
     let own = now(own_paths(&disk)).unwrap();
     assert_eq!(own, now(segment_paths(&disk)).unwrap());
@@ -93,7 +93,10 @@ fn what_a_file_system_keeps_in_the_folder_is_not_the_logs() {
     assert_eq!(
         now(own_paths(&disk)).unwrap().len(),
         own.len() + 2,
-        "copies and spares are the log's"
+        "recovery copies and spare files belong to the WAL"
     );
-    assert!(now(own_paths(&MemoryDisk::default())).unwrap().is_empty(), "there is no log");
+    assert!(
+        now(own_paths(&MemoryDisk::default())).unwrap().is_empty(),
+        "an empty disk has no WAL files"
+    );
 }

@@ -1,12 +1,12 @@
-//! Cuts, sweeps and rolls stay off the path of an append.
+//! Tests that compaction, segment removal and segment rolls stay off the append path.
 
 use super::*;
 use crate::wal::layout::PAGE;
 
-/// A segment has a page for its head, and five for entries.
+/// Segment size: one page for the header and five for entries.
 const SEGMENT_BYTES: u64 = 6 * PAGE as u64;
 
-/// Appends so many small entries, each with a sync.
+/// Appends `count` small entries and syncs after each.
 fn put(wal: &mut Wal, count: usize) -> Result<(), WalError> {
     for _ in 0..count {
         now(wal.append(&batch(None, vec![entry(wal.last_index() + 1, 1, "v")])))?;
@@ -15,7 +15,7 @@ fn put(wal: &mut Wal, count: usize) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Entries 1 to 10 fill two segments, and the third holds entry 11. The log is cut after entry 10, without a sync.
+/// Builds a WAL with entries 1 to 10 in two segments, entry 11 in a third, and an unsynced compaction up to index 10.
 fn just_cut() -> (MemoryDisk, Wal) {
     let disk = MemoryDisk::default();
     let (mut wal, _) = open_with_spares(&disk, SEGMENT_BYTES, 1).unwrap();
@@ -24,7 +24,7 @@ fn just_cut() -> (MemoryDisk, Wal) {
     (disk, wal)
 }
 
-/// Where the log begins and ends after a power loss.
+/// Returns the compacted index and the last index that recovery would find after a power loss.
 fn found(disk: &MemoryDisk) -> (u64, u64) {
     let disk = disk.copy();
     disk.lose_power(&mut |_| 0);
@@ -33,7 +33,7 @@ fn found(disk: &MemoryDisk) -> (u64, u64) {
 }
 
 #[test]
-fn a_cut_counts_from_the_sync_of_an_append_or_of_the_seal() {
+fn a_compaction_takes_effect_with_the_next_sync_or_seal() {
     for is_idle in [false, true] {
         let (disk, mut wal) = just_cut();
         assert!(wal.sweep(true).unwrap().is_none());
@@ -49,11 +49,11 @@ fn a_cut_counts_from_the_sync_of_an_append_or_of_the_seal() {
 }
 
 #[test]
-fn the_log_goes_on_beside_one_sweep_and_uses_its_spare_only_afterwards() {
+fn appends_continue_during_a_sweep_and_reuse_its_spare_only_afterwards() {
     let (disk, mut wal) = just_cut();
     put(&mut wal, 1).unwrap();
     let sweep = wal.sweep(true).unwrap().unwrap();
-    assert!(wal.sweep(true).unwrap().is_none(), "one at a time");
+    assert!(wal.sweep(true).unwrap().is_none(), "only one sweep may run at a time");
     let swept = now(sweep.run());
     put(&mut wal, 5).unwrap();
     let spare = format!("{FIRST}.spare");
@@ -96,7 +96,7 @@ fn a_failed_sweep_poisons_the_log_and_no_roll_trusts_the_directory_meanwhile() {
 }
 
 #[test]
-fn a_log_that_rolls_ahead_never_rolls_in_a_like_append() {
+fn rolling_ahead_keeps_rolls_out_of_equal_sized_appends() {
     let disk = MemoryDisk::default();
     let (mut wal, _) = open_sized(&disk, 32 * PAGE as u64).unwrap();
     for count in 1..=70 {
@@ -104,7 +104,7 @@ fn a_log_that_rolls_ahead_never_rolls_in_a_like_append() {
         put(&mut wal, 1).unwrap();
         assert_eq!(disk.names(), before);
         now(wal.roll_ahead()).unwrap();
-        // The head takes a page, and one stays unused.
+        // Of a segment's 32 pages, the header takes one and the early roll leaves one unused.
         assert_eq!(disk.names().len(), 1 + count / 30);
     }
     assert_eq!(found(&disk), (0, 70));

@@ -1,4 +1,4 @@
-//! The layout is pinned, and a log of another version or member is refused.
+//! Tests that pin the on-disk format, and that a WAL of another format version or member is rejected.
 
 use super::*;
 
@@ -33,7 +33,7 @@ fn the_layout_is_pinned() {
 
 #[test]
 fn an_unconverted_log_of_version_1_is_refused_by_name() {
-    // The head of a segment as commit 057aa02 wrote it.
+    // A segment header in format version 1.
     let old = "4d455454 4c454c47 01000000 c1000000 00000000 3e000000 00000000 01000000 00000000 \
                01000000 00000000 01000000 00000000 00000000 90be952d";
     let digits: String = old.split_whitespace().collect();
@@ -42,8 +42,8 @@ fn an_unconverted_log_of_version_1_is_refused_by_name() {
     drop(open(&disk).unwrap());
     disk.set_bytes(FIRST, bytes.collect::<Result<_, _>>().unwrap());
     let text = open(&disk).map(|_| ()).unwrap_err().to_string();
-    let expected = "log: wal/0000000000000001.wal has format version 1, this server reads 2 to 3; \
-                    start the server that wrote it (mettled converts version 1 at start-up)";
+    let expected = "WAL: wal/0000000000000001.wal has format version 1, but this binary supports \
+        versions 2 to 3; run the release that wrote it (mettled converts version 1 at startup)";
     assert_eq!(text, expected);
 }
 
@@ -53,8 +53,8 @@ fn the_log_of_another_member_is_refused() {
     let other = Identity { member_id: 0x77, ..IDENTITY };
     let opened = now(Wal::open(Arc::new(disk), "wal", other, Options::default()));
     let expected = expect![
-        "log: wal/0000000000000001.wal belongs to member 3e of cluster c1, but this is member \
-         77 of cluster c1; check the data directory, the initial cluster and its token"
+        "WAL: wal/0000000000000001.wal belongs to member 3e of cluster c1, but this is member \
+         77 of cluster c1; check the data directory, the initial cluster and the cluster token"
     ];
     expected.assert_eq(&opened.err().unwrap().to_string());
 }
@@ -71,8 +71,8 @@ fn a_segment_of_another_version_is_refused() {
     bytes[56..60].copy_from_slice(&crc.to_le_bytes());
     disk.set_bytes(FIRST, bytes);
     let expected = expect![
-        "log: wal/0000000000000001.wal has format version 4, this server reads 2 to 3; start the \
-         server that wrote it (mettled converts version 1 at start-up)"
+        "WAL: wal/0000000000000001.wal has format version 4, but this binary supports versions 2 \
+         to 3; run the release that wrote it (mettled converts version 1 at startup)"
     ];
     expected.assert_eq(&open(&disk).err().unwrap().to_string());
 }
