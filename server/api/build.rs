@@ -1,4 +1,4 @@
-//! Compiles the protos with protox: no protoc is needed on the machine.
+//! Compiles the `.proto` files with protox, so that the build does not need `protoc`.
 
 use std::path::Path;
 

@@ -1,6 +1,7 @@
-//! tonic's codec for prost, with small buffers.
+//! A tonic codec for prost messages that starts with small buffers.
 //!
-//! tonic takes 8 KiB for each direction of each call. Most messages need a few hundred bytes, and a buffer grows.
+//! By default tonic allocates 8 KiB per direction for every call. Most messages need only a few hundred bytes, and the
+//! buffers grow on demand.
 
 use std::marker::PhantomData;
 
@@ -8,16 +9,16 @@ use prost::Message;
 use tonic::codec::{BufferSettings, Codec};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
-/// Bytes with which a buffer begins.
+/// Initial buffer size, in bytes.
 const BUFFER_BYTES: usize = 512;
 
-/// A stream hands its messages on when it has gathered so many bytes.
+/// Number of buffered bytes at which a stream flushes its encoded messages to the transport.
 ///
 /// # Source
 /// tonic's `DEFAULT_YIELD_THRESHOLD`.
-const GATHERED_BYTES: usize = 32 << 10;
+const YIELD_THRESHOLD_BYTES: usize = 32 << 10;
 
-/// Writes `T` and reads `U`.
+/// A codec that encodes `T` and decodes `U`, with small initial buffers.
 #[derive(Default)]
 pub(crate) struct SmallBuffers<T, U>(PhantomData<(T, U)>);
 
@@ -28,10 +29,10 @@ impl<T: Message + 'static, U: Message + Default + 'static> Codec for SmallBuffer
     type Decoder = ProstDecoder<U>;
 
     fn encoder(&mut self) -> ProstEncoder<T> {
-        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES))
+        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES))
     }
 
     fn decoder(&mut self) -> ProstDecoder<U> {
-        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES))
+        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES))
     }
 }

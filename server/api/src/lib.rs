@@ -1,15 +1,14 @@
-//! Protocol buffers of etcd v3, of gRPC health and of the peer transport, with their generated code.
+//! Protocol buffers and generated gRPC code for etcd v3, gRPC health checking and Mettle's peer protocol.
 //!
-//! Field numbers and names are those of the real protos, so that any etcd client understands us;
-//! `bytes` fields are [`bytes::Bytes`](prost::bytes::Bytes). The code is made at build time from
-//! `proto/`; servers and clients both.
+//! Field numbers and names match the upstream definitions, so any etcd client is compatible. `bytes` fields are
+//! [`bytes::Bytes`](prost::bytes::Bytes). Servers and clients are generated from `proto/` at build time.
 
 mod codec;
 
-/// All protos, compiled: a `google.protobuf.FileDescriptorSet`.
+/// All compiled `.proto` files, as an encoded `google.protobuf.FileDescriptorSet`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// `etcdserverpb`: the services of etcd and their messages.
+/// `etcdserverpb`: etcd's gRPC services and their messages.
 #[allow(missing_docs, clippy::pedantic, reason = "generated code")]
 pub mod etcdserverpb {
     tonic::include_proto!("etcdserverpb");
@@ -27,13 +26,13 @@ pub mod authpb {
     tonic::include_proto!("authpb");
 }
 
-/// `grpc.health.v1`: whether a server is serving.
+/// `grpc.health.v1`: the standard gRPC health checking service.
 #[allow(missing_docs, clippy::pedantic, reason = "generated code")]
 pub mod health {
     tonic::include_proto!("grpc.health.v1");
 }
 
-/// `mettle.peer.v1`: how members speak to each other.
+/// `mettle.peer.v1`: the protocol between cluster members.
 #[allow(missing_docs, clippy::pedantic, reason = "generated code")]
 pub mod peer {
     tonic::include_proto!("mettle.peer.v1");
