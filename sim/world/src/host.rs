@@ -1,4 +1,4 @@
-//! The hosts of the simulated world: who they are, their addresses and their ports.
+//! Simulated hosts: their identities, addresses and ports.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -9,18 +9,18 @@ use crate::member::Member;
 
 /// Port of the client API.
 pub const CLIENT_PORT: u16 = 2379;
-/// Port of the JSON gateway, where a plan parts it from gRPC.
+/// Port of the JSON gateway, in runs that serve it separately from gRPC.
 pub const HTTP_PORT: u16 = 2378;
-/// Port between members.
+/// Port for peer traffic.
 pub const PEER_PORT: u16 = 2380;
 
-/// Where a member's peers reach it, as the cluster lists it.
+/// Returns the peer URL of `member`, as it appears in the member list.
 pub fn peer_url(member: Member) -> String {
     format!("http://{}:{PEER_PORT}", Host::Member(member).ip())
 }
 
-/// Where clients are told to find a member: mostly another address than in the life before. No client of this world
-/// asks for the address.
+/// Returns the client URL that `member` advertises in the given incarnation. It alternates between two forms, so that
+/// most restarts change it. Simulated clients do not use it.
 pub fn client_url(member: Member, life: u64) -> String {
     match life % 2 {
         0 => format!("http://{member}.test:{CLIENT_PORT}"),
@@ -28,47 +28,47 @@ pub fn client_url(member: Member, life: u64) -> String {
     }
 }
 
-/// Port between members, of a member that has moved.
+/// Peer port of a member whose peer URL was updated.
 pub const MOVED_PEER_PORT: u16 = 2382;
 
-/// Where a member's peers reach it once it has moved.
+/// Returns the peer URL of `member` after it has moved to [`MOVED_PEER_PORT`].
 pub fn moved_peer_url(member: Member) -> String {
     format!("http://{}:{MOVED_PEER_PORT}", Host::Member(member).ip())
 }
 
-/// A client of the simulator: its number, which no other client has.
+/// The unique number of a simulated client.
 ///
-/// Each kind has a range of its own; the kinds' numbers up to 255 are as they were when a number
-/// was a byte, since random streams are named by them.
+/// Each kind of client has its own range. Random streams are keyed by these numbers, so renumbering clients would
+/// change every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClientNumber(u16);
 
 impl ClientNumber {
-    /// Compacts from time to time.
+    /// The client that compacts periodically.
     pub const COMPACTOR: ClientNumber = ClientNumber(250);
-    /// Asks whether the cluster is whole at the end.
+    /// The client that checks whether the cluster has converged at the end of a run.
     pub const CONVERGER: ClientNumber = ClientNumber(251);
 
-    /// Asks members how they stand.
+    /// The client that polls the members' status.
     pub const ASKER: ClientNumber = ClientNumber(252);
 
-    /// Writes more than the cluster was built for.
+    /// The client that overloads the cluster with writes.
     pub const OVERLOADER: ClientNumber = ClientNumber(253);
 
-    /// Does what operators do.
+    /// The client that performs operator actions.
     pub const OPERATOR: ClientNumber = ClientNumber(254);
 
     const FIRST_WATCHER: u16 = 100;
     const WATCHERS: u16 = 100;
     const FIRST_EVIDENCE: u16 = 200;
     const MEMBERS: u16 = 49;
-    /// Traffic clients of a large crowd come after all others.
+    /// Offset for workload clients from 100 on, which places them after all other kinds.
     const FIRST_OF_CROWD: u16 = 0x100;
 
-    /// Client `number` (from 1) of the traffic.
+    /// Returns workload client `number`, counted from 1.
     pub const fn traffic(number: u16) -> ClientNumber {
-        assert!(number > 0, "clients are counted from 1");
+        assert!(number > 0, "client numbers start at 1");
         if number < ClientNumber::FIRST_WATCHER {
             ClientNumber(number)
         } else {
@@ -76,27 +76,27 @@ impl ClientNumber {
         }
     }
 
-    /// Watcher `number` (from 0) that comes and goes.
+    /// Returns short-lived watch client `number`, counted from 0.
     pub const fn watcher(number: u16) -> ClientNumber {
         assert!(number < ClientNumber::WATCHERS, "there are at most 100 watchers");
         ClientNumber(ClientNumber::FIRST_WATCHER + number)
     }
 
-    /// The evidence watcher at a member.
+    /// Returns the client that watches `member` to collect its events as evidence for the checker.
     pub const fn evidence(member: Member) -> ClientNumber {
         let number = member.number() as u16;
         assert!(number <= ClientNumber::MEMBERS, "a cluster has at most 49 members");
         ClientNumber(ClientNumber::FIRST_EVIDENCE + number)
     }
 
-    /// Every number that a run with so many traffic clients may use, ascending.
+    /// Returns, in ascending order, every client number that a run with `clients` workload clients may use.
     pub fn of_run(clients: u64) -> impl Iterator<Item = ClientNumber> {
         let crowd = u64::from(ClientNumber::FIRST_WATCHER)..=clients;
         let crowd = crowd.map(|number| ClientNumber::traffic(number as u16));
         (1..ClientNumber::FIRST_OF_CROWD).map(ClientNumber).chain(crowd)
     }
 
-    /// The number.
+    /// Returns the raw number.
     pub const fn get(self) -> u16 {
         self.0
     }
@@ -108,26 +108,26 @@ impl fmt::Display for ClientNumber {
     }
 }
 
-/// A machine of the simulated world.
+/// A simulated machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Host {
     /// Member `i`: address `10.0.0.i`.
     Member(Member),
-    /// A client of the simulator: its number stands in the address, from `10.0.1.1` on.
+    /// A simulated client. Its address encodes its number, starting at `10.0.1.1`.
     Client(ClientNumber),
 }
 
 /// One incarnation of the process that runs on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Where it runs.
+    /// The host that runs the process.
     pub host: Host,
-    /// How many processes have run on that host up to this one.
+    /// The host's boot count, including this process.
     pub incarnation: u64,
 }
 
 impl Host {
-    /// The host's address.
+    /// Returns the host's IP address.
     pub const fn ip(self) -> IpAddr {
         match self {
             Host::Member(i) => IpAddr::V4(Ipv4Addr::new(10, 0, 0, i.number())),
@@ -139,7 +139,7 @@ impl Host {
         }
     }
 
-    /// The host at an address, if there is one.
+    /// Returns the host with address `ip`, if any.
     pub const fn of(ip: IpAddr) -> Option<Host> {
         let IpAddr::V4(ip) = ip else { return None };
         match ip.octets() {
@@ -151,7 +151,7 @@ impl Host {
         }
     }
 
-    /// The member; none for a client.
+    /// Returns the member, or `None` for a client.
     pub const fn member(self) -> Option<Member> {
         match self {
             Host::Member(i) => Some(i),
@@ -159,12 +159,12 @@ impl Host {
         }
     }
 
-    /// Whether it is a client that watches: one that comes and goes, or one for evidence.
+    /// Returns whether this host is a watch client, either short-lived or collecting evidence for the checker.
     pub const fn is_watcher(self) -> bool {
         self.member().is_none() && matches!(self.number() - 0x100, 100..250)
     }
 
-    /// A number unique among hosts, to name random streams with.
+    /// Returns a number that is unique among hosts, for keying random streams.
     pub const fn number(self) -> u64 {
         match self {
             Host::Member(i) => i.number() as u64,
@@ -188,7 +188,7 @@ mod tests {
 
     use super::*;
 
-    /// Every host that a run may have.
+    /// Returns every host that a run may have.
     fn hosts() -> Vec<Host> {
         let clients = (1..=1000).map(ClientNumber::traffic);
         let watchers = (0..ClientNumber::WATCHERS).map(ClientNumber::watcher);
@@ -217,7 +217,11 @@ mod tests {
         let of_run: BTreeSet<Host> = ClientNumber::of_run(1000).map(Host::Client).collect();
         let clients = hosts().into_iter().filter(|host| host.member().is_none());
         assert!(clients.into_iter().all(|host| of_run.contains(&host)));
-        assert_eq!(ClientNumber::of_run(99).count(), 255, "a small crowd needs no more");
+        assert_eq!(
+            ClientNumber::of_run(99).count(),
+            255,
+            "up to 99 clients must fit in the first 255 numbers"
+        );
     }
 
     #[test]
@@ -230,14 +234,14 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_another_address_in_the_next_life() {
+    fn the_client_url_alternates_between_incarnations() {
         let url = |life| client_url(Member::new(2), life);
         assert_eq!([url(1), url(2)], ["http://10.0.0.2:2379", "http://m2.test:2379"]);
         assert_eq!(url(1), url(3));
     }
 
     #[test]
-    fn numbers_that_streams_are_named_by_stay() {
+    fn host_numbers_that_key_random_streams_are_stable() {
         let number = |client| Host::Client(client).number();
         assert_eq!(number(ClientNumber::traffic(7)), 0x107);
         assert_eq!(number(ClientNumber::watcher(3)), 0x100 + 103);

@@ -1,4 +1,4 @@
-//! The number of a member, from 1: the same type in every room, `m1` in words.
+//! Member numbers, which start at 1 and are displayed as `m1`, `m2` and so on.
 
 use std::fmt;
 
@@ -10,40 +10,40 @@ use serde::{Deserialize, Serialize};
 pub struct Member(u8);
 
 impl Member {
-    /// The member of this number.
+    /// Returns the member with this number.
     pub const fn new(number: u8) -> Member {
-        assert!(number > 0, "members are counted from 1");
+        assert!(number > 0, "member numbers start at 1");
         Member(number)
     }
 
-    /// The first one.
+    /// Returns member 1.
     pub const fn first() -> Member {
         Member::new(1)
     }
 
-    /// The member that a plan or a report calls by this number.
+    /// Converts a member number from a plan or report.
     pub fn of(number: u32) -> Member {
         let small = u8::try_from(number);
-        assert!(small.is_ok(), "m{number} is more than a host's address can say");
+        assert!(small.is_ok(), "member number {number} exceeds the maximum of 255");
         Member::new(small.unwrap_or_default())
     }
 
-    /// All members of a cluster of `count`, ascending.
+    /// Returns the members of a cluster of size `count`, in ascending order.
     pub fn all(count: u32) -> impl Iterator<Item = Member> + Clone {
         (1..=count).map(Member::of)
     }
 
-    /// Its number, from 1.
+    /// Returns the member's number, counted from 1.
     pub const fn number(self) -> u8 {
         self.0
     }
 
-    /// Its place in a list of all members, from 0.
+    /// Returns the member's zero-based index.
     pub fn index(self) -> usize {
         usize::from(self.0) - 1
     }
 
-    /// The member that comes `steps` later when a cluster of `count` is gone round.
+    /// Returns the member `steps` positions later in a cluster of size `count`, wrapping around.
     #[must_use]
     pub fn later(self, steps: u64, count: u32) -> Member {
         let place = (u64::from(self.0) - 1 + steps) % u64::from(count);
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_go_round() {
+    fn member_numbers_wrap_around() {
         let names: Vec<String> = Member::all(3).map(|member| member.to_string()).collect();
         assert_eq!(names, ["m1", "m2", "m3"]);
         assert_eq!(Member::new(3).later(1, 3), Member::new(1));
@@ -88,8 +88,8 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "m256 is more than a host's address can say")]
-    fn a_number_that_no_address_has_is_refused() {
+    #[should_panic(expected = "member number 256 exceeds the maximum of 255")]
+    fn a_member_number_above_255_is_rejected() {
         Member::of(256);
     }
 }

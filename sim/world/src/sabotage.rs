@@ -1,17 +1,17 @@
-//! Sabotages: bugs planted in the simulator itself, to prove that its tests would notice them.
+//! Sabotages: deliberate bugs in the simulator itself, which prove that its tests would detect them.
 //!
-//! A sabotage is one line at the mechanism that it breaks: `sabotaged!("no sector is torn")`. It exists only in builds
-//! with `cfg(planted)`, and is off unless the environment variable [`VARIABLE`] names it.
+//! A sabotage is a one-line check in the mechanism that it breaks: `sabotaged!("no sector is torn")`. It exists only
+//! in builds with `cfg(planted)`, and is disabled unless the environment variable [`VARIABLE`] names it.
 
 use std::sync::OnceLock;
 
 #[doc(hidden)]
 pub use mettle_platform::hook::is_one_of;
 
-/// The environment variable that enables sabotages: a comma-separated list of names.
+/// The environment variable that enables deliberate simulator bugs: a comma-separated list of their names.
 pub const VARIABLE: &str = "METTLE_SABOTAGE";
 
-/// The sabotages of this crate.
+/// Names of the deliberate simulator bugs in this crate.
 pub const NAMES: &[&str] = &[
     "isolation cuts one direction",
     "a cut loses no acknowledgement",
@@ -20,7 +20,7 @@ pub const NAMES: &[&str] = &[
     "a sync takes effect at once",
 ];
 
-/// Whether a sabotage is enabled. Constant `false` without `cfg(planted)`.
+/// Evaluates to whether the named deliberate simulator bug is enabled. Always `false` without `cfg(planted)`.
 ///
 /// The name must be in `crate::sabotage::NAMES` of the calling crate.
 #[macro_export]
@@ -42,7 +42,7 @@ macro_rules! sabotaged {
     }};
 }
 
-/// The names in [`VARIABLE`] when this process first asked.
+/// Returns the names listed in [`VARIABLE`], which is read once per process.
 pub fn enabled() -> &'static [String] {
     static ENABLED: OnceLock<Vec<String>> = OnceLock::new();
     ENABLED.get_or_init(|| {

@@ -1,11 +1,10 @@
-//! Random streams keyed by their purpose, so that no draw depends on another stream's draws.
+//! Independent random streams, keyed by purpose.
 //!
-//! A stream is named by (seed, purpose, entity, ordinal): the latency of the link from member 1 to
-//! member 2, the power loss policy of the third fault of the plan, the entropy of the second start
-//! of member 3. Taking one fault out of a plan leaves every other draw as it was: so a failing run
-//! can be shrunk.
+//! A stream's key is (seed, purpose, entity, ordinal). Examples are the latency of the link from member 1 to member 2,
+//! the power loss of the plan's third fault, and the entropy of member 3's second boot. Removing a fault from a plan
+//! leaves all other draws unchanged, which makes it possible to shrink a failing run.
 //!
-//! A [`Fork`] gives a run another future: streams that are opened after its moment have other seeds.
+//! A [`Fork`] makes a run diverge at a given time by reseeding all streams that are opened from then on.
 
 mod fork;
 
@@ -18,14 +17,14 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 pub use fork::Fork;
 
-/// The ordinal of a fault in its plan: names its random stream and its effect counters.
+/// The index of a fault in its plan. It keys the fault's random stream and effect counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FaultId(pub u32);
 
-/// One million: the denominator of every probability here.
+/// The denominator of all probabilities, which are in parts per million.
 pub const MILLION: u32 = 1_000_000;
 
-/// Opens the streams of one run.
+/// Factory for the random streams of one run.
 #[derive(Clone, Copy, Debug)]
 pub struct Streams {
     seed: u64,
@@ -33,22 +32,22 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// The streams of a seed.
+    /// Creates the streams for `seed`.
     pub fn new(seed: u64) -> Streams {
         Streams { seed, fork: None }
     }
 
-    /// The streams of a seed; from the fork on, those of another future.
+    /// Creates the streams for `seed`, reseeded from the time of `fork` on.
     pub fn forked(seed: u64, fork: Option<Fork>) -> Streams {
         Streams { seed, fork }
     }
 
-    /// Whether this moment belongs to another future than the seed's own.
+    /// Returns whether `now_ns` is at or after the fork point.
     pub fn has_forked(&self, now_ns: u64) -> bool {
         self.fork.is_some_and(|fork| now_ns >= fork.at_ns)
     }
 
-    /// The streams as they are at a moment: whoever opens one while the run goes on asks these.
+    /// Returns the streams to use at `now_ns`. Streams opened during a run must come from here, so that forks apply.
     #[must_use]
     pub fn at(&self, now_ns: u64) -> Streams {
         match self.fork {
@@ -59,19 +58,19 @@ impl Streams {
         }
     }
 
-    /// The dice of this name.
+    /// Returns the time-keyed random source for this key.
     pub fn dice(&self, purpose: &str, entity: u64, ordinal: u64) -> Dice {
         let seed = self.open(purpose, entity, ordinal).next_u64();
         let streams = Streams { seed, fork: self.fork };
         Dice { streams, place: (0, false), stream: streams.open("moment", 0, 0) }
     }
 
-    /// The seed.
+    /// Returns the seed.
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// Opens the stream of this name, at its beginning.
+    /// Opens the stream for this key, positioned at its start.
     pub fn open(&self, purpose: &str, entity: u64, ordinal: u64) -> Stream {
         let mut key = [0u8; 32];
         for (half, part) in key.chunks_exact_mut(16).enumerate() {
@@ -91,20 +90,20 @@ impl Streams {
 pub struct Stream(ChaCha8Rng);
 
 impl Stream {
-    /// A number below `limit` (0 when the limit is 0). Always consumes one draw.
+    /// Draws a number below `limit`, or 0 if `limit` is 0. Always consumes one draw.
     pub fn below(&mut self, limit: u64) -> u64 {
         let wide = u128::from(self.next_u64()) * u128::from(limit);
         (wide >> 64) as u64
     }
 
-    /// A number from `low` to `high`, both included. Always consumes one draw.
+    /// Draws a number in `low..=high`. Always consumes one draw.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        assert!(low <= high, "an empty range: {low}..={high}");
+        assert!(low <= high, "cannot draw from the empty range {low}..={high}");
         let span = high.saturating_sub(low);
         low + if span == u64::MAX { self.next_u64() } else { self.below(span + 1) }
     }
 
-    /// True in `ppm` of a million draws. Always consumes one draw.
+    /// Returns true with a probability of `ppm` parts per million. Always consumes one draw.
     pub fn chance(&mut self, ppm: u32) -> bool {
         self.below(u64::from(MILLION)) < u64::from(ppm)
     }
@@ -124,23 +123,23 @@ impl RngCore for Stream {
     }
 }
 
-/// How long a moment is, for [`Dice`] (ns).
+/// Length of one time slot of [`Dice`] (ns).
 const MOMENT_NS: u64 = 1_000_000;
 
-/// Random numbers by the moment at which they are needed.
+/// A random source with a separate stream for each 1 ms slot of simulated time.
 ///
-/// What is drawn in one moment moves no draw of another. So a packet less, or a write less, leaves
-/// the latencies of all later ones as they were.
+/// Draws in one slot do not affect other slots. Removing a packet or a write therefore leaves the latencies in all
+/// later slots unchanged.
 #[derive(Clone, Debug)]
 pub struct Dice {
     streams: Streams,
-    /// The moment, and whether it belongs to another future.
+    /// The current time slot, and whether it is after the fork point.
     place: (u64, bool),
     stream: Stream,
 }
 
 impl Dice {
-    /// The stream of a moment, where its last draw left it.
+    /// Returns the stream for the time slot of `now_ns`. Calls within the same slot continue the same stream.
     pub fn at(&mut self, now_ns: u64) -> &mut Stream {
         let place = (now_ns / MOMENT_NS, self.streams.has_forked(now_ns));
         if place != self.place {
@@ -151,46 +150,46 @@ impl Dice {
     }
 }
 
-/// How long something takes: a base, a uniform jitter above it, and a heavy tail.
+/// A latency distribution: a base, uniform jitter, and a heavy tail.
 ///
-/// The tail stands for retransmissions, garbage collection of flash and other rare delays: in
-/// `tail_ppm` of a million cases up to `tail_ns` more, small tails likelier than large ones.
+/// The tail models rare delays such as retransmissions and flash garbage collection. With probability `tail_ppm`, it
+/// adds up to `tail_ns`, with short delays more likely than long ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Least time, in nanoseconds.
+    /// Minimum latency (ns).
     pub base_ns: u64,
-    /// Uniformly more, in nanoseconds.
+    /// Maximum uniformly distributed jitter (ns).
     pub jitter_ns: u64,
-    /// How many of a million draws have a tail.
+    /// Probability of a tail delay, in parts per million.
     pub tail_ppm: u32,
-    /// The longest tail, in nanoseconds.
+    /// Maximum tail delay (ns).
     pub tail_ns: u64,
 }
 
 impl Latency {
-    /// Always the same.
+    /// Returns a constant latency.
     pub const fn fixed(base_ns: u64) -> Latency {
         Latency { base_ns, jitter_ns: 0, tail_ppm: 0, tail_ns: 0 }
     }
 
-    /// A base and a uniform jitter above it.
+    /// Returns a latency with uniform jitter and no tail.
     pub const fn uniform(base_ns: u64, jitter_ns: u64) -> Latency {
         Latency { base_ns, jitter_ns, tail_ppm: 0, tail_ns: 0 }
     }
 
-    /// The middle of the body, in nanoseconds: what a draw is compared with to see an effect.
+    /// Returns the median latency without the tail (ns), as a baseline for detecting a fault's effect.
     pub const fn typical_ns(&self) -> u64 {
         self.base_ns + self.jitter_ns / 2
     }
 
-    /// Draws one. Consumes the same number of draws whatever the distribution.
+    /// Draws a latency (ns). Consumes the same number of draws for every distribution.
     pub fn draw(&self, stream: &mut Stream) -> u64 {
         let body = self.base_ns + stream.below(self.jitter_ns.saturating_add(1));
         let tail = stream.next_u64();
         if tail % u64::from(MILLION) >= u64::from(self.tail_ppm) {
             return body;
         }
-        // The upper bits, squared: half of the tails stay below a quarter of the longest.
+        // Square the upper bits, so that half of all tail delays are below a quarter of the maximum.
         let share = tail >> 40;
         body + ((u128::from(self.tail_ns) * u128::from(share * share)) >> 48) as u64
     }
@@ -204,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_draw_less_moves_no_draw_of_a_later_moment() {
+    fn removing_a_draw_does_not_affect_later_time_slots() {
         let drawn = |times: &[u64]| -> Vec<u64> {
             let mut dice = Streams::new(1).dice("test", 0, 0);
             times.iter().map(|at_us| dice.at(at_us * 1000).next_u64()).collect()

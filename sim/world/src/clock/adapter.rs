@@ -1,4 +1,4 @@
-//! A host's clocks as the server sees them.
+//! Implements [`mettle_platform::Clock`] for one simulated host.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,34 +14,37 @@ use super::{Alarm, Clocks, Entry};
 use crate::host::Host;
 use crate::trace::{Event, Kind};
 
-/// The processor's time is taken in slices: a timer for each event would cost more than the event.
+/// Simulated CPU time is charged in batches of at least this size (ns): a timer per event would be too slow.
 const SLICE_NS: u64 = 500_000;
 
 /// The clocks of one host.
 #[derive(Clone)]
 pub struct SimClock(Arc<Shared>);
 
-/// What a host's clock shares with each of its timers.
+/// State shared between a host's clock and its timers.
 struct Shared {
     clocks: Clocks,
-    /// This host's among them.
+    /// This host's entry in `clocks`.
     own: Arc<Entry>,
     time: TimeHandle,
     host: Host,
-    /// The processor's time that one event takes (ns).
+    /// Simulated CPU time per event (ns).
     event_ns: u64,
-    /// The time of events that was not taken yet (ns).
+    /// Accumulated CPU time that has not been charged yet (ns).
     owed_ns: AtomicU64,
-    /// The instant at which every monotonic clock showed 0.
+    /// The instant at which every monotonic clock read 0.
     start: Instant,
 }
 
 impl SimClock {
-    /// The clocks of `host`, whose processor needs `event_ns` for an event; called inside the simulated world.
+    /// Creates the clocks of `host`, which spends `event_ns` of CPU time per event. Must run inside the simulation.
     pub fn new(clocks: Clocks, host: Host, event_ns: u64) -> SimClock {
         let time = TimeHandle::current();
         let passed = time.elapsed();
-        let start = time.now_instant().checked_sub(passed).expect("the world began at an instant");
+        let start = time
+            .now_instant()
+            .checked_sub(passed)
+            .expect("the simulation's start time is a valid Instant");
         let own = clocks.entry(host);
         let owed_ns = AtomicU64::new(0);
         SimClock(Arc::new(Shared { clocks, own, time, host, event_ns, owed_ns, start }))
@@ -55,7 +58,7 @@ impl SimClock {
 impl platform::Clock for SimClock {
     fn now(&self) -> Instant {
         let now_ns = self.0.clocks.now_ns();
-        self.0.start + Duration::from_nanos(self.0.own.standing().clock.monotonic(now_ns))
+        self.0.start + Duration::from_nanos(self.0.own.state().clock.monotonic(now_ns))
     }
 
     fn wall(&self) -> SystemTime {
@@ -97,7 +100,7 @@ impl Future for Sleep {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let Sleep { clock, deadline_ns, alarm } = self.get_mut();
         let Shared { clocks, own, time, host, .. } = &*clock.0;
-        let at_ns = own.standing().clock.true_time_of(*deadline_ns);
+        let at_ns = own.state().clock.true_time_of(*deadline_ns);
         let (polled, armed) = alarm.poll(time, at_ns, cx);
         if let Some(slot) = armed {
             own.remember(slot);

@@ -1,8 +1,8 @@
-//! A timer on true time: exact, registered once per deadline, silent after it is dropped.
+//! An exact timer on simulated time that registers once per deadline and wakes nothing after it is dropped.
 //!
-//! The executor's own timer has a floor of 1 ms and registers anew at every poll. This one goes
-//! around the floor with `reset`, keeps one registration, and lets a deadline that moves later (as
-//! every idle timeout does) share the registration it already has.
+//! madsim's own timer sleeps at least 1 ms and registers again on every poll. This one avoids the minimum by calling
+//! `reset`, and keeps a single registration. A deadline that is extended, as idle timeouts are, reuses the existing
+//! registration.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use madsim::time::TimeHandle;
 
 use super::Slot;
 
-/// One timer.
+/// A reusable timer with at most one pending registration.
 #[derive(Debug, Default)]
 pub(crate) struct Alarm {
     armed: Option<(Arc<Slot>, u64)>,
 }
 
 impl Alarm {
-    /// Ready at `at_ns` or later; otherwise the waker is kept and woken then, or a little earlier.
+    /// Returns `Ready` once the time is `at_ns` or later. Otherwise schedules a wakeup at `at_ns` or earlier.
     ///
-    /// Answers the slot when it made a new one.
+    /// Also returns the waker slot if this call created a new one.
     pub(crate) fn poll(
         &mut self,
         time: &TimeHandle,
@@ -33,7 +33,7 @@ impl Alarm {
         if now_ns >= at_ns {
             return (Poll::Ready(()), None);
         }
-        // A registration of this very instant may have rung already, and rings once.
+        // A registration fires only once, and one for the current instant may have fired already.
         if let Some((slot, armed_ns)) = &self.armed
             && now_ns < *armed_ns
             && *armed_ns <= at_ns
@@ -49,7 +49,7 @@ impl Alarm {
         (Poll::Pending, Some(slot))
     }
 
-    /// Wakes nobody any more.
+    /// Cancels the pending wakeup, if any.
     pub(crate) fn disarm(&mut self) {
         if let Some((slot, _)) = self.armed.take() {
             slot.set(None);
@@ -63,7 +63,7 @@ impl Drop for Alarm {
     }
 }
 
-/// Wakes somebody at a moment of true time, at once if it is over.
+/// Wakes `waker` at simulated time `at_ns`, or immediately if that time has passed.
 pub(crate) fn ring(time: &TimeHandle, at_ns: u64, waker: &Waker) {
     let ahead_ns = at_ns.saturating_sub(time.elapsed().as_nanos() as u64);
     let deadline = time.now_instant() + Duration::from_nanos(ahead_ns);
@@ -74,7 +74,7 @@ pub(crate) fn ring(time: &TimeHandle, at_ns: u64, waker: &Waker) {
     }
 }
 
-/// Waits for a moment of true time.
+/// Sleeps until simulated time `at_ns`, unaffected by any host's clock faults.
 pub async fn until(time: &TimeHandle, at_ns: u64) {
     let mut alarm = Alarm::default();
     std::future::poll_fn(|cx| alarm.poll(time, at_ns, cx).0).await;

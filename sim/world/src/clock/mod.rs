@@ -1,19 +1,18 @@
-//! The simulated clocks: every host has a wall clock and a monotonic clock of its own.
+//! Simulated clocks: every host has its own wall clock and monotonic clock.
 //!
-//! *True time* is the simulated time, in nanoseconds since the start of the run. A host's monotonic
-//! clock runs `1 + drift` times as fast as true time. The wall clock is the monotonic clock plus an
-//! offset; the offset steps forward and back, and the wall clock may stand still. [`HostClock`] is
-//! the arithmetic; [`Clocks`] holds one for each host; `adapter` implements
-//! [`mettle_platform::Clock`] on top.
+//! *True time* is the simulated time, in nanoseconds since the start of the run. A host's monotonic clock runs
+//! `1 + drift` times as fast as true time. The wall clock is the monotonic clock plus an offset. The offset can step
+//! forward or back, and the wall clock can freeze. [`HostClock`] does the arithmetic, [`Clocks`] holds one per host,
+//! and `adapter` implements [`mettle_platform::Clock`] on top.
 //!
-//! A timer is set on the host's monotonic clock, and wakes at the true time that corresponds. When
-//! the drift changes, pending timers are woken and compute that true time again.
+//! A timer is set on the host's monotonic clock and fires at the corresponding true time. When the drift changes,
+//! pending timers are woken to recompute that time.
 //!
-//! **Pause.** The executor holds the tasks of a paused process: its timers fire when the process is
-//! resumed, and its clocks run on, as under SIGSTOP. This room needs to know nothing of a pause.
+//! **Pause.** The executor stops polling a paused process. Its clocks keep running and its timers fire on resume, as
+//! with SIGSTOP. This module needs no special handling for pauses.
 //!
-//! **Suspension** is a pause in which the monotonic clock stands still. A paused process reads no clock. So the clock
-//! runs on, and [`Clocks::rewind`] sets the clock back before the process is resumed.
+//! **Suspend** is a pause during which the monotonic clock stops. A paused process cannot read the clock, so the
+//! clock keeps running and [`Clocks::rewind`] sets it back before the process resumes.
 
 #[cfg(madsim)]
 mod adapter;
@@ -37,20 +36,20 @@ pub use alarm::until;
 #[cfg(madsim)]
 pub(crate) use alarm::{Alarm, ring};
 
-/// The wall clock of a world at its start: 2026-01-01 00:00:00 UTC, in nanoseconds.
+/// Wall-clock time at the start of a run: 2026-01-01 00:00:00 UTC, in nanoseconds since the Unix epoch.
 pub const WALL_START_NS: u64 = 1_767_225_600 * 1_000_000_000;
 
-/// Where simulated time is read.
+/// A source of the current simulated time.
 #[derive(Clone)]
 pub struct Now(Arc<dyn Fn() -> u64 + Send + Sync>);
 
 impl Now {
-    /// Time read by calling `read`, in nanoseconds since the start of the world.
+    /// Wraps `read`, which returns nanoseconds since the start of the run.
     pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> Now {
         Now(Arc::new(read))
     }
 
-    /// Nanoseconds since the start of the world.
+    /// Returns nanoseconds since the start of the run.
     pub fn ns(&self) -> u64 {
         (self.0)()
     }
@@ -62,27 +61,27 @@ impl fmt::Debug for Now {
     }
 }
 
-/// The clocks of one host, as functions of true time.
+/// The wall clock and monotonic clock of one host, as functions of simulated time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HostClock {
-    /// True time when the drift last changed.
+    /// Simulated time of the last drift change or rewind (ns).
     since_ns: u64,
-    /// Monotonic time at that moment.
+    /// Monotonic clock reading at `since_ns`.
     monotonic_ns: u64,
-    /// Parts per million by which the monotonic clock is fast.
+    /// Drift of the monotonic clock in parts per million; positive is fast.
     drift_ppm: i64,
-    /// By so much the monotonic clock was set back in all. The wall clock has kept that time.
+    /// Total amount by which the monotonic clock was rewound (ns). Rewinding does not affect the wall clock.
     rewound_ns: u64,
-    /// The wall clock is off by this.
+    /// Offset added to the wall clock (ns).
     offset_ns: i64,
-    /// The wall clock stands still at this.
+    /// The wall clock's fixed reading while it is frozen (ns).
     frozen_ns: Option<u64>,
 }
 
 const MILLION: i128 = 1_000_000;
 
 impl HostClock {
-    /// Monotonic time, in nanoseconds since the start of the world.
+    /// Returns the monotonic clock reading at simulated time `now_ns`, in nanoseconds since the start of the run.
     pub fn monotonic(&self, now_ns: u64) -> u64 {
         if self.drift_ppm == 0 {
             return self.monotonic_ns + now_ns.saturating_sub(self.since_ns);
@@ -92,19 +91,19 @@ impl HostClock {
         self.monotonic_ns + u64::try_from(scaled).unwrap_or(0)
     }
 
-    /// What the monotonic clock would show, had it never been set back.
+    /// Returns the monotonic clock reading as if the clock had never been rewound.
     fn unwound(&self, now_ns: u64) -> u64 {
         self.monotonic(now_ns) + self.rewound_ns
     }
 
-    /// Wall time, in nanoseconds since 1970.
+    /// Returns the wall clock reading, in nanoseconds since the Unix epoch.
     pub fn wall(&self, now_ns: u64) -> u64 {
         self.frozen_ns.unwrap_or_else(|| {
             (WALL_START_NS + self.unwound(now_ns)).saturating_add_signed(self.offset_ns)
         })
     }
 
-    /// The first true time at which the monotonic clock shows `monotonic_ns` or more.
+    /// Returns the earliest simulated time at which the monotonic clock reads at least `monotonic_ns`.
     pub fn true_time_of(&self, monotonic_ns: u64) -> u64 {
         let ahead_ns = monotonic_ns.saturating_sub(self.monotonic_ns);
         if self.drift_ppm == 0 {
@@ -116,7 +115,7 @@ impl HostClock {
         self.since_ns.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX))
     }
 
-    /// Runs faster (or slower, below 0) by so many parts per million from now on.
+    /// Sets the drift from `now_ns` on, in parts per million; positive is fast, negative is slow.
     pub fn set_drift(&mut self, now_ns: u64, drift_ppm: i64) {
         self.monotonic_ns = self.monotonic(now_ns);
         self.since_ns = now_ns;
@@ -132,27 +131,27 @@ pub struct Clocks {
     hosts: Arc<Mutex<BTreeMap<Host, Arc<Entry>>>>,
 }
 
-/// One host's clocks, and the timers that wait on them.
+/// One host's clocks and pending timers.
 #[derive(Debug, Default)]
-struct Entry(Mutex<Standing>);
+struct Entry(Mutex<HostState>);
 
 #[derive(Debug, Default)]
-struct Standing {
+struct HostState {
     clock: HostClock,
     sleepers: Vec<Weak<Slot>>,
-    /// Forgotten sleepers are dropped when there are so many.
-    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist in the simulated world"))]
+    /// Length of `sleepers` at which dropped timers are pruned.
+    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist only under madsim"))]
     prune_at: usize,
 }
 
-/// Whom a timer wakes.
+/// Holds the waker of a pending timer; cleared to cancel the timer.
 #[derive(Debug, Default)]
 pub(crate) struct Slot(Mutex<Option<Waker>>);
 
 impl Slot {
-    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist in the simulated world"))]
+    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist only under madsim"))]
     pub(crate) fn set(&self, waker: Option<&Waker>) {
-        let mut slot = self.0.lock().expect("no one panics while holding a slot");
+        let mut slot = self.0.lock().expect("timer mutex poisoned");
         match (&mut *slot, waker) {
             (Some(kept), Some(waker)) => kept.clone_from(waker),
             (slot, waker) => *slot = waker.cloned(),
@@ -162,7 +161,7 @@ impl Slot {
 
 impl Wake for Slot {
     fn wake(self: Arc<Self>) {
-        let waker = self.0.lock().expect("no one panics while holding a slot").take();
+        let waker = self.0.lock().expect("timer mutex poisoned").take();
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -170,51 +169,51 @@ impl Wake for Slot {
 }
 
 impl Clocks {
-    /// Clocks that all show true time.
+    /// Creates clocks without drift or offset.
     pub fn new(now: Now, trace: Trace) -> Clocks {
         Clocks { now, trace, hosts: Arc::default() }
     }
 
-    /// True time, in nanoseconds since the start of the world.
+    /// Returns the simulated time, in nanoseconds since the start of the run.
     pub fn now_ns(&self) -> u64 {
         self.now.ns()
     }
 
-    /// A host's monotonic time now.
+    /// Returns the current monotonic clock reading of `host` (ns).
     pub fn monotonic(&self, host: Host) -> u64 {
         let now_ns = self.now.ns();
-        self.entry(host).standing().clock.monotonic(now_ns)
+        self.entry(host).state().clock.monotonic(now_ns)
     }
 
-    /// A host's wall time now, in nanoseconds since 1970.
+    /// Returns the current wall clock reading of `host`, in nanoseconds since the Unix epoch.
     pub fn wall(&self, host: Host) -> u64 {
         let now_ns = self.now.ns();
-        self.entry(host).standing().clock.wall(now_ns)
+        self.entry(host).state().clock.wall(now_ns)
     }
 
-    /// By how much a host's wall clock is ahead of true time.
+    /// Returns how far the wall clock of `host` is ahead of simulated time (ns).
     pub fn wall_error_ns(&self, host: Host) -> i64 {
         self.wall(host).wrapping_sub(WALL_START_NS + self.now.ns()) as i64
     }
 
-    /// By how much a host's monotonic clock has drifted ahead of true time.
+    /// Returns how far the monotonic clock of `host` has drifted ahead of simulated time (ns).
     pub fn monotonic_error_ns(&self, host: Host) -> i64 {
         let now_ns = self.now.ns();
-        self.entry(host).standing().clock.unwound(now_ns).wrapping_sub(now_ns) as i64
+        self.entry(host).state().clock.unwound(now_ns).wrapping_sub(now_ns) as i64
     }
 
-    /// A host's clocks run faster (or slower, below 0) by so many parts per million.
+    /// Sets the drift of both clocks of `host`, in parts per million; positive is fast, negative is slow.
     pub fn set_drift(&self, host: Host, ppm: i64) {
         self.change(host, format_args!("drift {ppm} ppm"), |clock, now_ns| {
             clock.set_drift(now_ns, ppm);
         });
-        let sleepers = std::mem::take(&mut self.entry(host).standing().sleepers);
+        let sleepers = std::mem::take(&mut self.entry(host).state().sleepers);
         sleepers.iter().filter_map(Weak::upgrade).for_each(Wake::wake);
     }
 
-    /// A host's monotonic clock shows `monotonic_ns` again, unless it shows less. The wall clock goes on as it did.
+    /// Sets the monotonic clock of `host` back to `monotonic_ns`, if it is past that. The wall clock is unaffected.
     ///
-    /// No process of the host may have seen a later time.
+    /// The caller must ensure that no process on the host has observed a later time.
     pub fn rewind(&self, host: Host, monotonic_ns: u64) {
         self.change(host, format_args!("rewind to {monotonic_ns} ns"), |clock, now_ns| {
             let shown_ns = clock.monotonic(now_ns);
@@ -224,33 +223,33 @@ impl Clocks {
         });
     }
 
-    /// A host's wall clock is off by so much from now on.
+    /// Sets the wall clock offset of `host` (ns).
     pub fn set_offset(&self, host: Host, offset_ns: i64) {
         self.change(host, format_args!("offset {offset_ns} ns"), |clock, _| {
             clock.offset_ns = offset_ns;
         });
     }
 
-    /// A host's wall clock jumps.
+    /// Steps the wall clock of `host` forward by `by_ns`, or back if negative.
     pub fn step(&self, host: Host, by_ns: i64) {
         self.change(host, format_args!("step {by_ns} ns"), |clock, _| {
             clock.offset_ns = clock.offset_ns.saturating_add(by_ns);
         });
     }
 
-    /// A host's wall clock stands still.
+    /// Freezes the wall clock of `host`.
     pub fn freeze(&self, host: Host) {
         self.change(host, format_args!("freeze"), |clock, now_ns| {
             clock.frozen_ns = Some(clock.wall(now_ns));
         });
     }
 
-    /// A host's wall clock goes on, as though it had never stood still.
+    /// Unfreezes the wall clock of `host`, which jumps to the reading it would have had without the freeze.
     pub fn thaw(&self, host: Host) {
         self.change(host, format_args!("thaw"), |clock, _| clock.frozen_ns = None);
     }
 
-    /// A host's wall clock is right again, and its clocks drift no more.
+    /// Corrects the wall clock of `host` and removes its drift.
     pub fn heal(&self, host: Host) {
         self.set_drift(host, 0);
         self.thaw(host);
@@ -264,24 +263,24 @@ impl Clocks {
         let now_ns = self.now.ns();
         let line = format_args!("clock {host} {words}");
         self.trace.record(now_ns, host.member(), Kind::Fault, line);
-        act(&mut self.entry(host).standing().clock, now_ns);
+        act(&mut self.entry(host).state().clock, now_ns);
     }
 
     fn entry(&self, host: Host) -> Arc<Entry> {
-        let mut hosts = self.hosts.lock().expect("no one panics while holding the clocks");
+        let mut hosts = self.hosts.lock().expect("clock table mutex poisoned");
         Arc::clone(hosts.entry(host).or_default())
     }
 }
 
 impl Entry {
-    fn standing(&self) -> MutexGuard<'_, Standing> {
-        self.0.lock().expect("no one panics while holding a host's clocks")
+    fn state(&self) -> MutexGuard<'_, HostState> {
+        self.0.lock().expect("host clock mutex poisoned")
     }
 
-    /// Remembers who must be woken when the host's drift changes.
+    /// Registers a timer to be woken when the host's drift changes.
     #[cfg(madsim)]
     fn remember(&self, slot: &Arc<Slot>) {
-        let Standing { sleepers, prune_at, .. } = &mut *self.standing();
+        let HostState { sleepers, prune_at, .. } = &mut *self.state();
         if sleepers.len() >= *prune_at {
             sleepers.retain(|sleeper| sleeper.strong_count() > 0);
             *prune_at = 2 * sleepers.len() + 64;

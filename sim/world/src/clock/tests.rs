@@ -1,4 +1,4 @@
-//! The two clocks of a host: steps, freezes and drift; a timer wakes at its deadline.
+//! Tests of clock steps, freezes, drift and timer deadlines.
 
 use proptest::prelude::*;
 
@@ -49,10 +49,10 @@ fn a_rewind_sets_back_the_monotonic_clock_only() {
     clocks.rewind(HOST, 2 * S as u64);
     clocks.rewind(HOST, 3 * S as u64);
     time.store(8 * S as u64, std::sync::atomic::Ordering::Relaxed);
-    assert_eq!(clocks.monotonic(HOST), 3 * S as u64, "the second of two leaves the clock alone");
+    assert_eq!(clocks.monotonic(HOST), 3 * S as u64, "rewinding to a later time must be a no-op");
     assert_eq!((clocks.wall_error_ns(HOST), clocks.monotonic_error_ns(HOST)), (0, 0));
     clocks.set_offset(HOST, S);
-    assert_eq!(clocks.wall_error_ns(HOST), S, "later faults count from the right time");
+    assert_eq!(clocks.wall_error_ns(HOST), S, "a rewind must not affect later offsets");
     clocks.heal(HOST);
     assert_eq!(clocks.wall_error_ns(HOST), 0);
 }
@@ -95,7 +95,7 @@ proptest! {
             let shown = clock.monotonic(now);
             prop_assert!(shown >= last, "a monotonic clock never goes back");
             clock.set_drift(now, drift);
-            prop_assert_eq!(clock.monotonic(now), shown, "a drift begins without a jump");
+            prop_assert_eq!(clock.monotonic(now), shown, "changing the drift must not step the clock");
             last = shown;
         }
         let deadline = last + ahead;

@@ -1,4 +1,4 @@
-//! A member's disk as its process sees it.
+//! Implements [`mettle_platform::Disk`] on a member's simulated disk.
 
 use std::future::poll_fn;
 use std::io;
@@ -19,21 +19,21 @@ use crate::member::Member;
 #[derive(Clone)]
 pub struct SimDisk(Arc<DiskSession>);
 
-/// What every handle of one process shares.
+/// State shared by all disk and file handles of one process.
 struct DiskSession {
     volume: Arc<Mutex<Volume>>,
     now: Now,
     time: TimeHandle,
     incarnation: u64,
-    /// The storage jobs, in order of submission.
+    /// Queue of general storage jobs, in submission order.
     jobs: Jobs,
-    /// Those that give the state's file what was applied.
+    /// Queue of jobs that write applied entries to the state file.
     stores: Jobs,
-    /// Those that only read.
+    /// Queue of read-only jobs.
     reads: Jobs,
 }
 
-/// Where a storage thread's jobs are put; the thread begins with the first.
+/// The job queue of a simulated storage thread. The thread starts with the first job.
 type Jobs = OnceLock<mpsc::UnboundedSender<StorageJob>>;
 
 struct StorageJob {
@@ -46,7 +46,7 @@ impl DiskSession {
         with(&self.volume, &self.now, work)
     }
 
-    /// Calls an operation now.
+    /// Issues a disk operation at the current simulated time.
     fn call<T>(&self, operation: impl FnOnce(&mut Volume, Caller) -> T) -> T {
         let incarnation = self.incarnation;
         self.with(|volume, now_ns| {
@@ -54,7 +54,7 @@ impl DiskSession {
         })
     }
 
-    /// Waits until a moment of the device's time has come and the disk is not stalled.
+    /// Waits until `due_ns` has passed and the disk is not stalled.
     async fn wait(&self, due_ns: u64) {
         let (mut alarm, mut due) = (Alarm::default(), Due::from(due_ns));
         poll_fn(|cx| match self.with(|volume, now_ns| volume.wait(now_ns, &mut due, cx.waker())) {
@@ -72,7 +72,7 @@ impl DiskSession {
 }
 
 impl SimDisk {
-    /// The disk of a process that [`DiskHandle::boot`] has let in.
+    /// Creates the disk for the process incarnation returned by [`DiskHandle::boot`].
     pub fn new(disks: &DiskHandle, member: Member, incarnation: u64) -> SimDisk {
         SimDisk(Arc::new(DiskSession {
             volume: disks.volume(member),
@@ -85,7 +85,7 @@ impl SimDisk {
         }))
     }
 
-    /// Puts a job after others of its kind.
+    /// Appends `work` to the queue `jobs` and returns a future for its completion.
     fn submit(&self, jobs: &Jobs, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let jobs = jobs.get_or_init(|| {
             let (jobs, queue) = mpsc::unbounded_channel();
@@ -96,13 +96,13 @@ impl SimDisk {
         let sent = jobs.send(StorageJob { work, done });
         Box::pin(async move {
             if sent.is_err() || finished.await.is_err() {
-                // The storage thread died with its process, and so did whoever asks.
+                // The storage thread was killed with its process, so the caller is dead too.
                 std::future::pending::<()>().await;
             }
         })
     }
 
-    /// A storage thread of the member: one job at a time, each for as long as the device needs.
+    /// Runs a simulated storage thread: executes one job at a time, then waits for the job's I/O time.
     async fn work(session: Arc<DiskSession>, mut jobs: mpsc::UnboundedReceiver<StorageJob>) {
         while let Some(StorageJob { work, done }) = jobs.recv().await {
             if !session.with(|volume, _| volume.admits(session.incarnation)) {
@@ -113,7 +113,7 @@ impl SimDisk {
             work();
             let due_ns = session.with(|volume, now_ns| now_ns + volume.end_job());
             session.wait(due_ns).await;
-            // Whoever submitted it may have stopped waiting.
+            // The submitter may have stopped waiting.
             let _ = done.send(());
         }
     }
@@ -202,7 +202,7 @@ struct SimFile {
 impl Drop for SimFile {
     fn drop(&mut self) {
         let SimFile { session, file } = self;
-        // Where somebody panicked while holding the disk, that is what the run tells.
+        // Ignore a poisoned mutex, so that the run reports the original panic.
         if let Ok(mut volume) = session.volume.lock() {
             volume.close(session.incarnation, *file);
         }

@@ -1,4 +1,4 @@
-//! The contents of one file: the cached image, the durable one, and what lies between them.
+//! The contents of one file: cached bytes, durable bytes, and the unsynced operations between them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,11 +8,11 @@ use super::SECTOR;
 use super::file::FileClass;
 use crate::stream::FaultId;
 
-/// One operation on the contents that no sync has covered yet.
+/// A write or length change that has not been synced yet.
 #[derive(Clone, Debug)]
 pub(super) struct Unsynced {
     pub(super) ordinal: u64,
-    /// When it happened on the device's clock.
+    /// Device time at which the operation was issued (ns).
     pub(super) issued_ns: u64,
     pub(super) change: Change,
 }
@@ -30,13 +30,13 @@ pub(super) struct FileContents {
     pub(super) cached: Vec<u8>,
     pub(super) durable: Vec<u8>,
     pub(super) unsynced: VecDeque<Unsynced>,
-    /// A failed sync left bytes in the cache that no sync will ever cover.
+    /// Whether a failed sync left bytes in the cache that no later sync will write.
     pub(super) diverged: bool,
-    /// Bits rotted below operations that were not synced: the cache is no replay of the medium.
+    /// Whether bit rot hit while operations were unsynced, so that replaying them no longer yields `cached`.
     pub(super) rotted: bool,
-    /// The cache was told to give up the file, and nothing was written since.
+    /// Whether the file was evicted from the page cache and not written since.
     pub(super) forgotten: bool,
-    /// Sectors of the durable image that a fault has damaged.
+    /// Corrupted sectors, each with the fault that corrupted it.
     pub(super) damaged: BTreeMap<u64, FaultId>,
 }
 
@@ -66,13 +66,13 @@ impl FileContents {
             self.damaged
                 .retain(|sector, _| sector * SECTOR + SECTOR <= *offset || sector * SECTOR >= end);
         }
-        // A reader that closes an old state writes to it while the writer's last job still takes its time.
+        // Keep times ordered: a reader that closes an old state file may write while the writer's job is in flight.
         let before_ns = self.unsynced.back().map_or(0, |last| last.issued_ns);
         let issued_ns = issued_ns.max(before_ns);
         self.unsynced.push_back(Unsynced { ordinal, issued_ns, change });
     }
 
-    /// Everything before this ordinal reaches the medium.
+    /// Makes all operations with an ordinal below `up_to` durable.
     pub(super) fn sync(&mut self, up_to: u64) {
         while self.unsynced.front().is_some_and(|first| first.ordinal < up_to) {
             if let Some(first) = self.unsynced.pop_front() {
@@ -81,13 +81,13 @@ impl FileContents {
         }
     }
 
-    /// A sync failed, and the cache keeps what it has not written: it counts as clean.
+    /// Models a failed sync that marks dirty pages clean: they stay cached but never become durable.
     pub(super) fn forget_unsynced(&mut self) {
         self.diverged |= !self.unsynced.is_empty();
         self.unsynced.clear();
     }
 
-    /// The cache is what the medium holds.
+    /// Resets the cached bytes to the durable bytes.
     pub(super) fn drop_cache(&mut self) {
         if self.diverged || !self.unsynced.is_empty() {
             self.unsynced.clear();
@@ -97,8 +97,8 @@ impl FileContents {
         }
     }
 
-    /// Takes back what was to happen after `now_ns`, a moment the process did not live to see, and what was to
-    /// happen behind the operation `last`, which did not end.
+    /// Undoes operations that a dead process never reached: those issued after `now_ns`, and those after the
+    /// ordinal `last` of a sync that never returned.
     pub(super) fn take_back(&mut self, now_ns: u64, last: u64) {
         let has_happened = |op: &Unsynced| op.issued_ns <= now_ns && op.ordinal <= last;
         let happened = self.unsynced.partition_point(has_happened);
@@ -115,7 +115,7 @@ impl FileContents {
     }
 }
 
-/// Applies a change to an image.
+/// Applies `change` to a file's bytes.
 pub(super) fn apply(image: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Write { offset, bytes } => write(image, *offset as usize, bytes),
@@ -123,7 +123,7 @@ pub(super) fn apply(image: &mut Vec<u8>, change: &Change) {
     }
 }
 
-/// Writes bytes into an image, growing it with zeros.
+/// Writes `bytes` at `offset`, zero-extending `image` if needed.
 pub(super) fn write(image: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     let end = offset + bytes.len();
     if offset == image.len() {
@@ -136,7 +136,7 @@ pub(super) fn write(image: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     image[offset..end].copy_from_slice(bytes);
 }
 
-/// The sectors that a range of bytes touches, each with its part of the range.
+/// Splits a byte range at sector boundaries.
 pub(super) fn sectors(offset: u64, len: u64) -> impl Iterator<Item = std::ops::Range<u64>> {
     let end = offset + len;
     let mut at = offset;

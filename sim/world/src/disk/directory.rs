@@ -1,4 +1,4 @@
-//! Operations on directories and names.
+//! Directory operations: list, create, open, rename, remove, fsync and lock.
 
 use std::io::{ErrorKind, Result};
 
@@ -10,18 +10,18 @@ use super::names::{NameChange, normal, parent};
 use super::operation::{Caller, Completion, Operation};
 use super::volume::{Barrier, Target, UnsyncedName, Volume};
 
-/// The class of a directory: that of the files in it.
+/// Returns the class of the files in `directory`.
 fn class_of(directory: &str) -> FileClass {
     FileClass::of(&format!("{directory}/"))
 }
 
 impl Volume {
-    /// Names of the entries of a directory, sorted.
+    /// Returns the sorted entry names of `directory`.
     pub fn list(&mut self, caller: Caller, directory: &str) -> Completion<Vec<String>> {
         let directory = normal(directory);
         let result = self
             .check(caller.incarnation)
-            .and_then(|()| self.strike(class_of(directory), Operation::Open))
+            .and_then(|()| self.check_faults(class_of(directory), Operation::Open))
             .and_then(|()| self.names.list(directory));
         Completion { result, due_ns: self.spend(caller, Operation::Open, 0) }
     }
@@ -31,7 +31,7 @@ impl Volume {
         let directory = normal(directory);
         let permitted = self
             .check(caller.incarnation)
-            .and_then(|()| self.strike(class_of(directory), Operation::ChangeName));
+            .and_then(|()| self.check_faults(class_of(directory), Operation::ChangeName));
         let result = permitted.map(|()| {
             let ends = directory.match_indices('/').map(|(at, _)| at).chain([directory.len()]);
             for path in ends.map(|end| &directory[..end]) {
@@ -49,7 +49,7 @@ impl Volume {
         let path = normal(path);
         let permitted = self
             .check(caller.incarnation)
-            .and_then(|()| self.strike(FileClass::of(path), Operation::Open));
+            .and_then(|()| self.check_faults(FileClass::of(path), Operation::Open));
         let result = permitted.and_then(|()| match self.names.files.get(path) {
             Some(&file) => Ok(file),
             None if how != Open::Existing => self.create(path),
@@ -65,13 +65,13 @@ impl Volume {
         Completion { result, due_ns: self.spend(caller, Operation::Read, 0) }
     }
 
-    /// Closes what one [`Volume::open`] has opened.
+    /// Closes one handle returned by [`Volume::open`].
     pub fn close(&mut self, incarnation: u64, file: FileId) {
-        // A process that died has nothing open.
+        // A dead process's files are already closed.
         if self.check(incarnation).is_err() {
             return;
         }
-        let times = self.opened.get_mut(&file).expect("whoever closes a file has it open");
+        let times = self.opened.get_mut(&file).expect("closed a file that is not open");
         *times -= 1;
         if *times == 0 {
             self.opened.remove(&file);
@@ -81,7 +81,7 @@ impl Volume {
 
     fn create(&mut self, path: &str) -> Result<FileId> {
         self.names.require_directory(parent(path))?;
-        self.strike(FileClass::of(path), Operation::ChangeName)?;
+        self.check_faults(FileClass::of(path), Operation::ChangeName)?;
         let file = FileId(self.next_file);
         self.next_file += 1;
         self.files.insert(file, FileContents::new(FileClass::of(path)));
@@ -89,14 +89,16 @@ impl Volume {
         Ok(file)
     }
 
-    /// Renames a file over another.
+    /// Renames `from` to `to`, replacing any existing file.
     pub fn rename(&mut self, caller: Caller, from: &str, to: &str) -> Completion<()> {
         let (from, to) = (normal(from), normal(to));
         let result = self
             .check(caller.incarnation)
             .and_then(|()| self.names.require_directory(parent(to)))
             .and_then(|()| self.names.require_file(from))
-            .and_then(|file| self.strike(FileClass::of(from), Operation::ChangeName).map(|()| file))
+            .and_then(|file| {
+                self.check_faults(FileClass::of(from), Operation::ChangeName).map(|()| file)
+            })
             .map(|file| {
                 if let Some(contents) = self.files.get_mut(&file) {
                     contents.class = FileClass::of(to);
@@ -114,7 +116,7 @@ impl Volume {
         let result = self
             .check(caller.incarnation)
             .and_then(|()| self.names.require_file(path))
-            .and_then(|_| self.strike(FileClass::of(path), Operation::ChangeName))
+            .and_then(|_| self.check_faults(FileClass::of(path), Operation::ChangeName))
             .map(|()| self.change_name(NameChange::Remove { path: path.to_owned() }));
         self.note_name(caller.now_ns, "remove", path);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
@@ -126,7 +128,7 @@ impl Volume {
         self.unsynced_names.push(UnsyncedName { ordinal, change });
     }
 
-    /// Makes the names in a directory durable.
+    /// Fsyncs `directory`, making its entries durable.
     pub fn sync_dir(&mut self, caller: Caller, directory: &str) -> Completion<()> {
         let directory = normal(directory);
         self.settle(caller.now_ns);
@@ -135,7 +137,7 @@ impl Volume {
         let result = self
             .check(caller.incarnation)
             .and_then(|()| self.names.require_directory(directory))
-            .and_then(|()| self.strike(class, Operation::Sync));
+            .and_then(|()| self.check_faults(class, Operation::Sync));
         if result.is_ok() && !self.sync_lies(class) {
             let target = Target::Directory(directory.to_owned());
             let up_to = self.ordinal();
@@ -145,7 +147,7 @@ impl Volume {
         Completion { result, due_ns }
     }
 
-    /// Takes the lock of the data directory for this incarnation.
+    /// Locks the data directory for the calling process.
     pub fn lock(&mut self, caller: Caller) -> Completion<()> {
         let result = self.check(caller.incarnation).and_then(|()| {
             if std::mem::replace(&mut self.locked, true) {

@@ -1,115 +1,115 @@
-//! Faults of a disk, and the effects that are counted for each.
+//! Disk faults and the counters that record their effects.
 
 use serde::{Deserialize, Serialize};
 
 use super::file::FileClass;
 use crate::stream::{FaultId, Stream};
 
-/// What a failed sync does to bytes that were not written.
+/// What happens to dirty pages when a sync fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
-    /// They stay readable until the machine restarts, but count as written (ext4, xfs).
+    /// They are marked clean and stay readable until the machine restarts (ext4, xfs).
     Kept,
-    /// Reads see the old content at once (btrfs).
+    /// They are discarded, so reads immediately see the old content (btrfs).
     Dropped,
 }
 
-/// A fault of a disk. Several may be there at once.
+/// A disk fault. Several can be active at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskFault {
     /// Reads fail with EIO.
     ReadError {
-        /// Of these files.
+        /// The affected files.
         class: FileClass,
-        /// Every time, not once.
+        /// Whether every read fails, instead of only the next one.
         sticky: bool,
     },
     /// Writes fail with EIO and change nothing.
     WriteError {
-        /// To these files.
+        /// The affected files.
         class: FileClass,
-        /// Every time, not once.
+        /// Whether every write fails, instead of only the next one.
         sticky: bool,
     },
-    /// A sync fails with EIO, and what it should have written counts as clean from then on.
+    /// A sync fails with EIO, and its dirty pages are never written.
     SyncError {
-        /// Of these files.
+        /// The affected files.
         class: FileClass,
-        /// Every time, not once.
+        /// Whether every sync fails, instead of only the next one.
         sticky: bool,
-        /// What becomes of the bytes.
+        /// What happens to the dirty pages.
         cache: FailedSync,
     },
-    /// ENOSPC when all files together would grow beyond this.
+    /// Writes fail with ENOSPC if the total size of all files would exceed a quota.
     Full {
-        /// The quota.
+        /// Maximum total size of all files, in bytes.
         quota_bytes: u64,
     },
-    /// Nothing completes until it is healed.
+    /// No operation completes until the fault is healed.
     Stall,
-    /// Everything takes so many times as long.
+    /// All operations are slower.
     Slow {
-        /// The factor.
+        /// Latency multiplier.
         factor: u32,
     },
-    /// Syncs take so many times as long.
+    /// Syncs are slower.
     SlowSync {
-        /// The factor.
+        /// Latency multiplier.
         factor: u32,
     },
-    /// Every sync takes at least so long, as on a spinning disk.
+    /// Syncs have a minimum latency, as on a spinning disk.
     SyncsAtLeast {
-        /// The least time (ns).
+        /// Minimum sync latency (ns).
         least_ns: u64,
     },
-    /// A sync says yes and does nothing.
+    /// Syncs report success without making anything durable.
     LyingSync {
-        /// Of these files.
+        /// The affected files.
         class: FileClass,
     },
-    /// A write is acknowledged and does not happen: the old content stays.
+    /// Lost write: a write is acknowledged but the old content remains.
     StaleWrite {
-        /// To these files.
+        /// The affected files.
         class: FileClass,
-        /// Of a million writes.
+        /// Probability per write, in parts per million.
         ppm: u32,
     },
-    /// A write lands at another place of the same file.
+    /// A write lands at the wrong offset of the same file.
     MisdirectedWrite {
-        /// To these files.
+        /// The affected files.
         class: FileClass,
-        /// Of a million writes.
+        /// Probability per write, in parts per million.
         ppm: u32,
     },
 }
 
-/// What came of one fault.
+/// Counters for the effects of one disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskEffect {
     /// Operations that returned an error.
     pub errors: u64,
-    /// Operations that took longer than without.
+    /// Operations that the fault slowed down.
     pub slowed: u64,
-    /// By how much altogether, in nanoseconds.
+    /// Total added latency (ns).
     pub slowed_ns: u64,
-    /// When the last operation that took longer is done (ns), which may be after the fault.
+    /// Completion time of the last slowed operation (ns). May be after the fault is healed.
     #[serde(skip)]
     pub slow_until_ns: u64,
     /// Operations that had to wait for the end of a stall.
     pub stalled: u64,
-    /// Syncs that did nothing.
+    /// Syncs that reported success without making anything durable.
     pub syncs_ignored: u64,
-    /// Sectors whose content a fault has changed or kept from changing.
+    /// Sectors that the fault corrupted or left stale.
     pub sectors_damaged: u64,
-    /// Reads of such a sector, and reads that a sticky read error failed.
+    /// Reads of corrupted or stale sectors, plus reads failed by a persistent read error.
     pub damaged_reads: u64,
-    /// Disks whose contents were replaced, or lost, as a whole.
+    /// Disks whose entire contents were replaced or lost.
     pub disks_replaced: u64,
 }
 
 impl DiskEffect {
-    /// Both together.
+    /// Returns the sum of both sets of counters.
     pub(super) fn plus(self, other: DiskEffect) -> DiskEffect {
         DiskEffect {
             errors: self.errors + other.errors,
@@ -125,21 +125,21 @@ impl DiskEffect {
     }
 }
 
-/// A fault in place on a disk.
+/// An active disk fault.
 #[derive(Debug)]
 pub(super) struct Injected {
     pub(super) id: FaultId,
     pub(super) fault: DiskFault,
     pub(super) stream: Stream,
-    /// A fault that strikes once has struck.
+    /// Whether a one-shot fault has already fired.
     pub(super) spent: bool,
 }
 
-/// What a fault makes of a write.
+/// Where a write lands: at the right offset, nowhere (lost), or at the wrong offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Landing {
     Right,
     Nowhere(FaultId),
-    /// So many sectors further, modulo the file's length.
+    /// Misdirected by this many sectors, modulo the file's length.
     Elsewhere(FaultId, u64),
 }

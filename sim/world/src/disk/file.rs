@@ -1,27 +1,27 @@
-//! Files: their numbers, and their classes by path.
+//! File identifiers, and the classification of files by path.
 
 use serde::{Deserialize, Serialize};
 
-/// A file, whatever it is called at the moment.
+/// Identifies a file independently of its name, like an inode number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileId(pub u32);
 
-/// Which files a fault is aimed at, by their paths.
+/// The set of files that a fault targets, selected by path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileClass {
-    /// All.
+    /// All files.
     Any,
-    /// The log: below `wal/`.
+    /// WAL files: paths under `wal/`.
     Wal,
-    /// Snapshots: a path that says `snap`.
+    /// Snapshot files: paths that contain `snap`.
     Snapshot,
-    /// Applied state: everything else.
+    /// State machine files: all other paths.
     State,
 }
 
 impl FileClass {
-    /// The class of a path.
+    /// Returns the class of `path`.
     pub fn of(path: &str) -> FileClass {
         if path.starts_with("wal/") {
             FileClass::Wal
@@ -32,7 +32,7 @@ impl FileClass {
         }
     }
 
-    /// Whether a fault aimed at `self` hits a file of `class`.
+    /// Returns whether a fault that targets `self` affects a file of `class`.
     pub fn covers(self, class: FileClass) -> bool {
         self == FileClass::Any || self == class
     }

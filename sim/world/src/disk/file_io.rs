@@ -1,4 +1,4 @@
-//! Operations on the contents of files.
+//! File operations: read, write, truncate and sync.
 
 use std::io::{ErrorKind, Result};
 
@@ -14,7 +14,7 @@ use crate::sabotaged;
 use crate::stream::FaultId;
 
 impl Volume {
-    /// A file's length.
+    /// Returns the length of `file` in bytes.
     pub fn len(&mut self, caller: Caller, file: FileId) -> Result<u64> {
         self.check(caller.incarnation)?;
         self.files.get(&file).map(FileContents::len).ok_or_else(eio)
@@ -45,7 +45,7 @@ impl Volume {
     ) -> Result<Bytes> {
         self.check(caller.incarnation)?;
         let class = self.files.get(&file).ok_or_else(eio)?.class;
-        self.strike(class, Operation::Read)?;
+        self.check_faults(class, Operation::Read)?;
         let contents = self.files.get(&file).ok_or_else(eio)?;
         let start = (offset as usize).min(contents.cached.len());
         let end = start.saturating_add(len).min(contents.cached.len());
@@ -98,7 +98,7 @@ impl Volume {
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, size) }
     }
 
-    /// Cuts or grows a file.
+    /// Truncates or extends `file` to `len` bytes.
     pub fn set_len(&mut self, caller: Caller, file: FileId, len: u64) -> Completion<()> {
         let at_ns = self.device_ns(caller);
         self.note(caller.now_ns, "set_len", [u64::from(file.0), len, 0], &[]);
@@ -108,26 +108,27 @@ impl Volume {
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
 
-    /// A disk that is full takes the beginning of a write, as far as there is room.
+    /// Performs a short write on a full disk: writes the prefix of `bytes` that fits.
     fn fill(&mut self, file: FileId, at_ns: u64, offset: u64, bytes: &Bytes) {
         let len = self.files.get(&file).map_or(0, FileContents::len);
-        let fits = len.saturating_add(self.room()).saturating_sub(offset).min(bytes.len() as u64);
+        let fits =
+            len.saturating_add(self.free_bytes()).saturating_sub(offset).min(bytes.len() as u64);
         if fits > 0 {
             let bytes = bytes.slice(..fits as usize);
             self.change(file, at_ns, Change::Write { offset, bytes });
         }
     }
 
-    /// Whether a write up to `end` may happen; answers the file's class.
+    /// Checks whether a write that ends at offset `end` may proceed, and returns the file's class.
     fn permit_write(&mut self, caller: Caller, file: FileId, end: u64) -> Result<FileClass> {
         self.check(caller.incarnation)?;
         let contents = self.files.get(&file).ok_or_else(eio)?;
         let (class, growth) = (contents.class, end.saturating_sub(contents.len()));
-        let struck = self.strike(class, Operation::Write { growth });
-        if struck.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
+        let checked = self.check_faults(class, Operation::Write { growth });
+        if checked.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
             self.note_full(caller.now_ns);
         }
-        struck.map(|()| class)
+        checked.map(|()| class)
     }
 
     pub(super) fn change(&mut self, file: FileId, at_ns: u64, change: Change) {
@@ -137,14 +138,14 @@ impl Volume {
         }
     }
 
-    /// A write that is lost makes its file longer all the same: the length is kept elsewhere.
+    /// Extends the file to `end`. A lost write still updates the length, because that is file system metadata.
     fn grow(&mut self, file: FileId, at_ns: u64, end: u64) {
         if self.files.get(&file).is_some_and(|contents| contents.len() < end) {
             self.change(file, at_ns, Change::SetLen(end));
         }
     }
 
-    /// `fdatasync`.
+    /// Simulates `fdatasync`.
     pub fn sync(&mut self, caller: Caller, file: FileId) -> Completion<()> {
         self.settle(caller.now_ns);
         let issued_ns = self.device_ns(caller);
@@ -152,8 +153,8 @@ impl Volume {
         self.note(caller.now_ns, "sync", [u64::from(file.0), due_ns - caller.now_ns, 0], &[]);
         let result = self.check(caller.incarnation).and_then(|()| {
             let class = self.files.get(&file).ok_or_else(eio)?.class;
-            let struck = self.strike(class, Operation::Sync);
-            if struck.is_err() {
+            let checked = self.check_faults(class, Operation::Sync);
+            if checked.is_err() {
                 self.fail_sync(file, class);
             } else if !self.sync_lies(class) {
                 let up_to = self.ordinal();
@@ -162,12 +163,12 @@ impl Volume {
                 let at_ns = if at_once { issued_ns } else { due_ns };
                 self.barriers.push(Barrier { target, up_to, issued_ns, at_ns });
             }
-            struck
+            checked
         });
         Completion { result, due_ns }
     }
 
-    /// `POSIX_FADV_DONTNEED`: the cache gives up what is clean.
+    /// Simulates `POSIX_FADV_DONTNEED`: evicts the file from the page cache unless it has unsynced writes.
     pub fn forget_cached(&mut self, caller: Caller, file: FileId) -> Result<()> {
         self.settle(caller.now_ns);
         self.check(caller.incarnation)?;
@@ -180,15 +181,15 @@ impl Volume {
     }
 
     fn fail_sync(&mut self, file: FileId, class: FileClass) {
-        let habit = self.failed_sync_habit(class);
+        let behaviour = self.failed_sync_behaviour(class);
         let Some(contents) = self.files.get_mut(&file) else { return };
-        match habit {
+        match behaviour {
             FailedSync::Kept => contents.forget_unsynced(),
             FailedSync::Dropped => contents.drop_cache(),
         }
     }
 
-    /// Where a misdirected write lands: whole sectors away, inside the file.
+    /// Returns the sector-aligned offset inside the file at which a misdirected write lands.
     fn elsewhere(&self, file: FileId, offset: u64, len: u64, far: u64) -> u64 {
         let file_len = self.files.get(&file).map_or(0, FileContents::len);
         let places = file_len.saturating_sub(len) / SECTOR + 1;
@@ -203,7 +204,7 @@ impl Volume {
         self.effects.entry(id).or_default().sectors_damaged += count as u64;
     }
 
-    /// All sectors of the files of a class.
+    /// Returns all sectors of the files in `class`.
     pub(super) fn sectors_of(&self, class: FileClass) -> Vec<(FileId, u64)> {
         let files = self.files.iter().filter(|(_, contents)| class.covers(contents.class));
         files
@@ -214,7 +215,7 @@ impl Volume {
             .collect()
     }
 
-    /// Whether a sector holds anything but zeros on the medium.
+    /// Returns whether the durable content of a sector has a non-zero byte.
     pub(super) fn holds_something(&self, file: FileId, sector: u64) -> bool {
         let Some(contents) = self.files.get(&file) else { return false };
         let start = (sector * SECTOR) as usize;
@@ -222,7 +223,7 @@ impl Volume {
         bytes.copied().any(|byte| byte != 0)
     }
 
-    /// Flips one bit of a sector, on the medium and in the cache.
+    /// Flips one bit of a sector, both on disk and in the page cache.
     pub(super) fn flip(&mut self, file: FileId, sector: u64, bit: u64, id: FaultId) {
         self.changes += 1;
         let Some(contents) = self.files.get_mut(&file) else { return };

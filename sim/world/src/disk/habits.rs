@@ -1,11 +1,11 @@
-//! What a disk notices of the care that its process takes. No power loss has to strike for that.
+//! Detects missing syncs and WAL read-backs by observing a process's I/O, without needing a power loss.
 
 use super::file::{FileClass, FileId};
 use super::names::NameChange;
 use super::volume::Volume;
 
 impl Volume {
-    /// Notes whether the cache is ahead of the medium, the first time that a process opens `path` for storage jobs.
+    /// Records whether `path` has non-durable bytes when a process first opens it for storage jobs.
     pub(super) fn opens_for_jobs(&mut self, now_ns: u64, path: &str, file: FileId) {
         self.settle(now_ns);
         let contents = self.files.get(&file);
@@ -13,24 +13,24 @@ impl Volume {
         self.opened_ahead.entry(path.to_owned()).or_insert(is_ahead);
     }
 
-    /// Counts a read that goes past the cache to the medium of a log.
+    /// Counts the read if it is a WAL read that bypasses the page cache.
     pub(super) fn count_read_back(&mut self, file: FileId) {
         let contents = self.files.get(&file);
         let is_back = contents.is_some_and(|file| file.class == FileClass::Wal && file.forgotten);
         self.reads_back += u64::from(is_back);
     }
 
-    /// How often a file of the log was read after the cache had given up that file.
+    /// Returns the number of WAL reads made after the file was evicted from the page cache.
     pub fn reads_back(&self) -> u64 {
         self.reads_back
     }
 
-    /// Whether this process began its storage jobs on bytes of `path` that only the cache had.
+    /// Returns whether `path` had bytes that were only in the page cache when this process opened it for storage jobs.
     pub fn builds_on_cache(&self, path: &str) -> bool {
         !self.has_ever_lied() && self.opened_ahead.get(path) == Some(&true)
     }
 
-    /// How many removals of files whose paths end in `suffix` wait for a sync of their directory. A rename counts.
+    /// Counts removals and renames of paths ending in `suffix` whose directory has not been synced yet.
     pub fn unsynced_removals(&mut self, now_ns: u64, suffix: &str) -> usize {
         self.settle(now_ns);
         if self.has_ever_lied() {
@@ -46,7 +46,7 @@ impl Volume {
         changes.filter(is_removal).count()
     }
 
-    /// A process is not to blame for what a sync has left undone.
+    /// Returns whether a fault ever ignored a sync. If so, unsynced data is not the process's bug.
     fn has_ever_lied(&self) -> bool {
         self.effects.values().any(|effect| effect.syncs_ignored > 0)
     }
@@ -54,53 +54,53 @@ impl Volume {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{FAULT, Story};
+    use super::super::tests::{FAULT, Fixture};
     use super::super::{Caller, DiskFault, IoMode};
     use super::*;
 
-    fn caller(story: &Story) -> Caller {
-        Caller { now_ns: story.now, incarnation: story.disk.incarnation, mode: IoMode::Waiting }
+    fn caller(fixture: &Fixture) -> Caller {
+        Caller { now_ns: fixture.now, incarnation: fixture.disk.incarnation, mode: IoMode::Waiting }
     }
 
-    fn with_a_log() -> (Story, FileId) {
-        let mut story = Story::new(1);
-        story.disk.create_dir(caller(&story), "wal").result.unwrap();
-        let file = story.open("wal/1.wal");
-        (story, file)
+    fn with_a_log() -> (Fixture, FileId) {
+        let mut fixture = Fixture::new(1);
+        fixture.disk.create_dir(caller(&fixture), "wal").result.unwrap();
+        let file = fixture.open("wal/1.wal");
+        (fixture, file)
     }
 
     #[test]
     fn only_a_read_past_the_cache_is_a_read_back() {
-        let (mut story, file) = with_a_log();
+        let (mut fixture, file) = with_a_log();
         for (forgets, count) in [(false, 0), (true, 1), (false, 1)] {
-            story.write(file, 0, b"v").unwrap();
-            story.sync(file).unwrap();
+            fixture.write(file, 0, b"v").unwrap();
+            fixture.sync(file).unwrap();
             if forgets {
-                story.disk.forget_cached(caller(&story), file).unwrap();
+                fixture.disk.forget_cached(caller(&fixture), file).unwrap();
             }
-            story.disk.read(caller(&story), file, 0, 1).result.unwrap();
-            assert_eq!(story.disk.reads_back(), count);
+            fixture.disk.read(caller(&fixture), file, 0, 1).result.unwrap();
+            assert_eq!(fixture.disk.reads_back(), count);
         }
     }
 
     #[test]
     fn a_removal_waits_for_a_sync_of_its_directory() {
-        let (mut story, _) = with_a_log();
-        story.disk.remove(caller(&story), "wal/1.wal").result.unwrap();
-        assert_eq!(story.disk.unsynced_removals(story.now, ".wal"), 1);
-        story.sync_dir("wal");
-        assert_eq!(story.disk.unsynced_removals(story.now, ".wal"), 0);
+        let (mut fixture, _) = with_a_log();
+        fixture.disk.remove(caller(&fixture), "wal/1.wal").result.unwrap();
+        assert_eq!(fixture.disk.unsynced_removals(fixture.now, ".wal"), 1);
+        fixture.sync_dir("wal");
+        assert_eq!(fixture.disk.unsynced_removals(fixture.now, ".wal"), 0);
     }
 
     #[test]
     fn unsynced_bytes_count_unless_a_sync_has_lied() {
-        let mut story = Story::new(1);
-        let file = story.open("state");
-        story.write(file, 0, b"u").unwrap();
-        story.disk.opens_for_jobs(story.now, "state", file);
-        assert!(story.disk.builds_on_cache("state"));
-        story.disk.inject(story.now, FAULT, DiskFault::LyingSync { class: FileClass::Any });
-        story.sync(file).unwrap();
-        assert!(!story.disk.builds_on_cache("state"));
+        let mut fixture = Fixture::new(1);
+        let file = fixture.open("state");
+        fixture.write(file, 0, b"u").unwrap();
+        fixture.disk.opens_for_jobs(fixture.now, "state", file);
+        assert!(fixture.disk.builds_on_cache("state"));
+        fixture.disk.inject(fixture.now, FAULT, DiskFault::LyingSync { class: FileClass::Any });
+        fixture.sync(file).unwrap();
+        assert!(!fixture.disk.builds_on_cache("state"));
     }
 }

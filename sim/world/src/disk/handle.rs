@@ -1,4 +1,4 @@
-//! The disks as the rest of the simulator sees them: a handle that knows the time.
+//! The simulator's handle to all members' disks. It supplies the current time to each call.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -9,7 +9,7 @@ use crate::member::Member;
 use crate::stream::{FaultId, Streams};
 use crate::trace::Trace;
 
-/// A handle to the disks of all members; clones are handles to the same ones.
+/// A handle to the disks of all members. Clones share the same disks.
 #[derive(Clone, Debug)]
 pub struct DiskHandle {
     streams: Streams,
@@ -20,20 +20,20 @@ pub struct DiskHandle {
 }
 
 impl DiskHandle {
-    /// Empty disks.
+    /// Creates empty disks.
     pub fn new(streams: Streams, config: DiskConfig, now: Now, trace: Trace) -> DiskHandle {
         DiskHandle { streams, config, trace, now, volumes: Arc::default() }
     }
 
-    /// Where it reads the time.
+    /// Returns the source of simulated time.
     #[cfg(madsim)]
     pub(super) fn now(&self) -> Now {
         self.now.clone()
     }
 
-    /// A member's disk.
+    /// Returns the disk of `member`, creating it on first use.
     pub fn volume(&self, member: Member) -> Arc<Mutex<Volume>> {
-        let mut volumes = self.volumes.lock().expect("no one panics while holding the disks");
+        let mut volumes = self.volumes.lock().expect("disk table mutex poisoned");
         let volume = volumes.entry(member).or_insert_with(|| {
             let (config, trace) = (self.config, self.trace.clone());
             Arc::new(Mutex::new(Volume::new(member, self.streams, config, trace)))
@@ -41,38 +41,37 @@ impl DiskHandle {
         Arc::clone(volume)
     }
 
-    /// Works on a member's disk, at this moment, and wakes whoever is concerned.
+    /// Runs `work` on the disk of `member` at the current time, then wakes the tasks that it unblocked.
     pub fn with<T>(&self, member: Member, work: impl FnOnce(&mut Volume, u64) -> T) -> T {
         with(&self.volume(member), &self.now, work)
     }
 
-    /// Works on a member's disk where that is no step of the disk: what comes with every record and every
-    /// fact is not worth a look at the invariants.
+    /// Runs `work` on the disk of `member` without checking invariants, which is too costly for frequent calls.
     fn beside<T>(&self, member: Member, work: impl FnOnce(&mut Volume) -> T) -> T {
-        work(&mut self.volume(member).lock().expect("no one panics while holding a disk"))
+        work(&mut self.volume(member).lock().expect("disk mutex poisoned"))
     }
 
-    /// The member's storage job reads so many records.
+    /// Charges the member's current storage job the CPU time for reading `records` records.
     pub fn work(&self, member: Member, records: u64) {
         self.beside(member, |volume| volume.work(records));
     }
 
-    /// A process of this member may use its disk; answers its incarnation.
+    /// Attaches a new process of `member` to its disk and returns the process's incarnation.
     pub fn boot(&self, member: Member) -> u64 {
         self.with(member, Volume::boot)
     }
 
-    /// Whether a process of this member may use its disk.
+    /// Returns whether `member` has a running process.
     pub fn is_running(&self, member: Member) -> bool {
         self.beside(member, |volume| volume.is_running())
     }
 
-    /// Whether a power loss at this moment could lose bytes or names of this member.
+    /// Returns whether a power loss now could lose file data or directory changes of `member`.
     pub fn has_unsynced(&self, member: Member) -> bool {
         self.with(member, Volume::has_unsynced)
     }
 
-    /// Whether a power loss at this moment could undo a change of one of this member's directories.
+    /// Returns whether a power loss now could undo a directory change of `member`.
     pub fn has_unsynced_names(&self, member: Member) -> bool {
         self.with(member, |volume, now_ns| {
             volume.settle(now_ns);
@@ -80,22 +79,22 @@ impl DiskHandle {
         })
     }
 
-    /// Whether a power loss at this moment could lose what this member's log is said to hold.
+    /// Returns whether a power loss now could lose WAL bytes of `member` that an ignored sync reported as durable.
     pub fn has_lied(&self, member: Member) -> bool {
         self.with(member, Volume::has_lied)
     }
 
-    /// The process dies; the page cache stays.
+    /// Kills the member's process. The page cache survives.
     pub fn kill(&self, member: Member) {
         self.with(member, Volume::kill);
     }
 
-    /// The machine loses power.
+    /// Simulates a power loss on the member's machine.
     pub fn power_loss(&self, member: Member, id: FaultId, policy: PowerLoss) -> PowerLossEffect {
         self.with(member, |volume, now_ns| volume.power_loss(now_ns, id, policy))
     }
 
-    /// What the power losses of a fault did so far, on all disks.
+    /// Returns the effect of each power loss caused by fault `id` so far, on all disks.
     pub fn power_losses(&self, id: FaultId) -> Vec<PowerLossEffect> {
         let of = |volume: &mut Volume| -> Vec<PowerLossEffect> {
             let own = volume.power_losses.iter().filter(|(fault, _)| *fault == id);
@@ -107,29 +106,29 @@ impl DiskHandle {
             .collect()
     }
 
-    /// Puts a fault on a member's disk.
+    /// Injects `fault` into the disk of `member`.
     pub fn inject(&self, id: FaultId, member: Member, fault: DiskFault) {
         self.with(member, |volume, now_ns| volume.inject(now_ns, id, fault));
     }
 
-    /// Flips a bit in each of `count` sectors of the files of a class.
+    /// Flips one bit in each of `count` sectors of the files in `class`.
     pub fn rot(&self, id: FaultId, member: Member, class: FileClass, count: u64) {
         self.with(member, |volume, now_ns| volume.rot(now_ns, id, class, count));
     }
 
-    /// Makes `count` sectors of the files of a class unreadable.
+    /// Makes `count` sectors of the files in `class` unreadable.
     pub fn break_sectors(&self, id: FaultId, member: Member, class: FileClass, count: u64) {
         self.with(member, |volume, now_ns| volume.break_sectors(now_ns, id, class, count));
     }
 
-    /// Takes every fault of this id off every disk.
+    /// Removes fault `id` from all disks.
     pub fn heal(&self, id: FaultId) {
         for member in self.members() {
             self.with(member, |volume, now_ns| volume.heal(now_ns, id));
         }
     }
 
-    /// What came of a fault so far, on all disks together.
+    /// Returns the effects of fault `id` so far, summed over all disks.
     pub fn effect(&self, id: FaultId) -> DiskEffect {
         let effects = self.members().into_iter();
         effects.fold(DiskEffect::default(), |sum, member| {
@@ -137,94 +136,94 @@ impl DiskHandle {
         })
     }
 
-    /// Bytes of all files of a member together.
+    /// Returns the total size of the member's files, in bytes.
     pub fn used_bytes(&self, member: Member) -> u64 {
         self.with(member, |volume, _| volume.used_bytes())
     }
 
-    /// What came of a fault so far on one member's disk.
+    /// Returns the effects of fault `id` so far on the disk of `member`.
     pub fn effect_on(&self, member: Member, id: FaultId) -> DiskEffect {
         self.with(member, |volume, _| volume.effect(id))
     }
 
-    /// Whether sectors that a fault has damaged stand on a member's disk.
+    /// Returns whether the disk of `member` still has sectors that fault `id` corrupted.
     pub fn is_damaged(&self, member: Member, id: FaultId) -> bool {
         self.with(member, |volume, _| volume.is_damaged(id))
     }
 
-    /// Whether a fault's damaged sectors or unsynced changes remain on a member's disk.
+    /// Returns whether the disk of `member` still has sectors corrupted, or changes left unsynced, by fault `id`.
     pub fn has_traces_of(&self, member: Member, id: FaultId) -> bool {
         self.with(member, |volume, now_ns| volume.has_traces_of(now_ns, id))
     }
 
-    /// A member's disk is empty. Only while its process is dead.
+    /// Erases the disk of `member` as fault `id`. The member's process must be stopped.
     pub fn wipe(&self, id: FaultId, member: Member) {
         self.replace(id, member, Volume::wipe);
     }
 
-    /// Frees what a disk holds that nobody will use again. Only while its process is dead.
+    /// Frees the memory of a disk that will not be used again. The member's process must be stopped.
     pub fn discard(&self, member: Member) {
         self.with(member, Volume::wipe);
     }
 
-    /// The files of a class are gone from a member's disk. Only while its process is dead.
+    /// Deletes the files in `class` from the disk of `member`. The member's process must be stopped.
     pub fn lose(&self, id: FaultId, member: Member, class: FileClass) {
         self.replace(id, member, |volume, now_ns| volume.lose(now_ns, class));
     }
 
-    /// Changes what a disk holds; it counts for the fault if the disk then holds something else.
+    /// Runs `work` on a disk and counts an effect for fault `id` if the disk's contents changed.
     fn replace(&self, id: FaultId, member: Member, work: impl FnOnce(&mut Volume, u64)) {
         self.with(member, |volume, now_ns| {
-            let before = volume.written_out(now_ns);
+            let before = volume.flushed_image(now_ns);
             work(volume, now_ns);
-            if volume.written_out(now_ns) != before {
+            if volume.flushed_image(now_ns) != before {
                 volume.replaced(id);
             }
         });
     }
 
-    /// Two members' disks are exchanged. Only while both processes are dead.
+    /// Swaps the disks of two members. Both processes must be stopped.
     pub fn swap(&self, id: FaultId, a: Member, b: Member) {
         let (first, second) = (self.volume(a), self.volume(b));
         if a != b {
             let now_ns = self.now.ns();
-            let mut first = first.lock().expect("no one panics while holding a disk");
-            let mut second = second.lock().expect("no one panics while holding a disk");
+            let mut first = first.lock().expect("disk mutex poisoned");
+            let mut second = second.lock().expect("disk mutex poisoned");
             first.swap_contents(now_ns, &mut second);
             first.replaced(id);
             second.replaced(id);
         }
     }
 
-    /// What is durable on a member's disk now, to go back to with [`DiskHandle::roll_back`].
+    /// Returns the durable contents of the member's disk, for a later [`DiskHandle::roll_back`].
     pub fn image(&self, member: Member) -> super::Image {
         self.with(member, Volume::image)
     }
 
-    /// What `cp -a` would read from a member's disk now, unsynced writes included.
+    /// Returns what `cp -a` would read from the member's disk now, including unsynced writes.
     pub fn copy(&self, member: Member) -> super::Image {
-        self.with(member, Volume::written_out)
+        self.with(member, Volume::flushed_image)
     }
 
-    /// A member's disk is what it once was. Only while its process is dead.
+    /// Restores the disk of `member` to `image`. The member's process must be stopped.
     pub fn roll_back(&self, id: FaultId, member: Member, image: &super::Image) {
         self.replace(id, member, |volume, now_ns| volume.roll_back(now_ns, image));
     }
 
     fn members(&self) -> Vec<Member> {
-        let volumes = self.volumes.lock().expect("no one panics while holding the disks");
+        let volumes = self.volumes.lock().expect("disk table mutex poisoned");
         volumes.keys().copied().collect()
     }
 }
 
-/// Works on a disk, at this moment, and wakes whoever is concerned.
+/// Runs `work` on `volume` at the current time, then wakes the tasks that it unblocked.
 pub(super) fn with<T>(
     volume: &Mutex<Volume>,
     now: &Now,
     work: impl FnOnce(&mut Volume, u64) -> T,
 ) -> T {
     let now_ns = now.ns();
-    let mut volume = volume.lock().expect("no one panics while holding a disk");
+    let mut volume = volume.lock().expect("disk mutex poisoned");
     let answer = work(&mut volume, now_ns);
     volume.end_step();
     let wakes = volume.take_wakes();

@@ -1,4 +1,4 @@
-//! Whole disks: emptied, exchanged, set back.
+//! Disk images, and whole-disk operations: wipe, swap and roll back.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use super::volume::Volume;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// What was durable on a disk at some moment.
+/// A point-in-time copy of a disk's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
     names: Tree,
     contents: BTreeMap<FileId, Vec<u8>>,
-    /// The sectors that faults had damaged, and which fault it was.
+    /// Corrupted sectors, each with the fault that corrupted it.
     damaged: BTreeMap<FileId, BTreeMap<u64, FaultId>>,
 }
 
 impl Image {
-    /// The path and the bytes of each file.
+    /// Returns the path and contents of each file.
     pub fn files(&self) -> impl Iterator<Item = (&str, &[u8])> {
         let files = self.names.files.iter();
         files.filter_map(|(path, id)| Some((path.as_str(), self.contents.get(id)?.as_slice())))
     }
 
-    /// This image, but with the files of one class from another image of the same disk.
+    /// Replaces the files in `class` with those from `other`, another image of the same disk.
     #[must_use]
     pub fn with_files_of(mut self, class: FileClass, other: &Image) -> Image {
         self.names.files.retain(|path, _| !class.covers(FileClass::of(path)));
@@ -44,30 +44,28 @@ impl Image {
         self
     }
 
-    /// Bytes of all files together.
+    /// Returns the total size of all files, in bytes.
     pub fn bytes(&self) -> u64 {
         self.contents.values().map(|bytes| bytes.len() as u64).sum()
     }
 }
 
 impl Volume {
-    /// The files of a folder that are durable by name, with their durable bytes, in order of
-    /// name.
-    pub fn durable_files(&mut self, now_ns: u64, folder: &str) -> Vec<(&str, FileId, &[u8])> {
+    /// Returns the files with a durable entry in a directory, with their durable bytes, sorted by name.
+    pub fn durable_files(&mut self, now_ns: u64, directory: &str) -> Vec<(&str, FileId, &[u8])> {
         self.settle(now_ns);
-        let files = self.durable_names.files_in(folder);
+        let files = self.durable_names.files_in(directory);
         files.filter_map(|(name, id)| Some((name, id, &*self.files.get(&id)?.durable))).collect()
     }
 
-    /// The files of a folder as a process sees them, with the bytes that it reads, in order of
-    /// name.
-    pub fn readable_files(&mut self, now_ns: u64, folder: &str) -> Vec<(&str, FileId, &[u8])> {
+    /// Returns the files in a directory as a process would read them, sorted by name.
+    pub fn readable_files(&mut self, now_ns: u64, directory: &str) -> Vec<(&str, FileId, &[u8])> {
         self.settle(now_ns);
-        let files = self.names.files_in(folder);
+        let files = self.names.files_in(directory);
         files.filter_map(|(name, id)| Some((name, id, &*self.files.get(&id)?.cached))).collect()
     }
 
-    /// What a power loss that keeps nothing would leave.
+    /// Returns the durable contents: what would remain after a power loss that drops all unsynced data.
     pub fn image(&mut self, now_ns: u64) -> Image {
         self.settle(now_ns);
         let mut names = self.durable_names.clone();
@@ -79,9 +77,9 @@ impl Volume {
         Image { names, contents, damaged: self.damaged() }
     }
 
-    /// Everything on the disk is what the image says, and durable.
+    /// Replaces the disk's contents with `image` and makes them durable.
     pub fn roll_back(&mut self, now_ns: u64, image: &Image) {
-        assert!(!self.running, "a disk is set back only while its process is dead");
+        assert!(!self.running, "cannot roll back a disk while its process is running");
         let member = self.member;
         let line = format_args!("{member} disk set to {} files", image.contents.len());
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
@@ -98,18 +96,18 @@ impl Volume {
             contents.damaged = image.damaged.get(id).cloned().unwrap_or_default();
             self.files.insert(*id, contents);
         }
-        // Ids of the image may be ahead of ours when it comes from another disk.
+        // An image of another disk may use file ids that this disk has not assigned yet.
         let highest = self.files.keys().next_back().map_or(0, |id| id.0);
         self.next_file = self.next_file.max(highest + 1);
     }
 
-    /// The files of a class are gone, and the directory of the log with them.
+    /// Deletes the files and directories in `class`.
     pub fn lose(&mut self, now_ns: u64, class: FileClass) {
-        assert!(!self.running, "files are taken from a disk only while its process is dead");
+        assert!(!self.running, "cannot delete files from a disk while its process is running");
         self.settle(now_ns);
         let line = format_args!("{} disk loses {class:?}", self.member);
         self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
-        let mut image = self.written_out(now_ns);
+        let mut image = self.flushed_image(now_ns);
         image.names.files.retain(|path, _| !class.covers(FileClass::of(path)));
         let directories = &mut image.names.directories;
         directories.retain(|path| !class.covers(FileClass::of(&format!("{path}/"))));
@@ -118,30 +116,30 @@ impl Volume {
         self.roll_back(now_ns, &image);
     }
 
-    /// Counts for a fault that the disk holds something else than before.
+    /// Records that fault `id` replaced the disk's contents.
     pub(super) fn replaced(&mut self, id: FaultId) {
         self.effects.entry(id).or_default().disks_replaced += 1;
     }
 
-    /// Whether sectors that a fault has damaged stand on this disk.
+    /// Returns whether this disk still has sectors that fault `id` corrupted.
     pub(super) fn is_damaged(&self, id: FaultId) -> bool {
         self.files.values().any(|contents| contents.damaged.values().any(|fault| *fault == id))
     }
 
-    /// The disk is empty.
+    /// Erases the disk.
     pub fn wipe(&mut self, now_ns: u64) {
         self.roll_back(now_ns, &Image::default());
     }
 
-    /// Two disks are exchanged, page caches written out first.
+    /// Flushes both page caches, then swaps the contents of the two disks.
     pub fn swap_contents(&mut self, now_ns: u64, other: &mut Volume) {
-        let (mine, theirs) = (self.written_out(now_ns), other.written_out(now_ns));
+        let (mine, theirs) = (self.flushed_image(now_ns), other.flushed_image(now_ns));
         self.roll_back(now_ns, &theirs);
         other.roll_back(now_ns, &mine);
     }
 
-    /// What the disk holds when everything unsynced is written out.
-    pub(super) fn written_out(&mut self, now_ns: u64) -> Image {
+    /// Returns the contents that the disk would have after flushing all unsynced changes.
+    pub(super) fn flushed_image(&mut self, now_ns: u64) -> Image {
         self.settle(now_ns);
         let names = self.names.clone();
         let files = names.files.values();

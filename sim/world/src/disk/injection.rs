@@ -1,4 +1,4 @@
-//! Puts faults on a disk, takes them off, and applies them to each operation.
+//! Injects and heals disk faults, and applies active faults to each operation.
 
 use std::io;
 
@@ -10,11 +10,11 @@ use super::volume::{Volume, eio};
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
 
-/// A disk that has refused nothing for so long has had space meanwhile (ns). A member looks for space each second.
+/// Time without ENOSPC after which the next one starts a new disk-full period (ns). Members retry every second.
 const FULL_ANEW_AFTER_NS: u64 = 2_000_000_000;
 
 impl Volume {
-    /// Puts a fault on this disk.
+    /// Injects `fault` into this disk.
     pub fn inject(&mut self, now_ns: u64, id: FaultId, fault: DiskFault) {
         self.settle(now_ns);
         let member = self.member;
@@ -25,7 +25,7 @@ impl Volume {
         self.effects.entry(id).or_default();
     }
 
-    /// Takes every fault of this id off this disk.
+    /// Removes fault `id` from this disk.
     pub fn heal(&mut self, now_ns: u64, id: FaultId) {
         if !self.faults.iter().any(|fault| fault.id == id) {
             return;
@@ -35,14 +35,14 @@ impl Volume {
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
         let slowness = self.slowness();
         self.faults.retain(|fault| fault.id != id);
-        self.quicken(now_ns, slowness);
+        self.speed_up(now_ns, slowness);
         if self.stalled_by().is_none() {
             self.wakes.append(&mut self.waiting);
         }
         self.settle(now_ns);
     }
 
-    /// What came of a fault so far.
+    /// Returns the effects of fault `id` so far.
     pub fn effect(&self, id: FaultId) -> DiskEffect {
         self.effects.get(&id).copied().unwrap_or_default()
     }
@@ -52,8 +52,12 @@ impl Volume {
         self.faults.iter().find(stall).map(|fault| fault.id)
     }
 
-    /// The error that an operation meets, if any.
-    pub(super) fn strike(&mut self, class: FileClass, operation: Operation) -> io::Result<()> {
+    /// Returns the error that an active fault injects into `operation`, if any.
+    pub(super) fn check_faults(
+        &mut self,
+        class: FileClass,
+        operation: Operation,
+    ) -> io::Result<()> {
         if self.faults.is_empty() {
             return Ok(());
         }
@@ -84,7 +88,7 @@ impl Volume {
                 if !matches!(fault.fault, DiskFault::ReadError { .. }) {
                     return Err(io::Error::from_raw_os_error(errno));
                 }
-                // All pending read errors strike at once: in a row, three would look like a bad sector.
+                // Fire all pending read errors on one read: three consecutive failures would look like a bad sector.
                 effect.damaged_reads += u64::from(sticky && matches!(operation, Operation::Read));
                 read_fails = true;
             }
@@ -92,7 +96,7 @@ impl Volume {
         if read_fails { Err(eio()) } else { Ok(()) }
     }
 
-    /// A write was refused for want of space.
+    /// Records that a write failed with ENOSPC.
     pub(super) fn note_full(&mut self, now_ns: u64) {
         match self.full.last_mut() {
             Some(last) if now_ns < last.end + FULL_ANEW_AFTER_NS => last.end = now_ns,
@@ -100,31 +104,31 @@ impl Volume {
         }
     }
 
-    /// The moments at which the disk became full (ns). That may be long after the fault began, and more than once.
+    /// Returns the start time of each disk-full period (ns). One fault can cause several, long after its injection.
     pub fn filled(&self) -> Vec<u64> {
         self.full.iter().map(|time| time.start).collect()
     }
 
-    /// By how much all files together may grow.
-    pub(super) fn room(&self) -> u64 {
+    /// Returns the free space, in bytes.
+    pub(super) fn free_bytes(&self) -> u64 {
         let used = self.used_bytes();
-        let rooms = self.faults.iter().filter_map(|fault| match fault.fault {
+        let limits = self.faults.iter().filter_map(|fault| match fault.fault {
             DiskFault::Full { quota_bytes } => Some(quota_bytes.saturating_sub(used)),
             _ => None,
         });
-        rooms.min().unwrap_or(u64::MAX)
+        limits.min().unwrap_or(u64::MAX)
     }
 
-    /// What a failed sync leaves behind: the habit of the fault that made it fail.
-    pub(super) fn failed_sync_habit(&self, class: FileClass) -> FailedSync {
-        let habit = |fault: &Injected| match fault.fault {
+    /// Returns what a failed sync does to dirty pages, as configured by the active sync fault.
+    pub(super) fn failed_sync_behaviour(&self, class: FileClass) -> FailedSync {
+        let behaviour = |fault: &Injected| match fault.fault {
             DiskFault::SyncError { class: aim, cache, .. } if aim.covers(class) => Some(cache),
             _ => None,
         };
-        self.faults.iter().find_map(habit).unwrap_or(FailedSync::Kept)
+        self.faults.iter().find_map(behaviour).unwrap_or(FailedSync::Kept)
     }
 
-    /// Whether a sync of this class says yes and does nothing.
+    /// Returns whether a fault ignores this sync while reporting success, and counts the effect if so.
     pub(super) fn sync_lies(&mut self, class: FileClass) -> bool {
         let lies = |fault: &&Injected| match fault.fault {
             DiskFault::LyingSync { class: aim } => aim.covers(class),
@@ -139,8 +143,8 @@ impl Volume {
         true
     }
 
-    /// How long an operation takes that begins now and would take `latency_ns` on a healthy disk. Of several
-    /// faults the worst counts: two that slow by hundreds are no fault that hangs for minutes.
+    /// Applies slow-disk faults to the healthy latency `latency_ns`. Only the worst fault counts: multiplying the
+    /// factors of two faults could turn a slowdown into a hang of several minutes.
     pub(super) fn slowed(&mut self, now_ns: u64, latency_ns: u64, operation: Operation) -> u64 {
         let mut total_ns = latency_ns;
         for fault in &self.faults {
@@ -164,7 +168,7 @@ impl Volume {
         total_ns
     }
 
-    /// Where a write lands.
+    /// Decides whether a write lands correctly, is lost, or is misdirected.
     pub(super) fn landing(&mut self, class: FileClass) -> Landing {
         for fault in &mut self.faults {
             let (DiskFault::StaleWrite { class: aim, ppm }
@@ -184,7 +188,7 @@ impl Volume {
         Landing::Right
     }
 
-    /// Flips a bit of one byte at rest.
+    /// Simulates bit rot by flipping one bit of the byte at offset `at`.
     #[cfg(madsim)]
     pub fn rot_at(&mut self, now_ns: u64, id: FaultId, file: FileId, at: u64) {
         let (member, sector) = (self.member, at / SECTOR);
@@ -193,8 +197,8 @@ impl Volume {
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
     }
 
-    /// Flips bits at rest, one in each of up to `count` sectors of the files of a class. Most of them hold
-    /// something: files are laid out ahead, and a flip where nothing was written seldom meets anybody.
+    /// Simulates bit rot by flipping one bit in each of up to `count` sectors of the files in `class`. Prefers
+    /// non-zero sectors, because files are preallocated and a flip in unused space is rarely noticed.
     pub fn rot(&mut self, now_ns: u64, id: FaultId, class: FileClass, count: u64) {
         self.settle(now_ns);
         let member = self.member;
@@ -214,14 +218,14 @@ impl Volume {
         }
     }
 
-    /// Makes up to `count` written sectors of the files of a class unreadable. A read of such a sector fails with
-    /// EIO until the sector is overwritten.
+    /// Makes up to `count` written sectors of the files in `class` unreadable. Reading such a sector fails with EIO
+    /// until it is overwritten.
     pub fn break_sectors(&mut self, now_ns: u64, id: FaultId, class: FileClass, count: u64) {
         self.settle(now_ns);
         let member = self.member;
         let mut stream = self.streams.open("bad sector", u64::from(member), u64::from(id.0));
         let mut sectors = self.sectors_of(class);
-        // A sector names one fault only, and an earlier fault must still explain its damage.
+        // Skip corrupted sectors: each sector records one fault, and the earlier fault must stay attributed.
         sectors.retain(|(file, sector)| {
             self.holds_something(*file, *sector) && !self.files[file].damaged.contains_key(sector)
         });
@@ -237,7 +241,7 @@ impl Volume {
 }
 
 impl Stream {
-    /// A bit of a sector.
+    /// Draws a random bit position within a sector.
     fn next_bit(&mut self) -> u64 {
         self.below(SECTOR * 8)
     }

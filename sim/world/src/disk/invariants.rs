@@ -1,12 +1,11 @@
-//! The invariants of a volume: they hold between any two operations.
+//! Invariants of a simulated disk, which hold between any two operations.
 //!
-//! - A file's cached image is the durable one with the unsynced operations applied in order. Only a
-//!   failed sync and bit rot set the two images apart. The same holds of names.
-//! - Ordinals and times of unsynced operations ascend: a process that dies takes back the last ones.
-//! - A sync ends after its call, and covers only operations before its call.
-//! - Every name belongs to a file that has contents, and lies in a directory that exists. No file
-//!   has two names.
-//! - Only a running process holds the lock. Operations wait only while the disk is stalled.
+//! - A file's cached bytes equal its durable bytes with the unsynced operations applied in order, except after a
+//!   failed sync or bit rot. The same holds for the directory tree.
+//! - Ordinals and times of unsynced operations are ascending, so killing a process undoes a suffix of them.
+//! - A sync completes after it is issued, and covers only earlier operations.
+//! - Every path refers to an existing file in an existing directory. No file has two paths.
+//! - Only a running process holds the lock. Operations block only while the disk is stalled.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +14,14 @@ use super::file::FileId;
 use super::names::parent;
 use super::volume::Volume;
 
-/// The whole volume is looked at each time so many steps have passed, and fewer times the more it holds.
+/// Minimum number of steps between full invariant checks. Larger disks are checked less often.
 const SCAN_EVERY: u64 = 1024;
 
-/// A step between two looks at the whole volume pays for reading so many bytes of it.
+/// Budget for full invariant checks, in bytes scanned per step.
 const SCANNED_A_STEP: u64 = 512;
 
 impl Volume {
-    /// Ends a step: what is cheap is looked at, and from time to time everything.
+    /// Runs the cheap invariant checks after every step, and the full check periodically.
     pub(super) fn end_step(&mut self) {
         if cfg!(any(debug_assertions, madsim)) {
             self.steps += 1;
@@ -41,39 +40,46 @@ impl Volume {
         self.files.values().map(|file| (file.cached.len() + file.durable.len()) as u64).sum()
     }
 
-    /// Asserts everything that the head of this file says.
+    /// Asserts all invariants listed in the module documentation.
     pub fn check_invariants(&self) {
         self.check_state();
         self.check_names();
         for (id, contents) in &self.files {
-            assert!(id.0 < self.next_file, "{id:?} is from the future: next is {}", self.next_file);
+            assert!(
+                id.0 < self.next_file,
+                "{id:?} is not below the next file id {}",
+                self.next_file
+            );
             contents.check(*id, self.last_ordinal);
         }
         for fault in &self.faults {
             let counted = self.effects.contains_key(&fault.id);
-            assert!(counted, "fault {} on {} has no count of effects", fault.id.0, self.member);
+            assert!(counted, "fault {} on {} has no effect counters", fault.id.0, self.member);
         }
     }
 
-    /// What holds of the volume apart from its files.
+    /// Checks the invariants that do not involve file contents or paths.
     fn check_state(&self) {
         let member = self.member;
-        assert!(self.running || !self.locked, "nobody holds the lock of {member}'s disk");
+        assert!(
+            self.running || !self.locked,
+            "{member}'s disk is locked, but no process is running"
+        );
         assert!(
             self.waiting.is_empty() || self.stalled_by().is_some(),
-            "{} operations wait at {member}'s disk, which is not stalled",
+            "{} operations are blocked on {member}'s disk, which is not stalled",
             self.waiting.len()
         );
         for barrier in &self.barriers {
             assert!(
                 barrier.issued_ns <= barrier.at_ns,
-                "a sync of {member} is over at {}, and called at {}",
+                "a sync on {member} completes at {} ns, before it was issued at {} ns",
                 barrier.at_ns,
                 barrier.issued_ns
             );
             assert!(
                 barrier.up_to <= self.last_ordinal,
-                "a sync of {member} covers operation {}, the last one is {}",
+                "a sync on {member} covers operation {}, but the last operation is {}",
                 barrier.up_to,
                 self.last_ordinal
             );
@@ -84,23 +90,33 @@ impl Volume {
         let member = self.member;
         let mut named = BTreeSet::new();
         for (path, file) in &self.names.files {
-            assert!(self.names.has_directory(parent(path)), "{path} of {member} lies nowhere");
-            assert!(named.insert(*file), "{path} of {member} is a second name of {file:?}");
+            assert!(
+                self.names.has_directory(parent(path)),
+                "{path} on {member} has no parent directory"
+            );
+            assert!(named.insert(*file), "{path} on {member} is a second path to {file:?}");
         }
         for (path, file) in self.names.files.iter().chain(&self.durable_names.files) {
-            assert!(self.files.contains_key(file), "{path} of {member} names no contents");
+            assert!(self.files.contains_key(file), "{path} on {member} refers to a missing file");
         }
         let mut replayed = self.durable_names.clone();
         let mut last = 0;
         for op in &self.unsynced_names {
-            assert!(last < op.ordinal, "name {} of {member} comes after {last}", op.ordinal);
+            assert!(
+                last < op.ordinal,
+                "directory change {} on {member} is out of order: it follows {last}",
+                op.ordinal
+            );
             last = op.ordinal;
             replayed.apply(&op.change);
         }
-        assert!(last <= self.last_ordinal, "name {last} of {member} is from the future");
+        assert!(
+            last <= self.last_ordinal,
+            "directory change {last} on {member} has an unassigned ordinal"
+        );
         assert!(
             replayed == self.names,
-            "the names of {member} are {:?}, the durable ones with the unsynced {replayed:?}",
+            "the directory tree of {member} is {:?}, but replaying unsynced changes gives {replayed:?}",
             self.names
         );
     }
@@ -110,16 +126,20 @@ impl FileContents {
     fn check(&self, id: FileId, last_ordinal: u64) {
         let (mut last, mut issued_ns) = (0, 0);
         for op in &self.unsynced {
-            assert!(last < op.ordinal, "operation {} of {id:?} comes after {last}", op.ordinal);
+            assert!(
+                last < op.ordinal,
+                "operation {} on {id:?} is out of order: it follows {last}",
+                op.ordinal
+            );
             assert!(
                 issued_ns <= op.issued_ns,
-                "operation {} of {id:?} is of {}, one before it of {issued_ns}",
+                "operation {} on {id:?} was issued at {} ns, before its predecessor at {issued_ns} ns",
                 op.ordinal,
                 op.issued_ns
             );
             (last, issued_ns) = (op.ordinal, op.issued_ns);
         }
-        assert!(last <= last_ordinal, "operation {last} of {id:?} is from the future");
+        assert!(last <= last_ordinal, "operation {last} on {id:?} has an unassigned ordinal");
         if self.diverged || self.rotted {
             return;
         }
@@ -132,7 +152,7 @@ impl FileContents {
         };
         assert!(
             same,
-            "{id:?}: the cache of {} bytes is not the durable {} with {} unsynced operations",
+            "{id:?}: the {} cached bytes differ from the {} durable bytes plus {} unsynced operations",
             self.cached.len(),
             self.durable.len(),
             self.unsynced.len()
@@ -144,101 +164,101 @@ impl FileContents {
 mod tests {
     use super::super::PowerLoss;
     use super::super::power::Keep;
-    use super::super::tests::{FAULT, Story};
+    use super::super::tests::{FAULT, Fixture};
     use super::super::volume::{Barrier, Target};
     use super::*;
 
-    /// A file with a durable byte and an unsynced one.
-    fn story() -> (Story, FileId) {
-        let mut story = Story::new(1);
-        let file = story.open("state");
-        story.sync_dir("");
-        story.write(file, 0, b"d").unwrap();
-        story.sync(file).unwrap();
-        story.write(file, 1, b"u").unwrap();
-        story.disk.check_invariants();
-        (story, file)
+    /// Returns a disk with a file that has one durable byte and one unsynced byte.
+    fn fixture() -> (Fixture, FileId) {
+        let mut fixture = Fixture::new(1);
+        let file = fixture.open("state");
+        fixture.sync_dir("");
+        fixture.write(file, 0, b"d").unwrap();
+        fixture.sync(file).unwrap();
+        fixture.write(file, 1, b"u").unwrap();
+        fixture.disk.check_invariants();
+        (fixture, file)
     }
 
-    fn contents(story: &mut Story, file: FileId) -> &mut FileContents {
-        story.disk.files.get_mut(&file).expect("the story has this file")
-    }
-
-    #[test]
-    fn a_power_loss_leaves_a_disk_in_order() {
-        let (mut story, _) = story();
-        story.lose_power(PowerLoss::clean(Keep::Subset));
-        story.disk.check_invariants();
+    fn contents(fixture: &mut Fixture, file: FileId) -> &mut FileContents {
+        fixture.disk.files.get_mut(&file).expect("the fixture has this file")
     }
 
     #[test]
-    fn bits_that_rot_under_unsynced_writes_set_the_images_apart() {
-        let (mut story, file) = story();
-        story.write(file, 0, b"w").unwrap();
-        story.disk.rot(story.now, FAULT, super::super::FileClass::Any, 1);
-        story.disk.check_invariants();
-        story.lose_power(PowerLoss::clean(Keep::Nothing));
-        assert!(!contents(&mut story, file).rotted);
-        story.disk.check_invariants();
+    fn invariants_hold_after_a_power_loss() {
+        let (mut fixture, _) = fixture();
+        fixture.lose_power(PowerLoss::clean(Keep::Subset));
+        fixture.disk.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "the cache of 2 bytes is not the durable 1 with 1 unsynced")]
-    fn a_byte_that_nobody_wrote_is_seen() {
-        let (mut story, file) = story();
-        contents(&mut story, file).cached[0] = b'x';
-        story.disk.check_invariants();
+    fn invariants_allow_bit_rot_under_unsynced_writes() {
+        let (mut fixture, file) = fixture();
+        fixture.write(file, 0, b"w").unwrap();
+        fixture.disk.rot(fixture.now, FAULT, super::super::FileClass::Any, 1);
+        fixture.disk.check_invariants();
+        fixture.lose_power(PowerLoss::clean(Keep::Nothing));
+        assert!(!contents(&mut fixture, file).rotted);
+        fixture.disk.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "one before it of")]
-    fn an_operation_before_its_time_is_seen() {
-        let (mut story, file) = story();
-        story.write(file, 2, b"v").unwrap();
-        contents(&mut story, file).unsynced[1].issued_ns = 0;
-        story.disk.check_invariants();
+    #[should_panic(expected = "the 2 cached bytes differ from the 1 durable bytes plus 1 unsynced")]
+    fn a_cache_mismatch_is_detected() {
+        let (mut fixture, file) = fixture();
+        contents(&mut fixture, file).cached[0] = b'x';
+        fixture.disk.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "the names of m1 are")]
-    fn a_name_that_nobody_made_is_seen() {
-        let (mut story, _) = story();
-        story.disk.names.directories.insert("ghost".to_owned());
-        story.disk.check_invariants();
+    #[should_panic(expected = "before its predecessor")]
+    fn out_of_order_operation_times_are_detected() {
+        let (mut fixture, file) = fixture();
+        fixture.write(file, 2, b"v").unwrap();
+        contents(&mut fixture, file).unsynced[1].issued_ns = 0;
+        fixture.disk.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "other of m1 is a second name of")]
-    fn a_second_name_is_seen() {
-        let (mut story, file) = story();
-        story.disk.names.files.insert("state.other".to_owned(), file);
-        story.disk.check_invariants();
+    #[should_panic(expected = "the directory tree of m1 is")]
+    fn a_directory_tree_mismatch_is_detected() {
+        let (mut fixture, _) = fixture();
+        fixture.disk.names.directories.insert("ghost".to_owned());
+        fixture.disk.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "a sync of m1 covers operation")]
-    fn a_sync_of_what_is_not_there_yet_is_seen() {
-        let (mut story, file) = story();
+    #[should_panic(expected = "other on m1 is a second path to")]
+    fn a_second_path_to_a_file_is_detected() {
+        let (mut fixture, file) = fixture();
+        fixture.disk.names.files.insert("state.other".to_owned(), file);
+        fixture.disk.check_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "a sync on m1 covers operation")]
+    fn a_sync_of_a_future_operation_is_detected() {
+        let (mut fixture, file) = fixture();
         let target = Target::File(file);
         let barrier = Barrier { target, up_to: 1_000, issued_ns: 0, at_ns: u64::MAX };
-        story.disk.barriers.push(barrier);
-        story.disk.end_step();
+        fixture.disk.barriers.push(barrier);
+        fixture.disk.end_step();
     }
 
     #[test]
-    #[should_panic(expected = "nobody holds the lock of m1's disk")]
-    fn a_lock_of_the_dead_is_seen() {
-        let (mut story, _) = story();
-        story.disk.kill(story.now);
-        story.disk.locked = true;
-        story.disk.end_step();
+    #[should_panic(expected = "m1's disk is locked, but no process is running")]
+    fn a_lock_held_by_a_dead_process_is_detected() {
+        let (mut fixture, _) = fixture();
+        fixture.disk.kill(fixture.now);
+        fixture.disk.locked = true;
+        fixture.disk.end_step();
     }
 
     #[test]
-    #[should_panic(expected = "1 operations wait at m1's disk, which is not stalled")]
-    fn a_waiter_that_nobody_wakes_is_seen() {
-        let (mut story, _) = story();
-        story.disk.waiting.push(std::task::Waker::noop().clone());
-        story.disk.end_step();
+    #[should_panic(expected = "1 operations are blocked on m1's disk, which is not stalled")]
+    fn a_waiter_without_a_stall_is_detected() {
+        let (mut fixture, _) = fixture();
+        fixture.disk.waiting.push(std::task::Waker::noop().clone());
+        fixture.disk.end_step();
     }
 }

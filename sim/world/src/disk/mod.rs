@@ -1,28 +1,28 @@
-//! The simulated disk: one file system per member, with a page cache that a power loss empties.
+//! The simulated disk: one file system per member, with a page cache that is lost on power loss.
 //!
-//! [`Volume`] is a plain state machine. Every method takes the simulated time and answers with the
-//! time at which the operation is done ([`Completion`]); nothing awaits. [`StateFile`] implements
-//! redb's synchronous storage; `adapter` implements the server's asynchronous one.
+//! [`Volume`] is a plain state machine. Every method takes the simulated time and returns the operation's completion
+//! time ([`Completion`]); nothing awaits. [`StateFile`] provides synchronous I/O for storage jobs such as redb's, and
+//! `adapter` provides the server's asynchronous I/O.
 //!
-//! **Truth.** A file has two images: what reads see (`cached`) and what is on the medium
-//! (`durable`). Between them lie the unsynced operations, in order: the cached image is always the
-//! durable one with those applied. Names have the same two states: a creation, renaming or removal
-//! is durable only after a sync of its directory, as POSIX says and no more.
+//! **Model.** A file has two versions: the bytes that reads see (`cached`) and the bytes on disk (`durable`).
+//! Applying the unsynced operations in order to the durable bytes yields the cached bytes. The directory tree works
+//! the same way: a create, rename or remove is durable only after its directory is synced, which is all that POSIX
+//! guarantees.
 //!
-//! **Sync.** A sync records a barrier that takes effect when its time has passed. Until then a
-//! power loss treats the sync as never called.
+//! **Sync.** A sync records a barrier that takes effect at its completion time. A power loss before then behaves as
+//! if the sync had never been called.
 //!
-//! **Power loss** keeps, as the policy says, none, all, a prefix or any subset of the unsynced
-//! sectors of 512 bytes. It may tear the sectors that it keeps, or fill them with garbage. Garbage
-//! covers all that the device writes as a whole (512 bytes or 4 KiB), also what was synced beside the
-//! write; it touches no other synced byte. Killing a process loses nothing, since the page cache is the kernel's.
+//! **Power loss** keeps none, all, a prefix or any subset of the unsynced 512-byte sectors, depending on the policy.
+//! It may also tear sectors or fill them with garbage. Garbage covers the device's whole write unit (512 bytes or
+//! 4 KiB), including synced bytes in that unit, but no other synced bytes. Killing a process loses nothing, because
+//! the page cache belongs to the kernel.
 //!
-//! **Two modes of I/O.** The asynchronous mode waits for each operation. The synchronous mode never
-//! waits: inside one storage job the device's time runs ahead of true time ([`Volume::begin_job`]).
-//! If process or machine dies first, an operation in that future never happened.
+//! **I/O modes.** Asynchronous I/O waits for each operation. Synchronous I/O never waits: within a storage job, device
+//! time runs ahead of simulated time ([`Volume::begin_job`]). If the process or machine dies before simulated time
+//! catches up, the operations that are still ahead are undone.
 //!
-//! **Incarnations.** After a kill or a power loss every handle of the dead process gets EIO and
-//! changes nothing, however late its destructors run.
+//! **Incarnations.** After a kill or power loss, every handle of the dead process fails with EIO and changes nothing,
+//! however late its destructors run.
 
 #[cfg(madsim)]
 mod adapter;
@@ -59,5 +59,5 @@ pub use standing::DiskStanding;
 pub use state_file::StateFile;
 pub use volume::Volume;
 
-/// What a device writes as a whole, in bytes.
+/// Sector size in bytes: the unit in which unsynced writes survive or are lost.
 pub const SECTOR: u64 = 512;

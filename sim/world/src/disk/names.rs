@@ -1,4 +1,4 @@
-//! Directories and names, as the running system sees them and as they would survive.
+//! The directory tree of a simulated disk. Each disk has a current tree and a durable one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Result};
@@ -6,14 +6,14 @@ use std::ops::Bound;
 
 use super::file::FileId;
 
-/// One state of the directory tree. The root is always there.
+/// One version of the directory tree. The root always exists.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tree {
     pub(super) files: BTreeMap<String, FileId>,
     pub(super) directories: BTreeSet<String>,
 }
 
-/// A change of one directory.
+/// A change to a directory's entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum NameChange {
     Create { path: String, file: FileId },
@@ -23,7 +23,7 @@ pub(super) enum NameChange {
 }
 
 impl NameChange {
-    /// The directory whose sync makes it durable.
+    /// Returns the directory that must be synced to make this change durable.
     pub(super) fn directory(&self) -> &str {
         match self {
             NameChange::Create { path, .. }
@@ -34,12 +34,12 @@ impl NameChange {
     }
 }
 
-/// The directory a path lies in; the root is empty.
+/// Returns the parent directory of `path`. The root is the empty string.
 pub(super) fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
-/// A path without slashes at its ends and without the word for "here".
+/// Normalizes `path` by stripping leading and trailing slashes and a leading `.` component.
 pub(super) fn normal(path: &str) -> &str {
     let path = path.trim_matches('/');
     if path == "." { "" } else { path.strip_prefix("./").unwrap_or(path) }
@@ -55,7 +55,7 @@ impl Tree {
                 self.directories.insert(path.clone());
             }
             NameChange::Rename { from, to, file } => {
-                // The old name may be another file's by now, if its directory was synced first.
+                // The old path may already refer to another file, if its directory was synced first.
                 if self.files.get(from) == Some(file) {
                     self.files.remove(from);
                 }
@@ -79,7 +79,7 @@ impl Tree {
         self.files.get(path).copied().ok_or_else(|| ErrorKind::NotFound.into())
     }
 
-    /// The files of a directory below the root: their names there, sorted.
+    /// Returns the files directly in `directory`, sorted by name. `directory` must not be the root.
     pub(super) fn files_in(&self, directory: &str) -> impl Iterator<Item = (&str, FileId)> {
         let start = format!("{directory}/");
         let from = (Bound::Included(&*start), Bound::Unbounded);
@@ -88,7 +88,7 @@ impl Tree {
         inside.filter(|(name, _)| !name.contains('/'))
     }
 
-    /// Names of the entries of a directory, sorted.
+    /// Returns the sorted entry names of `directory`.
     pub(super) fn list(&self, directory: &str) -> Result<Vec<String>> {
         self.require_directory(directory)?;
         let inside = |path: &&String| !path.is_empty() && parent(path) == directory;
@@ -104,7 +104,7 @@ impl Tree {
         Ok(names)
     }
 
-    /// Drops what lies in a directory that is not there.
+    /// Removes entries that have a missing ancestor directory.
     pub(super) fn prune(&mut self) {
         let reachable = |directories: &BTreeSet<String>, path: &str| {
             let mut directory = parent(path);

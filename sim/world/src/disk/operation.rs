@@ -1,4 +1,4 @@
-//! Operations: the caller, how long the device takes, and when the caller may know the result.
+//! Types that describe a disk operation: its caller, latency and completion.
 
 use std::io::Result;
 
@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::stream::Latency;
 
-/// How long the operations of a healthy disk take.
+/// Operation latencies of a healthy disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskConfig {
-    /// A read that may go to the medium.
+    /// Latency of an asynchronous read, which may miss the page cache.
     pub read: Latency,
-    /// A write, or a change of a directory, that goes to the page cache.
+    /// Latency of an asynchronous write or directory change, which goes to the page cache.
     pub write: Latency,
-    /// A sync.
+    /// Latency of a sync.
     pub sync: Latency,
-    /// A read or write of the page cache by the synchronous mode.
+    /// Latency of a synchronous read or write, which hits the page cache.
     pub cached: Latency,
-    /// What a MiB that is read or written adds, in nanoseconds.
+    /// Additional latency per MiB read or written (ns).
     pub mib_ns: u64,
-    /// What a record that a storage job reads adds to the job, in nanoseconds of the processor.
+    /// CPU time per record that a storage job reads (ns).
     pub record_ns: u64,
 }
 
@@ -42,55 +42,55 @@ impl Default for DiskConfig {
     }
 }
 
-/// Who asks for an operation, and when.
+/// The process that issues a disk operation, and the time of the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// The world's time, in nanoseconds.
+    /// Simulated time of the call (ns).
     pub now_ns: u64,
-    /// The incarnation of the process that asks.
+    /// Incarnation of the calling process.
     pub incarnation: u64,
-    /// How the process waits.
+    /// Whether the call is asynchronous or synchronous.
     pub mode: IoMode,
 }
 
-/// How a process waits for an operation.
+/// How the latency of a disk operation is charged to its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IoMode {
-    /// A future that waits for its time.
+    /// Asynchronous: the caller awaits the operation's completion.
     Waiting,
-    /// Never waits; its time adds up for the storage job it is part of.
+    /// Synchronous: the call returns immediately, and its latency is added to the enclosing storage job.
     Metered,
 }
 
-/// An operation, and when it is done.
+/// The result of a disk operation and its completion time.
 #[derive(Debug)]
 pub struct Completion<T> {
-    /// Its outcome, decided now.
+    /// The result, decided when the operation is issued.
     pub result: Result<T>,
-    /// When whoever asked may know, in nanoseconds.
+    /// Simulated time at which the caller may see the result (ns).
     pub due_ns: u64,
 }
 
-/// The answer to whoever waits for an operation.
+/// The result of polling a pending disk operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// It is done.
+    /// The operation has completed.
     Over,
-    /// Come back then.
+    /// Poll again at this simulated time (ns).
     Until(u64),
-    /// The disk is stalled; the waker is kept.
+    /// The disk is stalled. The waker is woken when the stall ends.
     Stalled,
 }
 
-/// What an operation does, as far as faults are concerned.
+/// The kind of a disk operation, which determines its latency and the faults that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     Read,
-    /// Opening a file that is there, or listing a directory.
+    /// Opening an existing file or listing a directory.
     Open,
     /// Creating, renaming or removing.
     ChangeName,
-    /// A write after which all files together hold so many more bytes.
+    /// A write that increases the total size of all files by `growth` bytes.
     Write {
         growth: u64,
     },

@@ -1,4 +1,4 @@
-//! What is left after a process is killed or the machine loses power.
+//! Computes the disk state after a process kill or a power loss.
 
 use rand::RngCore;
 use serde::{Deserialize, Serialize};
@@ -15,39 +15,38 @@ use crate::trace::Kind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Keep {
-    /// None.
+    /// No unsynced operation survives.
     Nothing,
-    /// All.
+    /// All unsynced operations survive.
     Everything,
-    /// Those before some moment; the operation at that moment survives in part.
+    /// Operations before a random cut point survive, and the one at the cut point survives partially.
     Prefix,
-    /// Any sectors of any of them; names, which a journal keeps in order, up to some moment.
+    /// A random subset of sectors survives. Directory changes are journaled in order, so a prefix of them survives.
     Subset,
 }
 
-/// How a machine loses power.
+/// Policy for what a power loss does to unsynced data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerLoss {
-    /// What survives.
+    /// Which unsynced operations survive.
     pub keep: Keep,
-    /// Of a million surviving sectors: only their first bytes are new.
+    /// Probability that a surviving sector is torn, so that only a prefix is written (parts per million).
     pub tear_ppm: u32,
-    /// Of a million unsynced sectors, surviving or not: filled with garbage.
+    /// Probability that an unsynced sector is filled with garbage, whether it survives or not (parts per million).
     pub garbage_ppm: u32,
     /// Which files may have torn or garbage sectors.
     ///
-    /// Devices promise that a sector is written as a whole. The log does not rely on that; redb
-    /// does, for the sector of its header: it does not open after such damage there.
+    /// Devices promise atomic sector writes. The WAL does not rely on that, but redb does for its header sector and
+    /// fails to open if that sector is corrupted.
     pub damage: FileClass,
-    /// So many bytes the device writes as a whole: garbage spreads to all of them, also to those
-    /// that were synced.
+    /// The device's write unit in bytes. Garbage covers the whole unit, including bytes that were already synced.
     pub region: u64,
-    /// The first region of a file that is not of the log is spared: redb's header.
+    /// Whether to protect the first write unit of non-WAL files, which holds redb's header.
     pub spares_header: bool,
 }
 
 impl PowerLoss {
-    /// A loss without torn or garbage sectors.
+    /// Returns a policy without torn or garbage sectors.
     pub const fn clean(keep: Keep) -> PowerLoss {
         let damage = FileClass::Any;
         let (region, spares_header) = (1, false);
@@ -55,51 +54,51 @@ impl PowerLoss {
     }
 }
 
-/// What a power loss did.
+/// Counters for the effects of one power loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerLossEffect {
-    /// Sectors written and not synced at that instant, counted once per write.
+    /// Sectors that were unsynced at the power loss, counted once per write.
     pub unsynced_sectors: u64,
-    /// Of these, on the medium as they were written.
+    /// Unsynced sectors that reached the disk intact.
     pub sectors_kept: u64,
-    /// Of these, lost altogether.
+    /// Unsynced sectors that were lost completely.
     pub sectors_lost: u64,
-    /// Of these, torn.
+    /// Unsynced sectors that were torn.
     pub sectors_torn: u64,
-    /// Of these, filled with garbage.
+    /// Unsynced sectors that were filled with garbage.
     pub sectors_garbage: u64,
-    /// Bytes beside them that the garbage reached as well.
+    /// Bytes outside the unsynced writes that garbage also overwrote.
     pub neighbours_damaged: u64,
-    /// Creations, renamings and removals undone.
+    /// Creates, renames and removes that were undone.
     pub names_lost: u64,
 }
 
-/// A power loss being worked out.
+/// Working state while a power loss is applied.
 struct Loss {
     policy: PowerLoss,
     stream: Stream,
-    /// With [`Keep::Prefix`]: the operation that was under way.
+    /// For [`Keep::Prefix`]: ordinal of the operation that was in progress.
     cut: u64,
-    /// With [`Keep::Subset`]: how many of a million sectors survive.
+    /// For [`Keep::Subset`]: probability that a sector survives (parts per million).
     survive_ppm: u32,
     effect: PowerLossEffect,
 }
 
 impl Volume {
-    /// The process dies. The page cache stays, and syncs under way go on.
+    /// Kills the process. The page cache survives, and syncs in progress still complete.
     pub fn kill(&mut self, now_ns: u64) {
         self.settle(now_ns);
         self.stop(now_ns);
     }
 
-    /// Fences the process and takes back what it did not live to do.
+    /// Fences the process and undoes the operations that it had not reached yet.
     fn stop(&mut self, now_ns: u64) {
         self.running = false;
         self.locked = false;
         self.barriers.retain(|barrier| barrier.issued_ns <= now_ns);
         let is_stalled = self.stalled_by().is_some();
         for (file, contents) in &mut self.files {
-            // On a stalled disk no sync returns: a job got no further than to the first one.
+            // No sync returns on a stalled disk, so a job cannot have progressed past its first sync.
             let syncs =
                 self.barriers.iter().filter(|barrier| barrier.target == Target::File(*file));
             let hung = syncs.map(|barrier| barrier.up_to).min().filter(|_| is_stalled);
@@ -109,7 +108,7 @@ impl Volume {
         self.drop_unnamed();
     }
 
-    /// The machine loses power, as the fault `id` wants it.
+    /// Simulates a power loss with `policy` and attributes its effects to fault `id`.
     pub fn power_loss(&mut self, now_ns: u64, id: FaultId, policy: PowerLoss) -> PowerLossEffect {
         self.settle(now_ns);
         self.stop(now_ns);
@@ -123,7 +122,7 @@ impl Volume {
         for contents in self.files.values_mut() {
             let unsynced = std::mem::take(&mut contents.unsynced);
             for op in &unsynced {
-                loss.strike(contents, op);
+                loss.apply_to(contents, op);
             }
             contents.diverged |= !unsynced.is_empty();
             contents.drop_cache();
@@ -136,7 +135,7 @@ impl Volume {
         effect
     }
 
-    /// One of the unsynced operations, or the moment after the last.
+    /// Draws the cut point: the ordinal of a random unsynced operation, or `u64::MAX` to keep them all.
     fn draw_cut(&self, stream: &mut Stream) -> u64 {
         let contents = self.files.values().flat_map(|contents| &contents.unsynced);
         let mut ordinals: Vec<u64> = contents
@@ -169,8 +168,8 @@ impl Volume {
 }
 
 impl Loss {
-    /// Decides what of one unsynced operation reaches the medium.
-    fn strike(&mut self, contents: &mut FileContents, op: &Unsynced) {
+    /// Decides which parts of one unsynced operation reach the disk.
+    fn apply_to(&mut self, contents: &mut FileContents, op: &Unsynced) {
         match &op.change {
             Change::SetLen(_) => {
                 let kept = self.stream.chance(self.survive_ppm);
@@ -207,7 +206,7 @@ impl Loss {
         }
     }
 
-    /// Writes, tears, spoils or loses the new bytes of one sector.
+    /// Applies the power loss to one sector: writes it intact, tears it, fills it with garbage or drops it.
     fn sector(&mut self, contents: &mut FileContents, at: usize, new: &[u8], kept: bool) {
         self.effect.unsynced_sectors += 1;
         let region = self.policy.region.max(1) as usize;

@@ -1,18 +1,18 @@
-//! When a disk that was slow is fast again: what it has begun is done sooner.
+//! Speeds up in-flight operations when a slow-disk fault is healed.
 //!
-//! An operation's time is drawn when it begins. A job of many syncs on a disk that is a thousand times as slow
-//! would else hold its member for minutes after the disk has healed.
+//! An operation's latency is drawn when it is issued. Without rescaling, a job with many syncs on a disk slowed
+//! 1000-fold would block its member for minutes after the fault is healed.
 
 use std::task::Waker;
 
 use super::fault::DiskFault;
 use super::volume::Volume;
 
-/// When an operation is done, as long as the disk stays as slow as it is.
+/// Completion time of an operation, assuming that the disk's speed does not change.
 #[derive(Debug)]
 pub struct Due {
     at_ns: u64,
-    /// How often the disk had become faster when that was looked at last.
+    /// Number of disk speedups already applied to `at_ns`; `None` before the first poll.
     faster: Option<usize>,
 }
 
@@ -22,18 +22,18 @@ impl From<u64> for Due {
     }
 }
 
-/// A moment at which the disk became faster.
+/// A reduction of the disk's slowdown factor at `now_ns`.
 #[derive(Debug)]
-pub(super) struct Faster {
+pub(super) struct Speedup {
     now_ns: u64,
-    /// What took so long,
+    /// Slowdown factor before the change.
     before: u32,
-    /// takes so long now.
+    /// Slowdown factor after the change.
     after: u32,
 }
 
-impl Faster {
-    /// When something is over that would have been over at `at_ns`.
+impl Speedup {
+    /// Rescales the completion time `at_ns` to the new speed.
     fn sooner(&self, at_ns: u64) -> u64 {
         let left_ns = u128::from(at_ns.saturating_sub(self.now_ns));
         let left_ns = left_ns * u128::from(self.after) / u128::from(self.before);
@@ -42,7 +42,7 @@ impl Faster {
 }
 
 impl Volume {
-    /// How many times as long the slowest operations take.
+    /// Returns the largest active slowdown factor, or 1 if there is none.
     pub(super) fn slowness(&self) -> u32 {
         let factors = self.faults.iter().filter_map(|fault| match fault.fault {
             DiskFault::Slow { factor } | DiskFault::SlowSync { factor } => Some(factor),
@@ -51,9 +51,9 @@ impl Volume {
         factors.max().unwrap_or(1).max(1)
     }
 
-    /// The disk is not as slow any more as it was: all that is under way is done sooner.
-    pub(super) fn quicken(&mut self, now_ns: u64, before: u32) {
-        let faster = Faster { now_ns, before, after: self.slowness() };
+    /// Rescales all in-flight operations if the slowdown factor has dropped below `before`.
+    pub(super) fn speed_up(&mut self, now_ns: u64, before: u32) {
+        let faster = Speedup { now_ns, before, after: self.slowness() };
         if faster.after >= before {
             return;
         }
@@ -71,8 +71,8 @@ impl Volume {
         self.wakes.extend(self.sleeping.drain(..).map(|(_, waker)| waker));
     }
 
-    /// When an operation is done, as far as that is known now. Whoever waits for a slow one is woken when the
-    /// disk becomes faster.
+    /// Returns the operation's current completion time. On a slow disk, registers `waker` to be woken if the disk
+    /// speeds up.
     pub(super) fn due(&mut self, now_ns: u64, due: &mut Due, waker: &Waker) -> u64 {
         let known = due.faster.unwrap_or(self.faster.len());
         due.at_ns =

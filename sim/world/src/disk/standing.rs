@@ -1,21 +1,21 @@
-//! How a disk stands at a moment: what a power loss could take, and what faults have damaged.
+//! Point-in-time disk status: data that a power loss could lose, and sectors that faults have corrupted.
 
 use super::Volume;
 use super::contents::{Change, FileContents};
 
-/// What is worth saying of a disk.
+/// A summary of a disk's unsynced and corrupted data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskStanding {
-    /// Bytes written that no sync has covered.
+    /// Bytes written but not yet synced.
     pub unsynced_bytes: u64,
-    /// Names made, changed or removed that no sync has covered.
+    /// Creates, renames and removes that are not yet synced.
     pub unsynced_names: usize,
-    /// Sectors that a fault has damaged.
+    /// Sectors corrupted by faults.
     pub damaged_sectors: usize,
 }
 
 impl Volume {
-    /// How it stands at this moment.
+    /// Returns the disk's status at `now_ns`.
     pub fn standing(&mut self, now_ns: u64) -> DiskStanding {
         self.settle(now_ns);
         let unsynced = |contents: &FileContents| {

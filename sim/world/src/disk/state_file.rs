@@ -1,4 +1,4 @@
-//! The state's file on a simulated disk: the synchronous mode of I/O.
+//! Synchronous I/O to the state machine's file on a simulated disk.
 
 use std::fmt;
 use std::io;
@@ -12,10 +12,10 @@ use super::operation::{Caller, IoMode};
 use super::volume::Volume;
 use crate::clock::Now;
 
-/// One file of a [`Volume`], for storage jobs: it never waits.
+/// A file of a [`Volume`] for use in storage jobs. Its operations never wait.
 ///
-/// Times add up inside the storage job that calls it. A sync takes effect when its time has passed;
-/// until then a power loss treats it as never called. Its error is decided at the call.
+/// Latencies accumulate in the calling job. A sync takes effect at its completion time, and a power loss before then
+/// behaves as if it had never been called. Whether a sync fails is decided when it is called.
 pub struct StateFile {
     volume: Arc<Mutex<Volume>>,
     now: Now,
@@ -50,7 +50,7 @@ impl StateFile {
 
 impl Drop for StateFile {
     fn drop(&mut self) {
-        // Where somebody panicked while holding the disk, that is what the run tells.
+        // Ignore a poisoned mutex, so that the run reports the original panic.
         if let Ok(mut volume) = self.volume.lock() {
             volume.close(self.incarnation, self.file);
         }
@@ -58,7 +58,7 @@ impl Drop for StateFile {
 }
 
 fn lock(volume: &Mutex<Volume>) -> MutexGuard<'_, Volume> {
-    volume.lock().expect("no one panics while holding a disk")
+    volume.lock().expect("disk mutex poisoned")
 }
 
 impl fmt::Debug for StateFile {
@@ -94,7 +94,7 @@ impl mettle_platform::StateFile for StateFile {
         self.volume().write(self.caller(), self.file, offset, bytes).result
     }
 
-    /// Zeros that may or may not survive a power loss. The simulated disk counts a file by its length all the same.
+    /// Writes zeros, which may or may not survive a power loss. Frees no space: disk usage is the sum of file lengths.
     fn punch_hole(&self, offset: u64, len: u64) -> io::Result<bool> {
         self.write(offset, &vec![0; len as usize]).map(|()| true)
     }

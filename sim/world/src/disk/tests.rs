@@ -1,4 +1,4 @@
-//! The disk core: stories, a naive model of what reads see and of what may survive, and redb on it.
+//! Shared fixture for the simulated disk's example-based, model-based and redb tests.
 
 mod crash;
 mod model;
@@ -16,7 +16,7 @@ use crate::trace::{Keep as KeepLines, Trace};
 const MS: u64 = 1_000_000;
 pub(super) const FAULT: FaultId = FaultId(1);
 
-/// A disk whose syncs take a millisecond and whose other operations take no time.
+/// Returns a disk config in which syncs take 1 ms and all other operations are instant.
 fn quick() -> DiskConfig {
     let nothing = Latency::fixed(0);
     DiskConfig {
@@ -29,19 +29,19 @@ fn quick() -> DiskConfig {
     }
 }
 
-/// A disk, its process, and the time.
-pub(super) struct Story {
+/// Test fixture: a disk, its process's incarnation and the current time.
+pub(super) struct Fixture {
     pub(super) disk: Volume,
     pub(super) now: u64,
     process: u64,
 }
 
-impl Story {
-    pub(super) fn new(seed: u64) -> Story {
+impl Fixture {
+    pub(super) fn new(seed: u64) -> Fixture {
         let trace = Trace::new(KeepLines::Nothing);
         let mut disk = Volume::new(Member::new(1), Streams::new(seed), quick(), trace);
         let process = disk.boot(0);
-        Story { disk, now: 0, process }
+        Fixture { disk, now: 0, process }
     }
 
     fn caller(&self) -> Caller {
@@ -81,7 +81,7 @@ impl Story {
         effect
     }
 
-    /// The file's content, if there is such a file.
+    /// Returns the contents of the file at `path`, if it exists.
     fn content(&mut self, path: &str) -> Option<Vec<u8>> {
         let opened = self.disk.open(self.caller(), path, Open::Existing).result;
         opened.ok().map(|file| self.read(file))

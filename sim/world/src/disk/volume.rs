@@ -1,4 +1,4 @@
-//! One member's disk: its state, how long its operations take, and when syncs take effect.
+//! One member's disk: its state, operation latencies, and sync completion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
@@ -12,16 +12,16 @@ use super::file::FileId;
 use super::names::{NameChange, Tree, parent};
 use super::operation::{Caller, DiskConfig, IoMode, Operation, Wait};
 use super::power::PowerLossEffect;
-use super::speed::{Due, Faster};
+use super::speed::{Due, Speedup};
 use crate::member::Member;
 use crate::stream::{Dice, FaultId, Streams};
 use crate::trace::{Event, Kind, Topic, Trace};
 
-/// An operation that draws so long a time holds its member up as a fault of the disk does (ns). It takes half of the
-/// time that a write may wait after an election. The usual disks draw less than a fifth of it.
+/// Latency from which a fault-free operation is recorded as a stall (ns). This is half the time that a write may wait
+/// after an election. Default disk latencies stay below a fifth of it.
 const STALL_NS: u64 = 500_000_000;
 
-/// A sync under way.
+/// A sync in progress.
 #[derive(Debug)]
 pub(super) struct Barrier {
     pub(super) target: Target,
@@ -36,7 +36,7 @@ pub(super) enum Target {
     Directory(String),
 }
 
-/// A change of a directory that no sync has covered yet.
+/// A directory change that has not been synced yet.
 #[derive(Debug)]
 pub(super) struct UnsyncedName {
     pub(super) ordinal: u64,
@@ -57,11 +57,11 @@ pub struct Volume {
     pub(super) durable_names: Tree,
     pub(super) unsynced_names: Vec<UnsyncedName>,
     pub(super) files: BTreeMap<FileId, FileContents>,
-    /// How often the process has a file open. A file without a name is there until nobody has it open.
+    /// Open handle count per file. An unlinked file exists until its last handle is closed.
     pub(super) opened: BTreeMap<FileId, u32>,
     pub(super) next_file: u32,
     pub(super) last_ordinal: u64,
-    /// The log is said to be synced up to this operation, by a sync that did nothing.
+    /// Ordinal of the last operation that an ignored WAL sync reported as durable.
     pub(super) lied_up_to: u64,
     /// The last operation that each fault has falsely reported as synced.
     pub(super) lies: BTreeMap<FaultId, u64>,
@@ -69,33 +69,33 @@ pub struct Volume {
     latency: [Dice; 2],
     pub(super) faults: Vec<Injected>,
     pub(super) effects: BTreeMap<FaultId, DiskEffect>,
-    /// The faults whose damaged sectors fail every read.
+    /// Faults whose corrupted sectors fail every read with EIO.
     pub(super) unreadable: BTreeSet<FaultId>,
     pub(super) power_losses: Vec<(FaultId, PowerLossEffect)>,
     pub(super) waiting: Vec<Waker>,
-    /// Who waits for an operation of a slow disk, and until when.
+    /// Completion time and waker of each task that waits for a slowed operation.
     pub(super) sleeping: Vec<(u64, Waker)>,
-    /// When the disk became faster.
-    pub(super) faster: Vec<Faster>,
+    /// Every speedup so far, in order.
+    pub(super) faster: Vec<Speedup>,
     pub(super) wakes: Vec<Waker>,
-    /// How far the device's time runs ahead of the world's inside a storage job.
+    /// How far device time is ahead of simulated time within the current storage job (ns).
     ahead_ns: u64,
-    /// Steps since everything was looked at.
+    /// Steps since the last full invariant check.
     pub(super) steps: u64,
-    /// Counts what may have changed the durable bytes or names.
+    /// Incremented whenever the durable bytes or directory tree may have changed.
     pub(super) changes: u64,
-    /// When an operation drew [`STALL_NS`] or more, without any fault (ns).
+    /// Intervals of operations whose fault-free latency was at least [`STALL_NS`] (ns).
     stalls: Vec<Range<u64>>,
-    /// The times in which the disk refused writes for want of space, each from the first refusal to the last (ns).
+    /// Disk-full periods, each from its first ENOSPC to its last (ns).
     pub(super) full: Vec<Range<u64>>,
-    /// Reads of the log that went past the cache.
+    /// WAL reads that bypassed the page cache.
     pub(super) reads_back: u64,
-    /// What this process has opened for storage jobs, and whether the cache was ahead of the medium then.
+    /// Paths that this process opened for storage jobs, and whether each had non-durable bytes at that time.
     pub(super) opened_ahead: BTreeMap<String, bool>,
 }
 
 impl Volume {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new(member: Member, streams: Streams, config: DiskConfig, trace: Trace) -> Volume {
         Volume {
             member,
@@ -134,7 +134,7 @@ impl Volume {
         }
     }
 
-    /// A process that may use the disk starts; answers its incarnation.
+    /// Attaches a new process to the disk and returns its incarnation.
     pub fn boot(&mut self, now_ns: u64) -> u64 {
         self.settle(now_ns);
         self.incarnation += 1;
@@ -145,17 +145,17 @@ impl Volume {
         self.incarnation
     }
 
-    /// Whether a process may use the disk.
+    /// Returns whether a running process is attached to the disk.
     pub fn is_running(&self) -> bool {
         self.running
     }
 
-    /// Whether this incarnation is the one that may use the disk.
+    /// Returns whether `incarnation` is the running process.
     pub fn admits(&self, incarnation: u64) -> bool {
         self.check(incarnation).is_ok()
     }
 
-    /// Whether a power loss at this moment could lose bytes or names.
+    /// Returns whether a power loss at `now_ns` could lose file data or directory changes.
     pub fn has_unsynced(&mut self, now_ns: u64) -> bool {
         self.settle(now_ns);
         let bytes = |contents: &FileContents| {
@@ -164,7 +164,7 @@ impl Volume {
         !self.unsynced_names.is_empty() || self.files.values().any(bytes)
     }
 
-    /// Whether a power loss at this moment could lose bytes of the log that are said to be synced.
+    /// Returns whether a power loss at `now_ns` could lose WAL bytes that an ignored sync reported as durable.
     pub fn has_lied(&mut self, now_ns: u64) -> bool {
         self.settle(now_ns);
         let is_owed = |contents: &FileContents| {
@@ -175,7 +175,7 @@ impl Volume {
         self.files.values().any(is_owed)
     }
 
-    /// Whether the disk has a sector that a fault damaged, or an unsynced change that a fault reported as synced.
+    /// Returns whether the disk has a sector that fault `id` corrupted, or an unsynced change it reported as synced.
     pub fn has_traces_of(&mut self, now_ns: u64, id: FaultId) -> bool {
         self.settle(now_ns);
         let contents = self.files.values().filter_map(|contents| contents.unsynced.front());
@@ -185,12 +185,12 @@ impl Volume {
         is_owed || self.is_damaged(id)
     }
 
-    /// Takes the wakers that are due; the caller wakes them without holding the disk.
+    /// Takes the pending wakers. The caller must wake them after releasing the disk's mutex.
     pub fn take_wakes(&mut self) -> Vec<Waker> {
         std::mem::take(&mut self.wakes)
     }
 
-    /// Whether whoever waits for an operation may go on.
+    /// Polls an operation that completes at `due`.
     pub fn wait(&mut self, now_ns: u64, due: &mut Due, waker: &Waker) -> Wait {
         let due_ns = self.due(now_ns, due, waker);
         if now_ns < due_ns {
@@ -205,23 +205,23 @@ impl Volume {
         Wait::Over
     }
 
-    /// A number that is another one whenever the durable bytes or names are; never 0.
+    /// Returns a non-zero version number that changes whenever the durable bytes or directory tree change.
     pub fn durable_version(&mut self, now_ns: u64) -> u64 {
         self.settle(now_ns);
         self.changes + 1
     }
 
-    /// Begins a storage job: its operations add up from here.
+    /// Begins a storage job. Latencies of synchronous operations accumulate from here.
     pub fn begin_job(&mut self) {
         self.ahead_ns = 0;
     }
 
-    /// Ends a storage job; answers how long it takes on the device.
+    /// Ends a storage job and returns its accumulated latency (ns).
     pub fn end_job(&mut self) -> u64 {
         std::mem::take(&mut self.ahead_ns)
     }
 
-    /// Lets every sync whose time has passed take effect.
+    /// Applies every sync that has completed by `now_ns`.
     pub fn settle(&mut self, now_ns: u64) {
         if self.barriers.is_empty() || self.stalled_by().is_some() {
             return;
@@ -240,8 +240,8 @@ impl Volume {
         }
     }
 
-    /// Makes the changes of a directory durable, and those of another that a renaming depends on:
-    /// its journal keeps them in order.
+    /// Makes the changes to `directory` durable, along with earlier changes to the source directory of any rename
+    /// among them, because the file system journal preserves their order.
     fn sync_names(&mut self, directory: &str, up_to: u64) {
         let mut directories = BTreeSet::from([directory.to_owned()]);
         let mut covered = BTreeSet::new();
@@ -263,7 +263,7 @@ impl Volume {
         self.drop_unnamed();
     }
 
-    /// Frees the contents of files that neither state of the tree names, and that nobody has open.
+    /// Frees files that are not open and not referenced by the current tree, the durable tree or an unsynced change.
     pub(super) fn drop_unnamed(&mut self) {
         let Volume { files, opened, names, durable_names, unsynced_names, .. } = self;
         let pending = unsynced_names.iter().filter_map(|op| match &op.change {
@@ -275,7 +275,7 @@ impl Volume {
         files.retain(|id, _| kept.contains(id));
     }
 
-    /// Bytes of all files together.
+    /// Returns the total size of all files, in bytes.
     pub fn used_bytes(&self) -> u64 {
         self.names.files.values().filter_map(|id| self.files.get(id)).map(FileContents::len).sum()
     }
@@ -289,7 +289,7 @@ impl Volume {
         self.last_ordinal
     }
 
-    /// The device's time, as this caller sees it.
+    /// Returns the time at which the device would start an operation of `caller` (ns).
     pub(super) fn device_ns(&self, caller: Caller) -> u64 {
         match caller.mode {
             IoMode::Waiting => caller.now_ns,
@@ -297,12 +297,12 @@ impl Volume {
         }
     }
 
-    /// Spends the time of reading so many records in a storage job.
+    /// Charges the current storage job the CPU time for reading `records` records.
     pub fn work(&mut self, records: u64) {
         self.ahead_ns += records * self.config.record_ns;
     }
 
-    /// Spends an operation's time; answers when it is done.
+    /// Draws and charges the latency of `operation`, and returns its completion time.
     pub(super) fn spend(&mut self, caller: Caller, operation: Operation, bytes: usize) -> u64 {
         let mode = caller.mode;
         let latency = match (operation, mode) {
@@ -326,7 +326,7 @@ impl Volume {
         due_ns
     }
 
-    /// When the tail of the disk's own latency held the member up (ns).
+    /// Returns the intervals in which tail latency, not a fault, stalled the disk (ns).
     pub fn stalls(&self) -> &[Range<u64>] {
         &self.stalls
     }
@@ -344,7 +344,7 @@ impl Volume {
         }
     }
 
-    /// Tells of an operation on a file by the file's name.
+    /// Prints a file operation to the event listing, with the file's path instead of its id.
     fn tell(&self, now_ns: u64, verb: &str, [file, first, second]: [u64; 3]) {
         let mut names = self.names.files.iter();
         let name = names.find(|(_, id)| u64::from(id.0) == file).map_or("?", |(path, _)| path);
@@ -363,7 +363,7 @@ impl Volume {
     }
 }
 
-/// What a dead or damaged disk answers.
+/// Returns an EIO error.
 pub(super) fn eio() -> Error {
     Error::from_raw_os_error(libc::EIO)
 }

@@ -1,4 +1,4 @@
-//! The environment of a run: network, disks and clocks, and the platform that each process gets.
+//! The simulated environment of a run (network, disks and clocks), and the platform given to each process.
 
 #[cfg(test)]
 mod tests;
@@ -19,18 +19,18 @@ use crate::net::{NetConfig, NetHandle, SimNet};
 use crate::stream::{FaultId, Stream, Streams};
 use crate::trace::{Event, Kind, Trace};
 
-/// The settings of an environment.
+/// Configuration of an [`Environment`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnvironmentConfig {
-    /// The network.
+    /// Network configuration.
     pub net: NetConfig,
-    /// The disks.
+    /// Disk configuration, shared by all members.
     pub disk: DiskConfig,
-    /// The processor's time that a member's event loop needs for one event (ns).
+    /// Simulated CPU time that a member's event loop spends per event (ns).
     pub event_ns: u64,
 }
 
-/// Network, disks, clocks and trace of one run; clones are handles to the same ones.
+/// The network, disks, clocks and trace of one run. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Environment {
     /// The random streams of the run.
@@ -41,25 +41,25 @@ pub struct Environment {
     pub disk: DiskHandle,
     /// Every host's clocks.
     pub clock: Clocks,
-    /// What happened.
+    /// The event trace.
     pub trace: Trace,
     now: Now,
     event_ns: u64,
 }
 
-/// What a client of the simulator gets of the world: all but a disk.
+/// The platform of a simulated client: like a member's, but without a disk.
 #[derive(Clone)]
 pub struct ClientPlatform {
-    /// Its sockets.
+    /// The client's sockets.
     pub net: Arc<dyn Net>,
-    /// Its clocks and timers.
+    /// The client's clocks and timers.
     pub clock: Arc<dyn Clock>,
-    /// Its randomness.
+    /// The client's source of randomness.
     pub entropy: Arc<dyn Entropy>,
 }
 
 impl Environment {
-    /// The environment of a run; called inside the simulated runtime.
+    /// Creates the environment of a run. Must be called inside the madsim runtime.
     pub fn new(streams: Streams, config: EnvironmentConfig, trace: Trace) -> Environment {
         let time = TimeHandle::current();
         let now = Now::new(move || time.elapsed().as_nanos() as u64);
@@ -74,22 +74,22 @@ impl Environment {
         }
     }
 
-    /// The random streams as they are now: those of another future once the run has forked.
+    /// Returns the random streams for the current time. They are reseeded once the run has passed its fork point.
     pub fn streams_now(&self) -> Streams {
         self.streams.at(self.now_ns())
     }
 
-    /// Simulated time, in nanoseconds since the start of the world.
+    /// Returns the simulated time, in nanoseconds since the start of the run.
     pub fn now_ns(&self) -> u64 {
         self.now.ns()
     }
 
-    /// Waits in true time, at least 1 ms.
+    /// Sleeps for `duration` of simulated time, but at least 1 ms. Clock faults do not affect it.
     pub async fn sleep(&self, duration: Duration) {
         TimeHandle::current().sleep(duration).await;
     }
 
-    /// A member's process starts: a new incarnation, and its platform. The machine has power.
+    /// Powers on the machine of `member`, starts a new process incarnation and returns its platform.
     pub fn boot(&self, member: Member) -> Platform {
         let host = Host::Member(member);
         let disk = self.disk.boot(member);
@@ -101,7 +101,7 @@ impl Environment {
         }
     }
 
-    /// A client of the simulator.
+    /// Returns the platform for a simulated client.
     pub fn client_platform(&self, client: ClientNumber) -> ClientPlatform {
         let host = Host::Client(client);
         let process = self.net.boot(host);
@@ -117,29 +117,29 @@ impl Environment {
         SimEntropy { stream, host, now: self.now.clone(), trace: self.trace.clone() }
     }
 
-    /// Whether a member's process runs: false between its death and its next boot.
+    /// Returns whether the process of `member` is running.
     pub fn is_alive(&self, member: Member) -> bool {
         self.disk.is_running(member)
     }
 
-    /// A member's process dies: its disk and sockets are fenced, its connections reset.
+    /// Kills the process of `member`: fences its disk and sockets and resets its connections.
     ///
-    /// Then its tasks must be ended with madsim's `Handle::kill`.
+    /// The caller must then stop its tasks with madsim's `Handle::kill`.
     pub fn kill(&self, member: Member) {
         self.disk.kill(member);
         self.net.kill(Host::Member(member));
     }
 
-    /// A member's machine loses power: its sockets are silent, and its disk keeps what `policy` says.
+    /// Cuts power to the machine of `member`: it stops responding, and `policy` decides which unsynced data survives.
     ///
-    /// Then its tasks must be ended with madsim's `Handle::kill`.
+    /// The caller must then stop its tasks with madsim's `Handle::kill`.
     pub fn power_loss(&self, id: FaultId, member: Member, policy: PowerLoss) -> PowerLossEffect {
         self.net.power_off(Host::Member(member));
         self.disk.power_loss(member, id, policy)
     }
 }
 
-/// Random bits of one incarnation of one process.
+/// Deterministic randomness for one process incarnation.
 struct SimEntropy {
     stream: Mutex<Stream>,
     host: Host,
@@ -149,7 +149,7 @@ struct SimEntropy {
 
 impl Entropy for SimEntropy {
     fn next_u64(&self) -> u64 {
-        let drawn = self.stream.lock().expect("no one panics while drawing").next_u64();
+        let drawn = self.stream.lock().expect("entropy mutex poisoned").next_u64();
         let numbers = [self.host.number(), drawn, 0];
         let event = Event { verb: "drawn", numbers };
         self.trace.record_bytes(self.now.ns(), self.host.member(), Kind::Entropy, event, &[]);

@@ -1,4 +1,4 @@
-//! The platform inside the simulated runtime: each test runs in a fresh thread, as a run does.
+//! Tests of the simulated platform under madsim. Like a real run, each test uses a fresh thread.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -20,12 +20,12 @@ const MS: Duration = Duration::from_millis(1);
 const FAULT: FaultId = FaultId(1);
 const C1: ClientNumber = ClientNumber::traffic(1);
 
-/// Runs `story` in a world of its own; answers the hash of what happened.
+/// Runs the test body in a new environment and returns the event hash.
 fn in_environment<F: Future<Output = ()>>(
     seed: u64,
-    story: impl FnOnce(Environment) -> F + Send + 'static,
+    body: impl FnOnce(Environment) -> F + Send + 'static,
 ) -> u128 {
-    #[expect(clippy::disallowed_methods, reason = "a run lives on a fresh thread")]
+    #[expect(clippy::disallowed_methods, reason = "each run needs a fresh thread")]
     let thread = std::thread::spawn(move || {
         let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
         runtime.block_on(async move {
@@ -34,7 +34,7 @@ fn in_environment<F: Future<Output = ()>>(
                 EnvironmentConfig::default(),
                 Trace::new(KeepLines::Nothing),
             );
-            story(environment.clone()).await;
+            body(environment.clone()).await;
             environment.trace.hash()
         })
     });
@@ -45,7 +45,7 @@ fn addr(host: Host, port: u16) -> SocketAddr {
     SocketAddr::new(host.ip(), port)
 }
 
-/// Answers every connection with what it sends.
+/// Runs an echo server.
 async fn echo(platform: Platform) {
     let mut listener = platform.net.listen("0.0.0.0:2379".parse().unwrap()).await.unwrap();
     while let Ok((mut stream, _)) = listener.accept().await {
@@ -58,7 +58,7 @@ async fn echo(platform: Platform) {
     }
 }
 
-async fn echo_story(environment: Environment) {
+async fn echo_scenario(environment: Environment) {
     let node = Handle::current().create_node().name("m1").build();
     node.spawn(echo(environment.boot(Member::new(1))));
     let client = environment.client_platform(C1);
@@ -74,21 +74,21 @@ async fn echo_story(environment: Environment) {
     assert_eq!(&answer, b"hello");
     assert!(round_trip > MS / 2 && round_trip < 45 * MS, "{round_trip:?}");
 
-    // A cut holds the answer until it is healed.
+    // A cut link holds back the response until it is healed.
     environment.net.inject(FAULT, Host::Member(Member::new(1)), Host::Client(C1), LinkFault::Cut);
     stream.write_all(b"world").await.unwrap();
     let waited = timeout(&*client.clock, 1000 * MS, stream.read_exact(&mut answer)).await;
-    assert!(waited.is_err(), "nothing gets through");
+    assert!(waited.is_err(), "no response may cross a cut link");
     environment.net.heal(FAULT);
     let waited = timeout(&*client.clock, 1000 * MS, stream.read_exact(&mut answer)).await;
     waited.unwrap().unwrap();
     assert_eq!(&answer, b"world");
 
-    // A paused process answers when it is resumed; its kernel takes bytes meanwhile.
+    // A paused process responds once resumed; meanwhile its kernel buffers the bytes.
     Handle::current().pause(node.id());
     stream.write_all(b"pause").await.unwrap();
     let waited = timeout(&*client.clock, 1000 * MS, stream.read_exact(&mut answer)).await;
-    assert!(waited.is_err(), "it is paused");
+    assert!(waited.is_err(), "a paused process must not respond");
     Handle::current().resume(node.id());
     stream.read_exact(&mut answer).await.unwrap();
     assert_eq!(&answer, b"pause");
@@ -105,13 +105,17 @@ async fn echo_story(environment: Environment) {
 
 #[test]
 fn bytes_wait_for_cuts_pauses_and_end_with_the_process() {
-    let hash = in_environment(1, echo_story);
-    assert_eq!(hash, in_environment(1, echo_story), "the same seed is the same run");
-    assert_ne!(hash, in_environment(2, echo_story));
+    let hash = in_environment(1, echo_scenario);
+    assert_eq!(
+        hash,
+        in_environment(1, echo_scenario),
+        "the same seed must give the same event hash"
+    );
+    assert_ne!(hash, in_environment(2, echo_scenario));
 }
 
 #[test]
-fn a_dial_into_silence_is_repeated_until_it_gets_through() {
+fn a_dropped_syn_is_retried_until_it_gets_through() {
     in_environment(1, |environment| async move {
         let node = Handle::current().create_node().name("m1").build();
         node.spawn(echo(environment.boot(Member::new(1))));
@@ -162,8 +166,8 @@ fn storage_jobs_take_the_disks_time_and_wait_for_a_stall_to_end() {
             inside.now()
         });
         let inside = job.await;
-        assert!(inside - before < MS / 10, "the work itself takes no time");
-        assert!(clock.now() - inside >= MS / 2, "waiting for it does");
+        assert!(inside - before < MS / 10, "the job itself must take no simulated time");
+        assert!(clock.now() - inside >= MS / 2, "awaiting the job must take its I/O time");
 
         environment.disk.inject(FAULT, Member::new(1), DiskFault::Stall);
         let healer = environment.clone();
@@ -209,7 +213,7 @@ fn timers_follow_the_drift_of_their_clock() {
         let taken = right.clock.now() - before;
         assert!(taken >= 1000 * MS && taken < 1001 * MS, "{taken:?}");
 
-        // A pending timer hears of a change.
+        // A drift change also affects pending timers.
         let mut timer = fast.clock.sleep(2000 * MS);
         let before = right.clock.now();
         assert!(timeout(&*right.clock, 100 * MS, &mut timer).await.is_err());
@@ -242,6 +246,9 @@ fn a_timer_that_is_moved_or_dropped_leaves_nothing_behind() {
         assert!(polled.load(Ordering::Relaxed) <= 4, "{polled:?} polls");
         let short = clock.now();
         clock.sleep(Duration::from_nanos(200)).await;
-        assert!(clock.now() - short < Duration::from_micros(2), "no floor of a millisecond");
+        assert!(
+            clock.now() - short < Duration::from_micros(2),
+            "short sleeps must not be rounded up to 1 ms"
+        );
     });
 }

@@ -1,4 +1,4 @@
-//! The network as one host's process sees it.
+//! Implements [`mettle_platform::Net`] for one simulated process.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
@@ -24,7 +24,7 @@ pub struct SimNet {
 }
 
 impl SimNet {
-    /// The sockets of a process that [`NetHandle::boot`] has let in.
+    /// Creates the sockets for a process returned by [`NetHandle::boot`].
     pub fn new(handle: NetHandle, process: Process) -> SimNet {
         SimNet { handle, time: TimeHandle::current(), process }
     }
@@ -34,7 +34,7 @@ impl SimNet {
         SimStream { handle, time, end, reading: Alarm::default(), writing: Alarm::default() }
     }
 
-    /// The host at an address, as seen from here.
+    /// Resolves `ip` to a host. Loopback and unspecified addresses resolve to the local host.
     fn resolve(&self, ip: IpAddr) -> io::Result<Host> {
         if ip.is_loopback() || ip.is_unspecified() {
             return Ok(self.process.host);
@@ -66,7 +66,7 @@ impl SimNet {
         Err(ErrorKind::TimedOut.into())
     }
 
-    /// One SYN. None when it, or the answer to it, is lost.
+    /// Sends one SYN. Returns `None` if the SYN or its reply is lost.
     async fn attempt(&self, to: Host, port: u16) -> io::Result<Option<SimStream>> {
         let syn = self.handle.with(|network, now_ns| network.dial(now_ns, self.process, to))?;
         let Syn::Travels(there_ns) = syn else { return Ok(None) };

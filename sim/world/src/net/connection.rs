@@ -1,4 +1,4 @@
-//! Connections: two ends, and in each direction an ordered run of segments with arrival times.
+//! Simulated TCP connections: two ends, each with an ordered queue of incoming segments and their arrival times.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, IoSlice};
@@ -12,49 +12,49 @@ use crate::host::Host;
 use crate::stream::FaultId;
 use crate::trace::{Event, Kind};
 
-/// Names one end of a connection.
+/// Identifies one end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndId {
     pub(super) connection: u64,
-    /// 0 dialled, 1 accepted.
+    /// 0 for the dialing end, 1 for the accepting end.
     pub(super) side: u8,
 }
 
 impl EndId {
-    /// The other end.
+    /// Returns the other end of the connection.
     #[must_use]
     pub fn peer(self) -> EndId {
         EndId { side: 1 - self.side, ..self }
     }
 }
 
-/// The answer to a reader.
+/// The result of reading from a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Read {
-    /// Some bytes.
+    /// The bytes that were read.
     Bytes(Bytes),
-    /// The other end will send no more.
+    /// End of stream: the other end has shut down its write side.
     End,
     /// The connection is broken.
     Failed(ErrorKind),
-    /// Nothing yet. The waker is kept; come back at this time at the latest, if there is one.
+    /// No data yet. The waker is registered; poll again no later than this time (ns), if given.
     Wait(Option<u64>),
 }
 
-/// The answer to a writer.
+/// The result of writing to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// So many bytes were taken.
+    /// The number of bytes accepted.
     Taken(usize),
     /// The connection is broken.
     Failed(ErrorKind),
-    /// The window is full. The waker is kept; come back at this time at the latest.
+    /// The send window is full. The waker is registered; poll again no later than this time (ns), if given.
     Wait(Option<u64>),
 }
 
-/// What a segment carries.
+/// The payload of a TCP segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Piece {
+pub(super) enum Payload {
     Bytes(Bytes),
     Fin,
     Reset,
@@ -63,18 +63,17 @@ pub(super) enum Piece {
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) at_ns: u64,
-    pub(super) piece: Piece,
+    pub(super) payload: Payload,
 }
 
-/// One connection.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) ends: [End; 2],
-    /// The fault that makes every byte vanish.
+    /// The fault that silently drops all traffic on this connection, if any.
     pub(super) silenced: Option<FaultId>,
 }
 
-/// One end of a connection: the segments on their way there, and the pieces that could not leave.
+/// One end of a connection, with its incoming segments and the outgoing ones that await retransmission.
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) host: Host,
@@ -82,11 +81,11 @@ pub(super) struct End {
     pub(super) last_arrival_ns: u64,
     /// Bytes sent that the other end has not read.
     pub(super) in_flight: usize,
-    /// What could not be sent, in order.
-    pub(super) held: VecDeque<Piece>,
-    /// Since when something stays unacknowledged.
+    /// Outgoing segments that could not be delivered, in order.
+    pub(super) held: VecDeque<Payload>,
+    /// Time since which sent data has been unacknowledged (ns).
     pub(super) unacked_since_ns: Option<u64>,
-    /// The faults that held something, for the count of timeouts.
+    /// The faults that blocked this end's data. A timeout is attributed to them.
     pub(super) held_by: Vec<FaultId>,
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
@@ -95,9 +94,9 @@ pub(super) struct End {
     pub(super) finished: bool,
     /// A FIN was sent.
     pub(super) shut: bool,
-    /// The application let go of it.
+    /// Whether the application has closed the socket.
     pub(super) closed: bool,
-    /// The kernel does not know it any more.
+    /// Whether the kernel has discarded the socket's state, after a reset or timeout.
     pub(super) gone: bool,
 }
 
@@ -121,7 +120,7 @@ impl End {
         }
     }
 
-    /// When the next thing happens to this end by itself.
+    /// Returns the time of this end's next segment arrival or timeout.
     fn next_event_ns(&self, user_timeout_ns: u64) -> Option<u64> {
         let timeout_ns = self.unacked_since_ns.map(|since_ns| since_ns + user_timeout_ns);
         let arrival_ns = self.arrivals.front().map(|segment| segment.at_ns);
@@ -142,18 +141,18 @@ impl Network {
             .map(|connection| &mut connection.ends[usize::from(id.side)])
     }
 
-    /// Both ends, this one first.
+    /// Returns both ends of the connection, with `id` first.
     pub(super) fn pair(&mut self, id: EndId) -> Option<(&mut End, &mut End)> {
         let [dialler, acceptor] = &mut self.connections.get_mut(id.connection)?.ends;
         Some(if id.side == 0 { (dialler, acceptor) } else { (acceptor, dialler) })
     }
 
-    /// The ends at `from` of connections with `to`.
+    /// Returns the ends on host `from` of all connections with host `to`.
     pub(super) fn ends_between(&self, from: Host, to: Host) -> Vec<EndId> {
         self.select(|here, there| here == from && there == to)
     }
 
-    /// The ends at a host.
+    /// Returns all connection ends on `host`.
     pub(super) fn ends_of(&self, host: Host) -> Vec<EndId> {
         self.select(|here, _| here == host)
     }
@@ -171,7 +170,7 @@ impl Network {
         found
     }
 
-    /// Whether an application still holds this end and it is not broken.
+    /// Returns whether this end is neither closed nor broken.
     pub(super) fn is_live(&mut self, id: EndId) -> bool {
         self.end(id).is_some_and(|end| !end.closed && !end.gone)
     }
@@ -202,8 +201,8 @@ impl Network {
             return Read::Failed(ErrorKind::ConnectionReset);
         };
         match end.arrivals.front_mut() {
-            Some(segment) if segment.at_ns <= now_ns => match &mut segment.piece {
-                Piece::Bytes(bytes) => {
+            Some(segment) if segment.at_ns <= now_ns => match &mut segment.payload {
+                Payload::Bytes(bytes) => {
                     let is_all = bytes.len() <= limit;
                     let taken = if is_all { std::mem::take(bytes) } else { bytes.split_to(limit) };
                     if bytes.is_empty() {
@@ -211,7 +210,7 @@ impl Network {
                     }
                     assert!(
                         taken.len() <= peer.in_flight,
-                        "{} bytes are read, {} in flight",
+                        "read {} bytes, but only {} were in flight",
                         taken.len(),
                         peer.in_flight
                     );
@@ -222,14 +221,14 @@ impl Network {
                     self.note(now_ns, member, "rx", id, taken.len());
                     Read::Bytes(taken)
                 }
-                Piece::Fin => {
+                Payload::Fin => {
                     end.arrivals.pop_front();
                     end.finished = true;
                     let member = end.host.member();
                     self.note(now_ns, member, "end", id, 0);
                     Read::End
                 }
-                Piece::Reset => {
+                Payload::Reset => {
                     self.abort(id, ErrorKind::ConnectionReset);
                     Read::Failed(ErrorKind::ConnectionReset)
                 }
@@ -241,14 +240,14 @@ impl Network {
         }
     }
 
-    /// The fault that keeps a host from reading what another sends.
+    /// Returns the fault that prevents `to` from reading data sent by `from`, if any.
     fn unread_by(&self, from: Host, to: Host) -> Option<FaultId> {
         let link = self.links.get(&(from, to))?;
         let unread = |fault: &&Injected| fault.fault == LinkFault::Unread;
         link.faults.iter().find(unread).map(|fault| fault.id)
     }
 
-    /// Writes as many bytes as the window has room for.
+    /// Writes as many bytes as fit in the send window and in one segment.
     pub fn write(&mut self, now_ns: u64, id: EndId, parts: &[IoSlice<'_>], waker: &Waker) -> Write {
         self.expire(now_ns, id);
         let NetConfig { window, user_timeout_ns, segment, .. } = self.config;
@@ -259,12 +258,16 @@ impl Network {
         if end.shut {
             return Write::Failed(ErrorKind::BrokenPipe);
         }
-        let reset = end.arrivals.back().filter(|last| last.piece == Piece::Reset);
+        let reset = end.arrivals.back().filter(|last| last.payload == Payload::Reset);
         if reset.is_some_and(|last| last.at_ns <= now_ns) {
             self.abort(id, ErrorKind::ConnectionReset);
             return Write::Failed(ErrorKind::ConnectionReset);
         }
-        assert!(end.in_flight <= window, "{} bytes fill a window of {window}", end.in_flight);
+        assert!(
+            end.in_flight <= window,
+            "{} bytes in flight exceed the window of {window}",
+            end.in_flight
+        );
         let len: usize = parts.iter().map(|part| part.len()).sum();
         let room = len.min(window - end.in_flight).min(segment);
         if room == 0 && len > 0 {
@@ -280,13 +283,13 @@ impl Network {
         let numbers = [id.connection, u64::from(id.side), room as u64];
         let event = Event { verb: "tx", numbers };
         self.trace.record_bytes(now_ns, member, Kind::Net, event, &bytes);
-        self.send(now_ns, id, Piece::Bytes(bytes), 0);
+        self.send(now_ns, id, Payload::Bytes(bytes), 0);
         self.check_end(id);
         self.check_end(id.peer());
         Write::Taken(room)
     }
 
-    /// Says that this end will send no more.
+    /// Shuts down the write side of this end by sending a FIN.
     pub fn shut(&mut self, now_ns: u64, id: EndId) {
         let Some(end) = self.end(id) else { return };
         if end.shut || end.gone || end.error.is_some() {
@@ -295,14 +298,15 @@ impl Network {
         end.shut = true;
         let member = end.host.member();
         self.note(now_ns, member, "fin", id, 0);
-        self.send(now_ns, id, Piece::Fin, 0);
+        self.send(now_ns, id, Payload::Fin, 0);
         self.check_end(id);
     }
 
-    /// The application lets go of this end. Bytes it has not read make that a reset, as in Linux.
+    /// Closes this end. As on Linux, closing with unread data sends a RST.
     pub fn close(&mut self, now_ns: u64, id: EndId) {
         let Some(end) = self.end(id) else { return };
-        let unread = end.arrivals.iter().any(|segment| matches!(segment.piece, Piece::Bytes(_)));
+        let unread =
+            end.arrivals.iter().any(|segment| matches!(segment.payload, Payload::Bytes(_)));
         if unread && !end.gone {
             self.send_reset(now_ns, id);
             self.abort(id, ErrorKind::ConnectionAborted);
@@ -316,7 +320,7 @@ impl Network {
     }
 }
 
-/// The first `len` bytes of some parts, in one piece.
+/// Concatenates the first `len` bytes of `parts`.
 fn first_bytes(parts: &[IoSlice<'_>], len: usize) -> Bytes {
     let mut bytes = Vec::with_capacity(len);
     for part in parts {
@@ -325,7 +329,7 @@ fn first_bytes(parts: &[IoSlice<'_>], len: usize) -> Bytes {
     bytes.into()
 }
 
-/// Remembers who waits.
+/// Stores `waker` in `slot`.
 fn keep(slot: &mut Option<Waker>, waker: &Waker) {
     match slot {
         Some(kept) => kept.clone_from(waker),

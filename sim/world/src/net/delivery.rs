@@ -1,12 +1,12 @@
-//! Segments between the two ends of a connection: sent, held, sent again, lost, answered by a RST.
+//! Segment delivery between the two ends of a connection: delay, retransmission, loss and resets.
 
 use std::io::ErrorKind;
 
 use bytes::Bytes;
 
 use super::Network;
-use super::Ring;
-use super::connection::{EndId, Piece, Segment};
+use super::Wakeup;
+use super::connection::{EndId, Payload, Segment};
 use super::link::Hold;
 use crate::host::Host;
 use crate::member::Member;
@@ -14,24 +14,24 @@ use crate::stream::{FaultId, Stream};
 use crate::trace::{Event, Kind};
 
 impl Network {
-    /// Sends a piece to the other end; it arrives `extra_ns` later than it would.
-    pub(super) fn send(&mut self, now_ns: u64, id: EndId, mut piece: Piece, extra_ns: u64) {
+    /// Sends `payload` to the other end, adding `extra_ns` to the link's latency.
+    pub(super) fn send(&mut self, now_ns: u64, id: EndId, mut payload: Payload, extra_ns: u64) {
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
         let peer_gone = peer.gone || peer.closed;
-        let waits = !end.held.is_empty() && piece != Piece::Reset;
+        let waits = !end.held.is_empty() && payload != Payload::Reset;
         if waits || self.is_blocked(id, from, to) {
-            self.hold(now_ns, id, piece);
+            self.hold(now_ns, id, payload);
             return;
         }
         let config = self.config;
-        let bytes = if let Piece::Bytes(bytes) = &mut piece { Some(bytes) } else { None };
+        let bytes = if let Payload::Bytes(bytes) = &mut payload { Some(bytes) } else { None };
         let transit = self.link(from, to).transit(now_ns, &config, bytes);
         for (fault, effect) in transit.effects {
             self.credit(fault, |sum| sum.add(&effect));
         }
         if transit.delay_ns > config.user_timeout_ns {
-            self.hold(now_ns, id, piece);
+            self.hold(now_ns, id, payload);
             return;
         }
         let at_ns = now_ns + transit.delay_ns + extra_ns;
@@ -40,11 +40,11 @@ impl Network {
             self.mark_unacked(now_ns, id, to, from);
         }
         if !peer_gone {
-            self.arrive(at_ns, id.peer(), piece);
-        } else if !acks_lost && piece != Piece::Reset {
-            // The other kernel knows no such connection.
+            self.arrive(at_ns, id.peer(), payload);
+        } else if !acks_lost && payload != Payload::Reset {
+            // The receiving kernel has no such connection and replies with a RST.
             let back_ns = self.link(to, from).transit(now_ns, &config, None).delay_ns;
-            self.arrive(at_ns + back_ns, id, Piece::Reset);
+            self.arrive(at_ns + back_ns, id, Payload::Reset);
         }
     }
 
@@ -52,31 +52,31 @@ impl Network {
         let Some(end) = self.end(id) else { return };
         let member = end.host.member();
         self.note(now_ns, member, "rst", id, 0);
-        self.send(now_ns, id, Piece::Reset, 0);
+        self.send(now_ns, id, Payload::Reset, 0);
     }
 
-    /// Whether bytes of this connection do not get from one host to the other now.
+    /// Returns whether this connection's traffic from `from` to `to` is currently blocked.
     fn is_blocked(&mut self, id: EndId, from: Host, to: Host) -> bool {
         let silenced = self.connections.get(id.connection).is_some_and(|c| c.silenced.is_some());
         silenced || !self.is_powered(to) || self.link(from, to).is_held()
     }
 
-    /// The faults to blame for that.
+    /// Returns the faults that block this connection's traffic from `from` to `to`.
     fn blockers(&mut self, id: EndId, from: Host, to: Host) -> Vec<FaultId> {
         let mut faults: Vec<FaultId> = self.link(from, to).holding().collect();
         faults.extend(self.connections.get(id.connection).and_then(|c| c.silenced));
         faults
     }
 
-    /// Keeps a piece at the sender. A RST is not kept: nobody repeats it.
-    fn hold(&mut self, now_ns: u64, id: EndId, piece: Piece) {
-        if piece == Piece::Reset {
+    /// Queues `payload` at the sender for retransmission. A RST is dropped instead, because TCP does not retransmit it.
+    fn hold(&mut self, now_ns: u64, id: EndId, payload: Payload) {
+        if payload == Payload::Reset {
             return;
         }
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
-        let len = if let Piece::Bytes(bytes) = &piece { bytes.len() as u64 } else { 0 };
-        end.held.push_back(piece);
+        let len = if let Payload::Bytes(bytes) = &payload { bytes.len() as u64 } else { 0 };
+        end.held.push_back(payload);
         for fault in self.blockers(id, from, to) {
             self.credit(fault, |effect| {
                 effect.bytes_held += len;
@@ -86,7 +86,7 @@ impl Network {
         self.mark_unacked(now_ns, id, from, to);
     }
 
-    /// Something this end sent will not be acknowledged, since `from` → `to` is blocked.
+    /// Starts the user timeout of this end: its data stays unacknowledged because `from` → `to` is blocked.
     fn mark_unacked(&mut self, now_ns: u64, id: EndId, from: Host, to: Host) {
         let faults = self.blockers(id, from, to);
         let Some(end) = self.end(id) else { return };
@@ -99,7 +99,7 @@ impl Network {
         self.wake(id);
     }
 
-    /// What this end has sent and has not arrived yet never arrives: it waits to be sent again.
+    /// Drops this end's in-flight segments and queues them for retransmission.
     pub(super) fn pull_back(&mut self, now_ns: u64, id: EndId) {
         let Some((end, peer)) = self.pair(id) else { return };
         let arrived = peer.arrivals.partition_point(|segment| segment.at_ns <= now_ns);
@@ -107,7 +107,7 @@ impl Network {
         peer.last_arrival_ns = peer.last_arrival_ns.min(now_ns);
         let earlier = std::mem::take(&mut end.held);
         for segment in lost {
-            self.hold(now_ns, id, segment.piece);
+            self.hold(now_ns, id, segment.payload);
         }
         if let Some(end) = self.end(id) {
             end.held.extend(earlier);
@@ -115,18 +115,18 @@ impl Network {
         self.check_end(id);
     }
 
-    /// What this end has sent and has not arrived yet, or waits to be sent again, goes as fast as the link
-    /// is now. A RST on its way stays: nobody would repeat it.
-    pub(super) fn hurry(&mut self, now_ns: u64, id: EndId, hold: Hold) {
+    /// Resends this end's in-flight and queued segments at the link's current speed. Does nothing if a RST is in
+    /// flight, because the RST would not be retransmitted.
+    pub(super) fn resend_now(&mut self, now_ns: u64, id: EndId, hold: Hold) {
         let Some((_, peer)) = self.pair(id) else { return };
-        if peer.arrivals.iter().all(|segment| segment.piece != Piece::Reset) {
+        if peer.arrivals.iter().all(|segment| segment.payload != Payload::Reset) {
             self.pull_back(now_ns, id);
             self.resume(now_ns, id, hold);
         }
     }
 
-    /// A part of what this end has sent and has not arrived yet never arrives, by the coins of a
-    /// stream: nobody is left to send it again. A segment may be cut in the middle.
+    /// With probability `tail_lost_ppm`, drops a random suffix of a killed sender's in-flight bytes, which cannot be
+    /// retransmitted. The cut may fall inside a segment.
     pub(super) fn lose_tail(&mut self, now_ns: u64, id: EndId, coins: &mut Stream) {
         let tail_lost_ppm = self.config.tail_lost_ppm;
         if tail_lost_ppm == 0 {
@@ -135,27 +135,27 @@ impl Network {
         let lost = coins.chance(tail_lost_ppm);
         let Some((end, peer)) = self.pair(id) else { return };
         let arrived = peer.arrivals.partition_point(|segment| segment.at_ns <= now_ns);
-        let on_its_way = peer.arrivals.iter().skip(arrived).map(|segment| segment.piece.len());
+        let on_its_way = peer.arrivals.iter().skip(arrived).map(|segment| segment.payload.len());
         let mut left = coins.below(on_its_way.sum::<usize>() as u64 + 1) as usize;
         if !lost {
             return;
         }
         let before = end.in_flight;
         for segment in peer.arrivals.split_off(arrived) {
-            let Segment { at_ns, piece: Piece::Bytes(mut bytes) } = segment else { continue };
+            let Segment { at_ns, payload: Payload::Bytes(mut bytes) } = segment else { continue };
             let len = bytes.len();
             bytes.truncate(left);
             left -= bytes.len();
             end.in_flight -= len - bytes.len();
             if !bytes.is_empty() {
-                peer.arrivals.push_back(Segment { at_ns, piece: Piece::Bytes(bytes) });
+                peer.arrivals.push_back(Segment { at_ns, payload: Payload::Bytes(bytes) });
             }
         }
         let gone = before - end.in_flight;
         self.note(now_ns, None, "tail lost", id, gone);
     }
 
-    /// The acknowledgements of what is still on its way to this end will be lost.
+    /// Drops the ACKs for segments that are still in flight to this end.
     pub(super) fn lose_acks(&mut self, now_ns: u64, id: EndId) {
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
@@ -164,7 +164,7 @@ impl Network {
         }
     }
 
-    /// Sends the held pieces, if the link is open again.
+    /// Retransmits the queued segments if the link is no longer blocked.
     pub(super) fn resume(&mut self, now_ns: u64, id: EndId, hold: Hold) {
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
@@ -183,14 +183,14 @@ impl Network {
             end.unacked_since_ns = None;
             end.held_by.clear();
         }
-        for piece in held {
-            self.send(now_ns, id, piece, extra_ns);
+        for payload in held {
+            self.send(now_ns, id, payload, extra_ns);
         }
         self.check_end(id);
         self.wake(id);
     }
 
-    /// How long until the next retransmission of what was first sent at `since_ns`.
+    /// Returns the time until the next retransmission of data first sent at `since_ns`, with exponential backoff.
     fn until_retransmission(&self, now_ns: u64, since_ns: u64) -> u64 {
         let (mut next_ns, mut timeout_ns) = (since_ns, self.config.retransmit_ns.max(1));
         while next_ns < now_ns {
@@ -200,7 +200,7 @@ impl Network {
         next_ns - now_ns
     }
 
-    /// Every further byte of a connection vanishes.
+    /// Silently drops all further traffic on the connection.
     pub(super) fn silence(&mut self, now_ns: u64, id: EndId, fault: FaultId) {
         if let Some(connection) = self.connections.get_mut(id.connection) {
             connection.silenced = Some(fault);
@@ -209,48 +209,52 @@ impl Network {
         self.pull_back(now_ns, id.peer());
     }
 
-    /// A piece reaches this end at a time, in order.
-    fn arrive(&mut self, at_ns: u64, id: EndId, piece: Piece) {
+    /// Schedules `payload` to arrive at this end at `at_ns`, but after all earlier segments.
+    fn arrive(&mut self, at_ns: u64, id: EndId, payload: Payload) {
         let Some(end) = self.end(id) else { return };
         if end.gone {
             return;
         }
         let at_ns = at_ns.max(end.last_arrival_ns + 1);
         end.last_arrival_ns = at_ns;
-        let resets = piece == Piece::Reset;
-        // Whoever waits for a segment that is on its way already comes back for that one.
+        let resets = payload == Payload::Reset;
+        // If an earlier segment is in flight, the reader already has a wakeup scheduled.
         let waits_for_it = end.arrivals.is_empty();
-        end.arrivals.push_back(Segment { at_ns, piece });
+        end.arrivals.push_back(Segment { at_ns, payload });
         if resets {
             self.wake(id);
         } else if waits_for_it && let Some(reader) = end.reader.clone() {
-            self.rings.push(Ring { at_ns, waker: reader });
+            self.wakeups.push(Wakeup { at_ns, waker: reader });
         }
     }
 
-    /// Polls whoever waits at this end again: when it must come back has changed.
+    /// Wakes this end's reader and writer so that they recompute their deadlines.
     pub(super) fn wake(&mut self, id: EndId) {
         let Some(end) = self.end(id) else { return };
         let waiting = [end.reader.take(), end.writer.take()];
         self.wakes.extend(waiting.into_iter().flatten());
     }
 
-    /// This end is broken: the kernel forgets it, and what it had not read.
+    /// Fails this end with `kind` and discards its unread and unsent data.
     pub(super) fn abort(&mut self, id: EndId, kind: ErrorKind) {
         let Some((end, peer)) = self.pair(id) else { return };
         end.error = Some(kind);
         end.gone = true;
         end.unacked_since_ns = None;
         end.held.clear();
-        let unread = end.arrivals.drain(..).map(|segment| segment.piece.len()).sum::<usize>();
-        assert!(unread <= peer.in_flight, "{unread} bytes are lost, {} in flight", peer.in_flight);
+        let unread = end.arrivals.drain(..).map(|segment| segment.payload.len()).sum::<usize>();
+        assert!(
+            unread <= peer.in_flight,
+            "discarded {unread} bytes, but only {} were in flight",
+            peer.in_flight
+        );
         peer.in_flight -= unread;
         let writer = peer.writer.take();
         self.wakes.extend(writer);
         self.wake(id);
     }
 
-    /// Gives up an end whose bytes have stayed unacknowledged for too long.
+    /// Aborts this end if its data has been unacknowledged for the user timeout.
     pub(super) fn expire(&mut self, now_ns: u64, id: EndId) {
         let user_timeout_ns = self.config.user_timeout_ns;
         let Some(end) = self.end(id) else { return };
@@ -265,7 +269,7 @@ impl Network {
         self.abort(id, ErrorKind::TimedOut);
     }
 
-    /// Drops a connection that no application holds any more.
+    /// Frees the connection once both ends are closed.
     pub(super) fn forget(&mut self, id: EndId) {
         let Some((end, peer)) = self.pair(id) else { return };
         if end.closed && peer.closed {
@@ -286,11 +290,11 @@ impl Network {
     }
 }
 
-impl Piece {
+impl Payload {
     fn len(&self) -> usize {
         match self {
-            Piece::Bytes(bytes) => Bytes::len(bytes),
-            Piece::Fin | Piece::Reset => 0,
+            Payload::Bytes(bytes) => Bytes::len(bytes),
+            Payload::Fin | Payload::Reset => 0,
         }
     }
 }

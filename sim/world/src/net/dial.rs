@@ -1,4 +1,4 @@
-//! Listening, dialling and accepting.
+//! Connection setup: listen, dial and accept.
 
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
@@ -11,28 +11,28 @@ use crate::host::{Host, Process};
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// What becomes of a SYN.
+/// The outcome of sending a SYN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syn {
-    /// It arrives after so many nanoseconds.
+    /// The SYN arrives after this delay (ns).
     Travels(u64),
-    /// It is lost; send another.
+    /// The SYN is lost, and the dialer must retry.
     Vanishes,
 }
 
-/// What the other kernel does with a SYN that arrived.
+/// The remote kernel's reply to a SYN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// A connection; the dialler knows it after so many nanoseconds.
+    /// The connection is established. The reply reaches the dialer after this delay (ns).
     Accepted(EndId, u64),
-    /// A RST; the dialler knows it after so many nanoseconds.
+    /// The connection is refused. The RST reaches the dialer after this delay (ns).
     Refused(u64),
-    /// The answer is lost; send another SYN.
+    /// The reply is lost, and the dialer must retry.
     Vanishes,
 }
 
 impl Network {
-    /// Binds a port of a host; 0 asks for a free one. Answers the port.
+    /// Binds `port`, or any free port if it is 0, and returns the bound port.
     pub fn listen(&mut self, now_ns: u64, by: Process, port: u16) -> Result<u16> {
         let host = by.host;
         let machine = self.running(by).ok_or(ErrorKind::NotConnected)?;
@@ -51,7 +51,7 @@ impl Network {
         Ok(port)
     }
 
-    /// Closes a listener: whoever waits to be accepted is reset.
+    /// Closes a listener and resets the connections in its backlog.
     pub fn stop_listening(&mut self, now_ns: u64, by: Process, port: u16) {
         let Some(machine) = self.running(by) else { return };
         let Some(backlog) = machine.listeners.remove(&port) else { return };
@@ -60,14 +60,14 @@ impl Network {
         }
     }
 
-    /// Resets a connection that nobody has accepted.
+    /// Resets a connection that was never accepted.
     pub(super) fn refuse(&mut self, now_ns: u64, end: EndId) {
         self.send_reset(now_ns, end);
         self.abort(end, ErrorKind::ConnectionAborted);
         self.close(now_ns, end);
     }
 
-    /// The next connection that waits at a listener.
+    /// Accepts the next connection in the listener's backlog.
     pub fn accept(
         &mut self,
         by: Process,
@@ -97,7 +97,7 @@ impl Network {
         Ok(Syn::Travels(self.link(from, to).transit(now_ns, &config, None).delay_ns))
     }
 
-    /// A SYN arrives.
+    /// Handles a SYN that has arrived at `to`, and returns the reply.
     pub fn answer(&mut self, now_ns: u64, by: Process, to: Host, port: u16) -> Result<Answer> {
         let from = by.host;
         self.running(by).ok_or(ErrorKind::NotConnected)?;
@@ -134,7 +134,7 @@ impl Network {
         Ok(Answer::Accepted(end, back_ns))
     }
 
-    /// Whether a segment that opens a connection is lost; counts it.
+    /// Returns whether a handshake segment from `from` to `to` is lost, and counts it for the responsible fault.
     fn is_lost(&mut self, from: Host, to: Host) -> bool {
         let hangs = |fault: &LinkFault| fault.holds().is_some() || *fault == LinkFault::HangConnect;
         let fault = self.first_fault(from, to, hangs);

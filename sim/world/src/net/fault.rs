@@ -1,4 +1,4 @@
-//! Faults of one direction of a link, and the effects that are counted for each.
+//! Network faults and the counters that record their effects.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,51 +10,51 @@ use crate::sabotaged;
 use crate::stream::{Dice, FaultId, Latency};
 use crate::trace::Kind;
 
-/// A fault of one direction of a link. Several may be there at once.
+/// A fault on one direction of a link. Several can be active at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkFault {
-    /// Nothing gets through. Bytes wait at the sender and are sent again after the healing, at the
-    /// next retransmission timeout; a FIN waits as well; a RST is gone for good.
+    /// All segments are dropped. After healing, data and FINs are resent at the next retransmission timeout; RSTs are
+    /// lost permanently.
     Cut,
-    /// Nothing gets through for a while; then all that waited flows at once.
+    /// All segments are held back, then delivered immediately on healing.
     Clog,
-    /// The latency is replaced.
+    /// The link uses this latency instead of its normal one.
     Slow(Latency),
-    /// Segments are lost, and sent again after the retransmission timeout.
+    /// Segments are dropped at random and resent after the retransmission timeout.
     Loss {
-        /// Of a million segments.
+        /// Probability per segment, in parts per million.
         ppm: u32,
     },
-    /// Segments queue behind each other.
+    /// Bandwidth is limited, so segments queue.
     Bandwidth {
-        /// The rate.
+        /// The limit, in bytes per second.
         bytes_per_s: u64,
     },
-    /// One bit of a segment is flipped, and the checksum does not see it.
+    /// One bit of a segment is flipped without the TCP checksum detecting it.
     Corrupt {
-        /// Of a million segments.
+        /// Probability per segment, in parts per million.
         ppm: u32,
     },
     /// A peer message is delivered twice.
     Duplicate {
-        /// Of a million messages.
+        /// Probability per message, in parts per million.
         ppm: u32,
     },
     /// A peer message is overtaken by the next one.
     Reorder {
-        /// Of a million messages.
+        /// Probability per message, in parts per million.
         ppm: u32,
     },
     /// New connections are refused.
     RefuseConnect,
     /// New connections hang.
     HangConnect,
-    /// The host at the end reads nothing: what arrives stays in the socket.
+    /// The receiver stops reading, so data accumulates in its socket buffer.
     Unread,
 }
 
 impl LinkFault {
-    /// Whether bytes on established connections are held, and how they flow again.
+    /// Returns how blocked data resumes after healing, or `None` if this fault does not block connections.
     pub(super) fn holds(&self) -> Option<Hold> {
         match self {
             LinkFault::Cut => Some(Hold::UntilRetransmitted),
@@ -63,7 +63,7 @@ impl LinkFault {
         }
     }
 
-    /// Whether bytes are still on their way for a long time when it is over, and how they then go on.
+    /// Returns how delayed data resumes after healing, or `None` if this fault leaves no long delays behind.
     fn delays(&self) -> Option<Hold> {
         match self {
             LinkFault::Loss { .. } => Some(Hold::UntilRetransmitted),
@@ -76,24 +76,24 @@ impl LinkFault {
 /// How a live connection is reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reset {
-    /// Both ends learn of it at once.
+    /// Both ends see the reset immediately.
     Both,
-    /// The first host's end is gone; the other learns of it when it next sends.
+    /// Only the first host's end is reset. The other end gets a RST when it next sends.
     HalfOpen,
-    /// Every further byte vanishes, both ways, and no one is told.
+    /// All further traffic is dropped in both directions, and neither end is notified.
     Silent,
 }
 
-/// What came of one fault.
+/// Counters for the effects of one network fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetEffect {
-    /// Bytes that waited for a cut or clog to heal.
+    /// Bytes held back by a cut or clogged link.
     pub bytes_held: u64,
-    /// Of these, those for the lower of the two hosts: a cut of both directions holds some of each.
+    /// The part of `bytes_held` sent to the lower-numbered host. Shows whether both directions were affected.
     pub bytes_held_down: u64,
-    /// Bytes that took longer than they would have.
+    /// Bytes delivered with added latency.
     pub bytes_delayed: u64,
-    /// By how much altogether, in nanoseconds.
+    /// Total added latency (ns).
     pub delay_ns: u64,
     /// Segments lost (and sent again).
     pub segments_lost: u64,
@@ -103,17 +103,17 @@ pub struct NetEffect {
     pub bits_flipped: u64,
     /// Connections reset.
     pub connections_reset: u64,
-    /// Connections given up after the user timeout.
+    /// Connections aborted by the TCP user timeout.
     pub connections_timed_out: u64,
     /// New connections refused.
     pub dials_refused: u64,
-    /// Attempts to connect that vanished.
+    /// Connection attempts whose SYN or reply was dropped.
     pub dials_hung: u64,
     /// Peer messages delivered twice.
     pub messages_duplicated: u64,
     /// Peer messages overtaken by a later one.
     pub messages_reordered: u64,
-    /// Reads that would have had bytes.
+    /// Reads that were blocked although data had arrived.
     pub reads_refused: u64,
 }
 
@@ -136,7 +136,7 @@ impl NetEffect {
     }
 }
 
-/// A fault in place on a link.
+/// An active link fault.
 #[derive(Debug)]
 pub(super) struct Injected {
     pub(super) id: FaultId,
@@ -145,7 +145,7 @@ pub(super) struct Injected {
 }
 
 impl Network {
-    /// Puts a fault on the direction `from` → `to`.
+    /// Injects `fault` into the link direction `from` → `to`.
     pub fn inject(&mut self, now_ns: u64, id: FaultId, from: Host, to: Host, fault: LinkFault) {
         self.trace.record(
             now_ns,
@@ -167,7 +167,7 @@ impl Network {
         }
     }
 
-    /// Takes every fault of this id off every link.
+    /// Removes fault `id` from all links.
     pub fn heal(&mut self, now_ns: u64, id: FaultId) {
         self.trace.record(now_ns, None, Kind::Fault, format_args!("heal {}", id.0));
         let (mut healed, mut late, mut unread) = (Vec::new(), Vec::new(), Vec::new());
@@ -183,7 +183,7 @@ impl Network {
         }
         for (from, to, hold) in late {
             for end in self.ends_between(from, to) {
-                self.hurry(now_ns, end, hold);
+                self.resend_now(now_ns, end, hold);
             }
         }
         for (from, to) in unread {
@@ -199,7 +199,7 @@ impl Network {
         }
     }
 
-    /// What came of a fault so far.
+    /// Returns the effects of fault `id` so far.
     pub fn effect(&self, id: FaultId) -> NetEffect {
         self.effects.get(&id).copied().unwrap_or_default()
     }
@@ -208,7 +208,7 @@ impl Network {
         add(self.effects.entry(id).or_default());
     }
 
-    /// Resets the live connections between two hosts; answers how many.
+    /// Resets the live connections between two hosts and returns their number.
     pub fn reset(&mut self, now_ns: u64, id: FaultId, a: Host, b: Host, how: Reset) -> u64 {
         self.trace.record(
             now_ns,
@@ -233,7 +233,7 @@ impl Network {
         count
     }
 
-    /// Passes a peer message: the messages to write now, in order.
+    /// Applies duplication and reordering faults to a peer message. Returns the messages to write now, in order.
     pub fn peer_message(
         &mut self,
         now_ns: u64,
@@ -274,12 +274,12 @@ impl Network {
 }
 
 impl Link {
-    /// The faults that hold bytes now.
+    /// Returns the faults that currently block this link.
     pub(super) fn holding(&self) -> impl Iterator<Item = FaultId> {
         self.faults.iter().filter(|fault| fault.fault.holds().is_some()).map(|fault| fault.id)
     }
 
-    /// Whether bytes are held now.
+    /// Returns whether any fault currently blocks this link.
     pub(super) fn is_held(&self) -> bool {
         self.holding().next().is_some()
     }

@@ -1,16 +1,16 @@
-//! The network as the rest of the simulator sees it: a handle that knows the time.
+//! The simulator's handle to the network. It supplies the current time to each call.
 
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use super::{LinkFault, NetConfig, NetEffect, Network, Reset, Ring};
+use super::{LinkFault, NetConfig, NetEffect, Network, Reset, Wakeup};
 use crate::clock::Now;
 use crate::host::{Host, Process};
 use crate::stream::{FaultId, Latency, Streams};
 use crate::trace::Trace;
 
-/// A handle to the network; clones are handles to the same one.
+/// A handle to the simulated network. Clones share the same network.
 #[derive(Clone, Debug)]
 pub struct NetHandle {
     network: Arc<Mutex<Network>>,
@@ -18,98 +18,98 @@ pub struct NetHandle {
 }
 
 impl NetHandle {
-    /// A network without hosts.
+    /// Creates a network without hosts.
     pub fn new(streams: Streams, config: NetConfig, now: Now, trace: Trace) -> NetHandle {
         NetHandle { network: Arc::new(Mutex::new(Network::new(streams, config, trace))), now }
     }
 
-    /// Works on the network, at this moment, and wakes whoever is concerned.
+    /// Runs `work` on the network at the current time, then wakes the tasks that it unblocked.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Network, u64) -> T) -> T {
         let now_ns = self.now.ns();
-        let mut network = self.network.lock().expect("no one panics while holding the network");
+        let mut network = self.network.lock().expect("network mutex poisoned");
         let answer = work(&mut network, now_ns);
         network.end_step();
-        // A task that is woken runs later, and so does not ask for the network while it is held.
+        // Waking under the lock cannot deadlock: a woken task is only scheduled, not run.
         network.wakes.drain(..).for_each(std::task::Waker::wake);
-        network.rings.drain(..).for_each(ring);
+        network.wakeups.drain(..).for_each(ring);
         answer
     }
 
-    /// The settings.
+    /// Returns the network configuration.
     pub fn config(&self) -> NetConfig {
         self.with(|network, _| network.config())
     }
 
-    /// A process on this host may use the network.
+    /// Powers on `host` and attaches a new process incarnation to the network.
     pub fn boot(&self, host: Host) -> Process {
         let incarnation = self.with(|network, now_ns| network.boot(now_ns, host));
         Process { host, incarnation }
     }
 
-    /// The process dies: its connections are reset.
+    /// Kills the process on `host` and resets its connections.
     pub fn kill(&self, host: Host) {
         self.with(|network, now_ns| network.kill(now_ns, host));
     }
 
-    /// The machine loses power: silence.
+    /// Powers off `host`, which stops responding without resetting its connections.
     pub fn power_off(&self, host: Host) {
         self.with(|network, now_ns| network.power_off(now_ns, host));
     }
 
-    /// Puts a fault on the direction `from` → `to`.
+    /// Injects `fault` into the link direction `from` → `to`.
     pub fn inject(&self, id: FaultId, from: Host, to: Host, fault: LinkFault) {
         self.with(|network, now_ns| network.inject(now_ns, id, from, to, fault));
     }
 
-    /// Takes every fault of this id off every link.
+    /// Removes fault `id` from all links.
     pub fn heal(&self, id: FaultId) {
         self.with(|network, now_ns| network.heal(now_ns, id));
     }
 
-    /// Resets the live connections between two hosts; answers how many.
+    /// Resets the live connections between two hosts and returns their number.
     pub fn reset(&self, id: FaultId, a: Host, b: Host, how: Reset) -> u64 {
         self.with(|network, now_ns| network.reset(now_ns, id, a, b, how))
     }
 
-    /// What came of a fault so far.
+    /// Returns the effects of fault `id` so far.
     pub fn effect(&self, id: FaultId) -> NetEffect {
         self.with(|network, _| network.effect(id))
     }
 
-    /// Replaces the ordinary latency of one direction of a link.
+    /// Sets the fault-free latency of the link direction `from` → `to`.
     pub fn set_latency(&self, from: Host, to: Host, latency: Latency) {
         self.with(|network, _| network.set_latency(from, to, latency));
     }
 
-    /// Passes a peer message: the messages to write now, in order.
+    /// Applies duplication and reordering faults to a peer message. Returns the messages to write now, in order.
     pub fn peer_message(&self, from: Host, to: Host, message: Bytes) -> Vec<Bytes> {
         self.with(|network, now_ns| network.peer_message(now_ns, from, to, message))
     }
 
-    /// The hosts of clients so far, ascending.
+    /// Returns all client hosts booted so far, in ascending order.
     pub fn clients(&self) -> Vec<Host> {
         self.with(|network, _| network.clients())
     }
 
-    /// How many other members a member has read bytes of since a time.
+    /// Returns the number of other members from which `here` has read data since `since_ns`.
     pub fn heard_since(&self, here: Host, since_ns: u64) -> usize {
         self.with(|network, _| network.heard_since(here, since_ns))
     }
 
-    /// How many connections are not yet forgotten.
+    /// Returns the number of connections that are not yet closed at both ends.
     pub fn connections(&self) -> usize {
         self.with(|network, _| network.connections())
     }
 }
 
-/// Wakes somebody when the time has come.
+/// Schedules a wakeup at the given simulated time.
 #[cfg(madsim)]
-fn ring(Ring { at_ns, waker }: Ring) {
+fn ring(Wakeup { at_ns, waker }: Wakeup) {
     crate::clock::ring(&madsim::time::TimeHandle::current(), at_ns, &waker);
 }
 
-/// Without simulated time the time has come.
+/// Wakes immediately, because there are no simulated timers outside madsim.
 #[cfg(not(madsim))]
-fn ring(Ring { waker, .. }: Ring) {
+fn ring(Wakeup { waker, .. }: Wakeup) {
     waker.wake();
 }

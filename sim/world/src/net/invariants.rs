@@ -1,25 +1,25 @@
-//! The invariants of the network: they hold between any two steps.
+//! Invariants of the simulated network, which hold between any two steps.
 //!
 //! For each end of a connection and its *peer*, the other end:
 //!
-//! - Bytes are counted once. As long as both kernels know the connection, the bytes in flight are
-//!   those held at the end and those on their way to the peer. They never exceed the window.
-//! - Segments arrive in order, each later than the one before.
-//! - An end sends one FIN at most, and no bytes after a FIN.
-//! - Held segments count as unacknowledged, so that the user timeout ends the connection.
-//! - An end that the kernel has forgotten has an error, and no segment arrives there.
-//! - A connection that is closed at both ends is forgotten.
+//! - While both sockets exist, the in-flight count equals the bytes queued for retransmission plus the bytes queued
+//!   at the peer. It never exceeds the window.
+//! - Segment arrival times are strictly increasing.
+//! - An end sends at most one FIN, and no data after it.
+//! - Segments queued for retransmission count as unacknowledged, so the user timeout applies.
+//! - An aborted end has an error and no incoming segments.
+//! - A connection that is closed at both ends is freed.
 //!
-//! A running process has a machine with power, and only a running process listens.
+//! A running process implies a powered machine, and only a running process has listeners.
 
-use super::connection::{Connection, End, EndId, Piece};
+use super::connection::{Connection, End, EndId, Payload};
 use super::{FIRST_PORT, Network};
 
-/// The whole network is looked at each time so many steps have passed.
+/// Number of steps between full invariant checks.
 const SCAN_EVERY: u64 = 1024;
 
 impl Network {
-    /// Ends a step. From time to time the whole network is looked at.
+    /// Counts a step and periodically runs the full invariant check.
     pub(super) fn end_step(&mut self) {
         if cfg!(any(debug_assertions, madsim)) {
             self.steps += 1;
@@ -29,7 +29,7 @@ impl Network {
         }
     }
 
-    /// Looks at one end only, in a time that does not depend on how much it holds.
+    /// Checks the constant-time invariants of one connection end.
     pub(super) fn check_end(&self, id: EndId) {
         if cfg!(any(debug_assertions, madsim))
             && let Some(connection) = self.connections.get(id.connection)
@@ -38,28 +38,32 @@ impl Network {
         }
     }
 
-    /// Asserts everything that the head of this file says.
+    /// Asserts all invariants listed in the module documentation.
     pub fn check_invariants(&self) {
         for (number, connection) in self.connections.iter() {
             connection.check(self.config.window, number);
         }
         for (host, machine) in &self.machines {
-            assert!(machine.incarnation > 0, "{host} has a machine and was never booted");
+            assert!(machine.incarnation > 0, "{host} exists but was never booted");
             assert!(machine.powered || !machine.running, "a process runs on {host} without power");
             assert!(
                 machine.running || machine.listeners.is_empty(),
-                "{host} listens without a process"
+                "{host} has a listener but no running process"
             );
-            assert!(machine.next_port >= FIRST_PORT, "{host} gives out port {}", machine.next_port);
+            assert!(
+                machine.next_port >= FIRST_PORT,
+                "{host}'s next port {} is below the ephemeral range",
+                machine.next_port
+            );
             for (port, backlog) in &machine.listeners {
                 assert!(
                     backlog.acceptor.is_none() || backlog.waiting.is_empty(),
-                    "whoever accepts at {host}:{port} sleeps while a connection waits"
+                    "missed wakeup: the acceptor at {host}:{port} is parked although its backlog is not empty"
                 );
                 for (end, _) in &backlog.waiting {
                     let connection = self.connections.get(end.connection);
                     let known = connection.is_some_and(|c| !c.ends[usize::from(end.side)].closed);
-                    assert!(known, "{end:?} waits at {host}:{port}, and is closed");
+                    assert!(known, "{end:?} is closed but still in the backlog of {host}:{port}");
                 }
             }
         }
@@ -67,7 +71,7 @@ impl Network {
             for fault in &link.faults {
                 assert!(
                     self.effects.contains_key(&fault.id),
-                    "fault {} on {from}->{to} has no count of effects",
+                    "fault {} on {from}->{to} has no effect counters",
                     fault.id.0
                 );
             }
@@ -80,7 +84,7 @@ impl Connection {
         let [dialler, acceptor] = &self.ends;
         assert!(
             !(dialler.closed && acceptor.closed),
-            "connection {connection} is closed at both ends, and not forgotten"
+            "connection {connection} is closed at both ends but was not freed"
         );
         for (this, peer, side) in [(dialler, acceptor, 0), (acceptor, dialler, 1)] {
             let id = EndId { connection, side };
@@ -91,51 +95,55 @@ impl Connection {
 }
 
 impl End {
-    /// What holds of an end by itself, cheaply.
+    /// Checks the constant-time invariants that involve only this end.
     fn check(&self, window: usize, id: EndId) {
         assert!(
             self.in_flight <= window,
             "{id:?} has {} bytes in flight, beyond its window of {window}",
             self.in_flight
         );
-        assert_eq!(self.gone, self.error.is_some(), "{id:?} is forgotten if and only if it failed");
+        assert_eq!(
+            self.gone,
+            self.error.is_some(),
+            "{id:?} must be aborted if and only if it has an error"
+        );
         assert!(
             self.arrivals.is_empty() || !self.gone,
-            "{} segments arrive at {id:?}, which is forgotten",
+            "{} segments are queued at {id:?}, which was aborted",
             self.arrivals.len()
         );
         assert!(
             self.held.is_empty() || self.unacked_since_ns.is_some(),
-            "{id:?} holds {} pieces that no timeout will end",
+            "{id:?} has {} segments to retransmit but no user timeout running",
             self.held.len()
         );
         let last_ns = self.arrivals.back().map_or(0, |segment| segment.at_ns);
         assert!(
             last_ns <= self.last_arrival_ns,
-            "a segment arrives at {id:?} at {last_ns}, later than the last one ({})",
+            "a segment arrives at {id:?} at {last_ns} ns, after the recorded last arrival at {} ns",
             self.last_arrival_ns
         );
     }
 
-    /// What this end has sent and its peer has not read.
+    /// Checks the segments that this end has sent and its peer has not read.
     fn check_sent(&self, peer: &End, id: EndId) {
         let (mut bytes, mut fins, mut last_ns) = (0, 0, None);
-        let arriving = peer.arrivals.iter().map(|segment| (&segment.piece, Some(segment.at_ns)));
-        for (piece, at_ns) in arriving.chain(self.held.iter().map(|piece| (piece, None))) {
+        let arriving = peer.arrivals.iter().map(|segment| (&segment.payload, Some(segment.at_ns)));
+        for (payload, at_ns) in arriving.chain(self.held.iter().map(|payload| (payload, None))) {
             if let (Some(at_ns), Some(last_ns)) = (at_ns, last_ns) {
                 assert!(
                     last_ns < at_ns,
-                    "a segment of {id:?} arrives at {at_ns}, after one of {last_ns}"
+                    "a segment from {id:?} arrives at {at_ns} ns, no later than its predecessor at {last_ns} ns"
                 );
             }
             last_ns = at_ns.or(last_ns);
-            match piece {
-                Piece::Bytes(more) => {
+            match payload {
+                Payload::Bytes(more) => {
                     assert_eq!(fins, 0, "{id:?} sends {} bytes after its FIN", more.len());
                     bytes += more.len();
                 }
-                Piece::Fin => fins += 1,
-                Piece::Reset => {}
+                Payload::Fin => fins += 1,
+                Payload::Reset => {}
             }
         }
         assert!(fins <= usize::from(self.shut), "{id:?} sends {fins} FINs, shut: {}", self.shut);
@@ -143,7 +151,7 @@ impl End {
         let known = !self.gone && !peer.gone && !peer.closed;
         assert!(
             if known { self.in_flight == bytes } else { self.in_flight >= bytes },
-            "{id:?} counts {} bytes in flight, and {bytes} are",
+            "{id:?} counts {} bytes in flight, but its queued segments hold {bytes}",
             self.in_flight
         );
     }
@@ -151,71 +159,71 @@ impl End {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::Story;
+    use super::super::tests::Fixture;
     use super::*;
 
-    fn ends(story: &mut Story) -> &mut [End; 2] {
-        let connection = story.net.connections.get_mut(story.a.connection);
-        &mut connection.expect("the story has a connection").ends
+    fn ends(fixture: &mut Fixture) -> &mut [End; 2] {
+        let connection = fixture.net.connections.get_mut(fixture.a.connection);
+        &mut connection.expect("the fixture has a connection").ends
     }
 
     #[test]
-    fn a_fresh_connection_is_in_order() {
-        let mut story = Story::new(1);
-        story.write(story.a, b"bytes");
-        story.net.check_invariants();
+    fn invariants_hold_for_a_new_connection() {
+        let mut fixture = Fixture::new(1);
+        fixture.write(fixture.a, b"bytes");
+        fixture.net.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "counts 7 bytes in flight, and 5 are")]
+    #[should_panic(expected = "counts 7 bytes in flight, but its queued segments hold 5")]
     fn a_byte_counted_twice_is_seen() {
-        let mut story = Story::new(1);
-        story.write(story.a, b"bytes");
-        ends(&mut story)[0].in_flight += 2;
-        story.net.check_invariants();
+        let mut fixture = Fixture::new(1);
+        fixture.write(fixture.a, b"bytes");
+        ends(&mut fixture)[0].in_flight += 2;
+        fixture.net.check_invariants();
     }
 
     #[test]
     #[should_panic(expected = "beyond its window")]
     fn more_than_a_window_is_seen() {
-        let mut story = Story::new(1);
-        ends(&mut story)[0].in_flight = usize::MAX;
-        story.net.check_end(story.a);
+        let mut fixture = Fixture::new(1);
+        ends(&mut fixture)[0].in_flight = usize::MAX;
+        fixture.net.check_end(fixture.a);
     }
 
     #[test]
     #[should_panic(expected = "sends 5 bytes after its FIN")]
     fn bytes_after_a_fin_are_seen() {
-        let mut story = Story::new(1);
-        story.net.shut(0, story.a);
-        ends(&mut story)[0].shut = false;
-        story.write(story.a, b"bytes");
-        story.net.check_invariants();
+        let mut fixture = Fixture::new(1);
+        fixture.net.shut(0, fixture.a);
+        ends(&mut fixture)[0].shut = false;
+        fixture.write(fixture.a, b"bytes");
+        fixture.net.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "holds 1 pieces that no timeout will end")]
-    fn a_piece_that_is_held_for_ever_is_seen() {
-        let mut story = Story::new(1);
-        ends(&mut story)[1].held.push_back(Piece::Fin);
-        story.net.check_invariants();
+    #[should_panic(expected = "has 1 segments to retransmit but no user timeout running")]
+    fn a_queued_segment_without_a_timeout_is_detected() {
+        let mut fixture = Fixture::new(1);
+        ends(&mut fixture)[1].held.push_back(Payload::Fin);
+        fixture.net.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "is forgotten if and only if it failed")]
-    fn an_end_forgotten_without_an_error_is_seen() {
-        let mut story = Story::new(1);
-        ends(&mut story)[0].gone = true;
-        story.net.check_invariants();
+    #[should_panic(expected = "must be aborted if and only if it has an error")]
+    fn an_aborted_end_without_an_error_is_detected() {
+        let mut fixture = Fixture::new(1);
+        ends(&mut fixture)[0].gone = true;
+        fixture.net.check_invariants();
     }
 
     #[test]
-    #[should_panic(expected = "m2 listens without a process")]
-    fn a_listener_of_nobody_is_seen() {
-        let mut story = Story::new(1);
-        for machine in story.net.machines.values_mut() {
+    #[should_panic(expected = "m2 has a listener but no running process")]
+    fn a_listener_without_a_process_is_detected() {
+        let mut fixture = Fixture::new(1);
+        for machine in fixture.net.machines.values_mut() {
             machine.running = false;
         }
-        story.net.check_invariants();
+        fixture.net.check_invariants();
     }
 }

@@ -1,4 +1,4 @@
-//! One direction between two hosts: how long a segment travels.
+//! One direction of a link between two hosts: computes each segment's delay.
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -6,35 +6,35 @@ use serde::{Deserialize, Serialize};
 use super::fault::{Injected, LinkFault, NetEffect};
 use crate::stream::{Dice, FaultId, Latency, Stream};
 
-/// How bytes that were held flow again after the healing.
+/// When blocked data is delivered after a fault is healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hold {
     /// At the sender's next retransmission timeout.
     UntilRetransmitted,
-    /// At once.
+    /// Immediately.
     UntilHealed,
 }
 
-/// The network's settings, the same for all links unless a fault says otherwise.
+/// Network configuration. It applies to all links unless a fault overrides it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetConfig {
-    /// One way, between two hosts.
+    /// One-way latency between two hosts.
     pub latency: Latency,
-    /// One way, from a host to itself.
+    /// One-way latency from a host to itself.
     pub loopback: Latency,
-    /// The first retransmission timeout; it doubles, in nanoseconds.
+    /// Initial retransmission timeout (ns). Doubles after each attempt.
     pub retransmit_ns: u64,
-    /// Unacknowledged bytes end a connection after so long, in nanoseconds.
+    /// TCP user timeout: how long data may stay unacknowledged before the connection is aborted (ns).
     pub user_timeout_ns: u64,
-    /// The first SYN is repeated after so long; it doubles, in nanoseconds.
+    /// Initial SYN retry interval (ns). Doubles after each attempt.
     pub dial_retry_ns: u64,
-    /// A dial gives up after so long, in nanoseconds.
+    /// Connect timeout (ns).
     pub dial_timeout_ns: u64,
-    /// Bytes that may be under way or unread per direction of a connection.
+    /// Maximum bytes in flight or unread, per direction of a connection.
     pub window: usize,
-    /// Bytes that one segment carries at most.
+    /// Maximum segment size, in bytes.
     pub segment: usize,
-    /// Of a million connections of a killed process, so many lose a part of what was on its way.
+    /// Probability that a killed process's connection loses a suffix of its in-flight data (parts per million).
     pub tail_lost_ppm: u32,
 }
 
@@ -66,19 +66,19 @@ pub(super) struct Link {
     pub(super) latency: Latency,
     dice: Dice,
     pub(super) faults: Vec<Injected>,
-    /// When bytes that came over it were last read (ns).
+    /// Time at which the receiver last read data from this link (ns).
     pub(super) heard_ns: u64,
-    /// When the last byte that queued for bandwidth has left, in nanoseconds.
+    /// Time at which the bandwidth-limited queue becomes empty (ns).
     free_at_ns: u64,
     /// A peer message waiting to be overtaken.
     pub(super) held_message: Option<(FaultId, Bytes)>,
 }
 
-/// What the link did to a segment.
+/// The outcome of sending one segment over a link.
 pub(super) struct Transit {
-    /// How long it travels, lost attempts included, in nanoseconds.
+    /// Total delay, including retransmissions (ns).
     pub(super) delay_ns: u64,
-    /// What to count, for which fault.
+    /// Effects to add to each fault's counters.
     pub(super) effects: Vec<(FaultId, NetEffect)>,
 }
 
@@ -87,16 +87,16 @@ impl Link {
         Link { latency, dice, faults: Vec::new(), heard_ns: 0, free_at_ns: 0, held_message: None }
     }
 
-    /// Without a limit on its bandwidth nothing queues.
+    /// Empties the bandwidth queue if no bandwidth limit remains.
     pub(super) fn empty_queue(&mut self, now_ns: u64) {
         if !self.faults.iter().any(|f| matches!(f.fault, LinkFault::Bandwidth { .. })) {
             self.free_at_ns = self.free_at_ns.min(now_ns);
         }
     }
 
-    /// Sends a segment of `len` bytes; may flip a bit of it.
+    /// Computes a segment's delay, and flips a bit in `bytes` if a corruption fault fires.
     ///
-    /// The link's own dice are thrown in the same way whatever faults there are.
+    /// Faults have their own random streams, so they do not change the link's base latency draws.
     pub(super) fn transit(
         &mut self,
         now_ns: u64,
@@ -153,7 +153,7 @@ impl Link {
     }
 }
 
-/// How often a segment is lost before it arrives, and how long that takes.
+/// Draws how many times a segment is lost before it arrives, and returns that count and the resulting delay (ns).
 fn retransmissions(stream: &mut Stream, ppm: u32, config: &NetConfig) -> (u64, u64) {
     let (mut lost, mut waited_ns, mut timeout_ns) = (0, 0, config.retransmit_ns);
     while stream.chance(ppm) && waited_ns < config.user_timeout_ns {

@@ -1,28 +1,25 @@
-//! The simulated network: byte streams between hosts, as TCP would carry them.
+//! The simulated network: TCP-like byte streams between hosts.
 //!
-//! [`Network`] is a plain state machine: every method takes the simulated time, and nothing awaits.
-//! Wakers are collected and woken when a step is over. `adapter` implements
-//! [`mettle_platform::Net`] on top.
+//! [`Network`] is a plain state machine: every method takes the simulated time, and nothing awaits. Wakers are
+//! collected and woken at the end of each step. `adapter` implements [`mettle_platform::Net`] on top.
 //!
-//! **Bytes.** A segment's arrival is decided when it is sent: now, plus a latency from the dice of
-//! that direction of the link, and never before the segment sent ahead of it. A reader
-//! that waits is woken when the segment arrives; one that is too early is told when to come back. At most a window's worth of bytes is under way or
-//! unread in one direction; then the writer waits.
+//! **Delivery.** A segment's arrival time is fixed when it is sent: the current time plus a latency drawn for that
+//! link direction, but never before the previous segment. A blocked reader is woken when the segment arrives, and a
+//! reader that polls early gets the arrival time. At most one window of data is in flight or unread per direction;
+//! beyond that the writer blocks.
 //!
-//! **Cuts.** Bytes sent into a cut, and bytes under way when the cut comes, wait at the sender. After
-//! the healing they are sent again at the next retransmission timeout (200 ms, doubling from the
-//! first loss). An end whose bytes stay unacknowledged for the user timeout gives up. A FIN waits as
-//! bytes do; a RST is lost for good.
+//! **Cuts.** Data sent over a cut link, or in flight when the link is cut, is queued at the sender. After healing it
+//! is resent at the next retransmission timeout (200 ms from the first loss, then doubling). An end is aborted if its
+//! data stays unacknowledged for the user timeout. A FIN is retransmitted like data; a RST is lost permanently.
 //!
-//! **Ends of processes and machines.** A killed process resets its connections. A machine without
-//! power is silent. When the power is back, the machine answers a segment of an old connection with
-//! a RST; so does an end that its process has closed.
+//! **Crashes.** Killing a process resets its connections. A machine without power does not respond at all. Once
+//! rebooted, it replies to segments of old connections with a RST, as does a closed socket.
 //!
-//! **Dials.** A SYN into a cut or to a machine without power vanishes and is repeated after 1, 2, 4 …
-//! seconds. A host without a listener answers with a RST.
+//! **Dials.** A SYN sent over a cut link or to a powered-off machine is dropped and retried after 1, 2, 4 … seconds.
+//! A host without a listener replies with a RST.
 //!
-//! **Incarnations.** A host has a number that grows at each [`Network::boot`]. A handle of an
-//! earlier incarnation can neither listen, accept nor dial.
+//! **Incarnations.** Each [`Network::boot`] increments the host's incarnation. Handles of earlier incarnations cannot
+//! listen, accept or dial.
 
 #[cfg(madsim)]
 mod adapter;
@@ -66,21 +63,21 @@ pub struct Network {
     links: BTreeMap<(Host, Host), Link>,
     connections: Connections,
     effects: BTreeMap<FaultId, NetEffect>,
-    /// Whoever must be polled again once the step is over.
+    /// Tasks to wake at the end of the current step.
     wakes: Vec<Waker>,
-    /// Whoever must be polled again at a time that lies ahead.
-    rings: Vec<Ring>,
-    /// Counts steps, to look at everything from time to time.
+    /// Tasks to wake at a future time.
+    wakeups: Vec<Wakeup>,
+    /// Step counter that schedules the periodic invariant check.
     steps: u64,
 }
 
-/// Somebody who waits for a segment.
+/// A scheduled wakeup for a task that waits for a segment.
 #[derive(Debug)]
-pub(crate) struct Ring {
-    /// When the segment arrives (ns).
-    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist in the simulated world"))]
+pub(crate) struct Wakeup {
+    /// Arrival time of the segment (ns).
+    #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist only under madsim"))]
     pub(crate) at_ns: u64,
-    /// Who waits.
+    /// The waiting task.
     pub(crate) waker: Waker,
 }
 
@@ -88,9 +85,9 @@ pub(crate) struct Ring {
 #[derive(Debug)]
 struct Machine {
     incarnation: u64,
-    /// Without power, nothing answers.
+    /// Whether the machine is on. A powered-off machine sends nothing, not even RSTs.
     powered: bool,
-    /// A process runs that may open sockets.
+    /// Whether a process is running on the machine.
     running: bool,
     listeners: BTreeMap<u16, Backlog>,
     next_port: u16,
@@ -103,11 +100,11 @@ struct Backlog {
     acceptor: Option<Waker>,
 }
 
-/// The first of the ports given to those who ask for any.
+/// The lowest ephemeral port.
 const FIRST_PORT: u16 = 40_000;
 
 impl Network {
-    /// A network without hosts.
+    /// Creates a network without hosts.
     pub fn new(streams: Streams, config: NetConfig, trace: Trace) -> Network {
         Network {
             streams,
@@ -118,12 +115,12 @@ impl Network {
             connections: Connections::default(),
             effects: BTreeMap::new(),
             wakes: Vec::new(),
-            rings: Vec::new(),
+            wakeups: Vec::new(),
             steps: 0,
         }
     }
 
-    /// A machine has power and a process on it may use the network; answers its incarnation.
+    /// Powers on `host`, starts a new process on it and returns the process's incarnation.
     pub fn boot(&mut self, now_ns: u64, host: Host) -> u64 {
         let machine = self.machines.entry(host).or_insert_with(|| Machine {
             incarnation: 0,
@@ -149,7 +146,7 @@ impl Network {
         incarnation
     }
 
-    /// The process dies: the kernel resets its connections and refuses new ones.
+    /// Kills the process on `host`. Its kernel resets existing connections and refuses new ones.
     pub fn kill(&mut self, now_ns: u64, host: Host) {
         self.trace.record(now_ns, host.member(), Kind::Process, format_args!("kill {host}"));
         for end in self.stop(host) {
@@ -166,7 +163,7 @@ impl Network {
         }
     }
 
-    /// The machine loses power: silence.
+    /// Powers off `host`, which stops responding without resetting its connections.
     pub fn power_off(&mut self, now_ns: u64, host: Host) {
         self.trace.record(now_ns, host.member(), Kind::Process, format_args!("power off {host}"));
         let unaccepted = self.stop(host);
@@ -182,7 +179,7 @@ impl Network {
         }
     }
 
-    /// The process may use the network no more; answers the connections it has not accepted.
+    /// Stops the process on `host`, closes its listeners and returns the connections in their backlogs.
     fn stop(&mut self, host: Host) -> Vec<EndId> {
         let Some(machine) = self.machines.get_mut(&host) else { return Vec::new() };
         machine.running = false;
@@ -194,22 +191,22 @@ impl Network {
         unaccepted
     }
 
-    /// Replaces the ordinary latency of one direction of a link.
+    /// Sets the fault-free latency of the link direction `from` → `to`.
     pub fn set_latency(&mut self, from: Host, to: Host, latency: crate::stream::Latency) {
         self.link(from, to).latency = latency;
     }
 
-    /// The settings.
+    /// Returns the network configuration.
     pub fn config(&self) -> NetConfig {
         self.config
     }
 
-    /// The hosts of clients so far, ascending.
+    /// Returns all client hosts booted so far, in ascending order.
     pub fn clients(&self) -> Vec<Host> {
         self.machines.keys().copied().filter(|host| host.member().is_none()).collect()
     }
 
-    /// How many other members a member has read bytes of since a time.
+    /// Returns the number of other members from which `here` has read data since `since_ns`.
     pub fn heard_since(&self, here: Host, since_ns: u64) -> usize {
         let is_heard = |((from, to), link): &(&(Host, Host), &Link)| {
             *to == here && *from != here && from.member().is_some() && link.heard_ns >= since_ns
@@ -217,7 +214,7 @@ impl Network {
         self.links.iter().filter(is_heard).count()
     }
 
-    /// How many connections are not yet forgotten.
+    /// Returns the number of connections that are not yet closed at both ends.
     pub fn connections(&self) -> usize {
         self.connections.iter().count()
     }
@@ -234,7 +231,7 @@ impl Network {
         self.machines.get(&host).is_some_and(|machine| machine.powered)
     }
 
-    /// The machine, if this incarnation of its process still runs.
+    /// Returns the machine of `process`, if that incarnation is still running.
     fn running(&mut self, process: Process) -> Option<&mut Machine> {
         let Process { host, incarnation } = process;
         self.machines

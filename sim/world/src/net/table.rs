@@ -1,13 +1,13 @@
-//! The connections by their numbers: each read and each write looks one up a dozen times.
+//! The connection table. It is a vector indexed by number, because every read and write does about a dozen lookups.
 
 use super::connection::Connection;
 
-/// The connections that are not yet forgotten. Numbers count from 1, and none is given twice.
+/// The open connections. Numbers start at 1 and are never reused.
 #[derive(Debug, Default)]
 pub(super) struct Connections(Vec<Option<Box<Connection>>>);
 
 impl Connections {
-    /// Adds a connection; answers its number.
+    /// Adds a connection and returns its number.
     pub(super) fn add(&mut self, connection: Connection) -> u64 {
         self.0.push(Some(Box::new(connection)));
         self.0.len() as u64
@@ -25,7 +25,7 @@ impl Connections {
         self.0[number as usize - 1] = None;
     }
 
-    /// All of them, by ascending numbers.
+    /// Iterates over the open connections in ascending order of number.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Connection)> {
         (1..).zip(&self.0).filter_map(|(number, place)| Some((number, place.as_deref()?)))
     }

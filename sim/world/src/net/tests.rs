@@ -1,4 +1,4 @@
-//! The network core: a few stories, and random ones against the promise of TCP.
+//! Example-based and property tests that the simulated network behaves like TCP.
 
 mod rough;
 
@@ -23,31 +23,33 @@ fn process(host: Host, incarnation: u64) -> Process {
     Process { host, incarnation }
 }
 
-/// Two hosts and a connection between them.
-pub(super) struct Story {
+/// Test fixture: two hosts and a connection between them.
+pub(super) struct Fixture {
     pub(super) net: Network,
     now: u64,
     pub(super) a: EndId,
     b: EndId,
 }
 
-impl Story {
-    pub(super) fn new(seed: u64) -> Story {
+impl Fixture {
+    pub(super) fn new(seed: u64) -> Fixture {
         let config = NetConfig { latency: Latency::uniform(MS, MS), ..NetConfig::default() };
         let trace = Trace::new(Keep::Nothing);
         let mut net = Network::new(Streams::new(seed), config, trace);
         net.boot(0, A);
         net.boot(0, B);
         net.listen(0, process(B, 1), 2380).unwrap();
-        let Ok(Syn::Travels(there)) = net.dial(0, process(A, 1), B) else { panic!("no cut yet") };
+        let Ok(Syn::Travels(there)) = net.dial(0, process(A, 1), B) else {
+            panic!("the SYN was lost on a healthy link")
+        };
         let Ok(Answer::Accepted(a, back)) = net.answer(there, process(A, 1), B, 2380) else {
-            panic!("someone listens")
+            panic!("the listener did not accept the SYN")
         };
         let Poll::Ready(Ok((b, from))) = net.accept(process(B, 1), 2380, Waker::noop()) else {
-            panic!("someone waits")
+            panic!("the backlog is empty")
         };
         assert_eq!(from.ip(), A.ip());
-        Story { net, now: there + back, a, b }
+        Fixture { net, now: there + back, a, b }
     }
 
     pub(super) fn write(&mut self, end: EndId, bytes: &[u8]) -> Write {
@@ -58,7 +60,7 @@ impl Story {
         self.net.read(self.now, end, 1 << 20, Waker::noop())
     }
 
-    /// Reads at `end` whatever comes within `for_ns`.
+    /// Reads everything that arrives at `end` within `for_ns`.
     fn gather(&mut self, end: EndId, for_ns: u64) -> (Vec<u8>, Read) {
         let until = self.now + for_ns;
         let mut bytes = Vec::new();
@@ -77,137 +79,151 @@ impl Story {
 
 #[test]
 fn bytes_take_the_links_latency() {
-    let mut story = Story::new(1);
-    let start = story.now;
-    assert_eq!(story.write(story.a, b"hello"), Write::Taken(5));
-    let Read::Wait(Some(at)) = story.read(story.b) else { panic!("too early") };
+    let mut fixture = Fixture::new(1);
+    let start = fixture.now;
+    assert_eq!(fixture.write(fixture.a, b"hello"), Write::Taken(5));
+    let Read::Wait(Some(at)) = fixture.read(fixture.b) else {
+        panic!("expected the data to be in flight")
+    };
     assert!((start + MS..=start + 2 * MS).contains(&at));
-    story.now = at;
-    assert_eq!(story.read(story.b), Read::Bytes(Bytes::from_static(b"hello")));
-    assert_eq!(story.read(story.b), Read::Wait(None));
+    fixture.now = at;
+    assert_eq!(fixture.read(fixture.b), Read::Bytes(Bytes::from_static(b"hello")));
+    assert_eq!(fixture.read(fixture.b), Read::Wait(None));
 }
 
 #[test]
 fn a_full_window_holds_the_writer_until_the_reader_reads() {
-    let mut story = Story::new(1);
-    let window = story.net.config().window;
-    assert_eq!(story.write(story.a, &vec![7; window + 10]), Write::Taken(window));
-    assert_eq!(story.write(story.a, b"more"), Write::Wait(None));
-    assert_eq!(story.gather(story.b, 10 * MS).0.len(), window);
-    assert_eq!(story.write(story.a, b"more"), Write::Taken(4));
+    let mut fixture = Fixture::new(1);
+    let window = fixture.net.config().window;
+    assert_eq!(fixture.write(fixture.a, &vec![7; window + 10]), Write::Taken(window));
+    assert_eq!(fixture.write(fixture.a, b"more"), Write::Wait(None));
+    assert_eq!(fixture.gather(fixture.b, 10 * MS).0.len(), window);
+    assert_eq!(fixture.write(fixture.a, b"more"), Write::Taken(4));
 }
 
 #[test]
 fn a_cut_holds_bytes_and_a_fin_until_the_next_retransmission() {
-    let mut story = Story::new(1);
-    story.write(story.a, b"under way ");
-    story.net.inject(story.now, CUT, A, B, LinkFault::Cut);
-    story.write(story.a, b"held");
-    let a = story.a;
-    story.net.shut(story.now, a);
-    assert_eq!(story.gather(story.b, S), (Vec::new(), Read::Wait(None)));
-    let healed = story.now;
-    story.net.heal(healed, CUT);
-    let Read::Wait(Some(at)) = story.read(story.b) else { panic!("nothing is under way") };
+    let mut fixture = Fixture::new(1);
+    fixture.write(fixture.a, b"under way ");
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Cut);
+    fixture.write(fixture.a, b"held");
+    let a = fixture.a;
+    fixture.net.shut(fixture.now, a);
+    assert_eq!(fixture.gather(fixture.b, S), (Vec::new(), Read::Wait(None)));
+    let healed = fixture.now;
+    fixture.net.heal(healed, CUT);
+    let Read::Wait(Some(at)) = fixture.read(fixture.b) else {
+        panic!("expected a retransmission in flight")
+    };
     // Lost at 0, sent again at 200, 600 and 1400 ms.
     assert!(at > healed + 390 * MS && at < healed + 410 * MS, "{}", at - healed);
-    assert_eq!(story.gather(story.b, S), (b"under way held".to_vec(), Read::End));
-    assert_eq!(story.net.effect(CUT).bytes_held, 14);
+    assert_eq!(fixture.gather(fixture.b, S), (b"under way held".to_vec(), Read::End));
+    assert_eq!(fixture.net.effect(CUT).bytes_held, 14);
 }
 
 #[test]
 fn a_clog_lets_everything_flow_at_once() {
-    let mut story = Story::new(1);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Clog);
-    story.write(story.a, b"held");
-    story.now += 300 * MS;
-    story.net.heal(story.now, CUT);
-    assert_eq!(story.gather(story.b, 3 * MS).0, b"held");
+    let mut fixture = Fixture::new(1);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Clog);
+    fixture.write(fixture.a, b"held");
+    fixture.now += 300 * MS;
+    fixture.net.heal(fixture.now, CUT);
+    assert_eq!(fixture.gather(fixture.b, 3 * MS).0, b"held");
 }
 
 #[test]
 fn one_way_cuts_leave_the_other_way_open() {
-    let mut story = Story::new(1);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Cut);
-    story.write(story.b, b"to a");
-    story.write(story.a, b"to b");
-    assert_eq!(story.gather(story.a, 10 * MS).0, b"to a");
-    assert_eq!(story.gather(story.b, 10 * MS).0, b"");
+    let mut fixture = Fixture::new(1);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Cut);
+    fixture.write(fixture.b, b"to a");
+    fixture.write(fixture.a, b"to b");
+    assert_eq!(fixture.gather(fixture.a, 10 * MS).0, b"to a");
+    assert_eq!(fixture.gather(fixture.b, 10 * MS).0, b"");
     // Both ends wait for acknowledgements that never come.
-    for end in [story.a, story.b] {
-        story.now += 16 * S;
-        assert_eq!(story.read(end), Read::Failed(ErrorKind::TimedOut));
+    for end in [fixture.a, fixture.b] {
+        fixture.now += 16 * S;
+        assert_eq!(fixture.read(end), Read::Failed(ErrorKind::TimedOut));
     }
-    assert_eq!(story.net.effect(CUT).connections_timed_out, 2);
+    assert_eq!(fixture.net.effect(CUT).connections_timed_out, 2);
 }
 
 #[test]
 fn a_cut_takes_the_acknowledgements_of_what_is_on_its_way() {
-    let mut story = Story::new(1);
-    story.write(story.b, b"under way");
-    story.net.inject(story.now, CUT, A, B, LinkFault::Cut);
-    assert_eq!(story.gather(story.a, 10 * MS).0, b"under way");
-    story.now += 16 * S;
-    assert_eq!(story.read(story.b), Read::Failed(ErrorKind::TimedOut));
+    let mut fixture = Fixture::new(1);
+    fixture.write(fixture.b, b"under way");
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Cut);
+    assert_eq!(fixture.gather(fixture.a, 10 * MS).0, b"under way");
+    fixture.now += 16 * S;
+    assert_eq!(fixture.read(fixture.b), Read::Failed(ErrorKind::TimedOut));
 }
 
 #[test]
 fn a_killed_process_resets_its_connections() {
-    let mut story = Story::new(1);
-    story.net.kill(story.now, A);
-    assert_eq!(story.gather(story.b, 10 * MS).1, Read::Failed(ErrorKind::ConnectionReset));
-    assert!(matches!(story.read(story.a), Read::Failed(_)));
-    for end in [story.a, story.b] {
-        story.net.close(story.now, end);
+    let mut fixture = Fixture::new(1);
+    fixture.net.kill(fixture.now, A);
+    assert_eq!(fixture.gather(fixture.b, 10 * MS).1, Read::Failed(ErrorKind::ConnectionReset));
+    assert!(matches!(fixture.read(fixture.a), Read::Failed(_)));
+    for end in [fixture.a, fixture.b] {
+        fixture.net.close(fixture.now, end);
     }
-    assert_eq!(story.net.connections(), 0);
-    assert!(story.net.dial(story.now, process(A, 1), B).is_err(), "a dead process dials no more");
-    assert!(story.net.listen(story.now, process(A, 1), 1).is_err());
-    assert_eq!(story.net.boot(story.now, A), 2);
-    assert!(story.net.listen(story.now, process(A, 1), 1).is_err(), "nor does its ghost");
-    assert!(story.net.listen(story.now, process(A, 2), 1).is_ok());
+    assert_eq!(fixture.net.connections(), 0);
+    assert!(
+        fixture.net.dial(fixture.now, process(A, 1), B).is_err(),
+        "a dead process must not dial"
+    );
+    assert!(fixture.net.listen(fixture.now, process(A, 1), 1).is_err());
+    assert_eq!(fixture.net.boot(fixture.now, A), 2);
+    assert!(
+        fixture.net.listen(fixture.now, process(A, 1), 1).is_err(),
+        "an old incarnation must not listen"
+    );
+    assert!(fixture.net.listen(fixture.now, process(A, 2), 1).is_ok());
 }
 
 #[test]
 fn a_machine_without_power_is_silent_until_it_is_back() {
-    let mut story = Story::new(1);
-    story.net.power_off(story.now, B);
-    story.write(story.a, b"anyone?");
-    assert!(matches!(story.gather(story.a, 5 * S).1, Read::Wait(Some(_))));
-    assert_eq!(story.net.dial(story.now, process(A, 1), B).unwrap(), Syn::Vanishes);
-    story.net.boot(story.now, B);
-    assert_eq!(story.gather(story.a, 5 * S).1, Read::Failed(ErrorKind::ConnectionReset));
-    let refused = story.net.answer(story.now, process(A, 1), B, 2380).unwrap();
-    assert!(matches!(refused, Answer::Refused(_)), "no one listens after a boot");
+    let mut fixture = Fixture::new(1);
+    fixture.net.power_off(fixture.now, B);
+    fixture.write(fixture.a, b"anyone?");
+    assert!(matches!(fixture.gather(fixture.a, 5 * S).1, Read::Wait(Some(_))));
+    assert_eq!(fixture.net.dial(fixture.now, process(A, 1), B).unwrap(), Syn::Vanishes);
+    fixture.net.boot(fixture.now, B);
+    assert_eq!(fixture.gather(fixture.a, 5 * S).1, Read::Failed(ErrorKind::ConnectionReset));
+    let refused = fixture.net.answer(fixture.now, process(A, 1), B, 2380).unwrap();
+    assert!(matches!(refused, Answer::Refused(_)), "listeners must not survive a reboot");
 }
 
 #[test]
 fn a_reset_into_a_cut_is_lost() {
-    let mut story = Story::new(1);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Cut);
-    story.net.kill(story.now, A);
-    assert_eq!(story.gather(story.b, 60 * S).1, Read::Wait(None));
-    story.net.heal(story.now, CUT);
-    story.write(story.b, b"still there?");
-    assert_eq!(story.gather(story.b, S).1, Read::Failed(ErrorKind::ConnectionReset));
+    let mut fixture = Fixture::new(1);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Cut);
+    fixture.net.kill(fixture.now, A);
+    assert_eq!(fixture.gather(fixture.b, 60 * S).1, Read::Wait(None));
+    fixture.net.heal(fixture.now, CUT);
+    fixture.write(fixture.b, b"still there?");
+    assert_eq!(fixture.gather(fixture.b, S).1, Read::Failed(ErrorKind::ConnectionReset));
 }
 
 #[test]
 fn connections_are_reset_in_three_ways() {
     let fault = FaultId(9);
-    let mut both = Story::new(1);
+    let mut both = Fixture::new(1);
     assert_eq!(both.net.reset(both.now, fault, A, B, Reset::Both), 1);
     assert!(matches!(both.read(both.a), Read::Failed(ErrorKind::ConnectionReset)));
     assert!(matches!(both.read(both.b), Read::Failed(ErrorKind::ConnectionReset)));
 
-    let mut half = Story::new(1);
+    let mut half = Fixture::new(1);
     half.net.reset(half.now, fault, A, B, Reset::HalfOpen);
     assert!(matches!(half.read(half.a), Read::Failed(ErrorKind::ConnectionReset)));
-    assert_eq!(half.gather(half.b, 60 * S).1, Read::Wait(None), "b does not know");
+    assert_eq!(
+        half.gather(half.b, 60 * S).1,
+        Read::Wait(None),
+        "b must not see the reset before it sends"
+    );
     half.write(half.b, b"?");
     assert_eq!(half.gather(half.b, S).1, Read::Failed(ErrorKind::ConnectionReset));
 
-    let mut silent = Story::new(1);
+    let mut silent = Fixture::new(1);
     silent.net.reset(silent.now, fault, A, B, Reset::Silent);
     silent.write(silent.a, b"?");
     assert_eq!(silent.gather(silent.b, 60 * S), (Vec::new(), Read::Wait(None)));
@@ -217,16 +233,20 @@ fn connections_are_reset_in_three_ways() {
 
 #[test]
 fn a_host_that_does_not_read_leaves_bytes_in_its_socket() {
-    let mut story = Story::new(1);
-    let window = story.net.config().window;
-    story.net.inject(story.now, FaultId(1), A, B, LinkFault::Unread);
-    assert_eq!(story.write(story.a, &vec![7; window]), Write::Taken(window));
-    assert_eq!(story.gather(story.b, S), (Vec::new(), Read::Wait(None)), "nothing is read");
-    assert_eq!(story.write(story.a, b"more"), Write::Wait(None), "the socket is full");
-    assert_eq!(story.write(story.b, b"back"), Write::Taken(4), "the other way is open");
-    assert!(story.net.effect(FaultId(1)).reads_refused > 0);
-    story.net.heal(story.now, FaultId(1));
-    assert_eq!(story.gather(story.b, S).0.len(), window);
+    let mut fixture = Fixture::new(1);
+    let window = fixture.net.config().window;
+    fixture.net.inject(fixture.now, FaultId(1), A, B, LinkFault::Unread);
+    assert_eq!(fixture.write(fixture.a, &vec![7; window]), Write::Taken(window));
+    assert_eq!(fixture.gather(fixture.b, S), (Vec::new(), Read::Wait(None)), "nothing is read");
+    assert_eq!(fixture.write(fixture.a, b"more"), Write::Wait(None), "the socket is full");
+    assert_eq!(
+        fixture.write(fixture.b, b"back"),
+        Write::Taken(4),
+        "the reverse direction must stay open"
+    );
+    assert!(fixture.net.effect(FaultId(1)).reads_refused > 0);
+    fixture.net.heal(fixture.now, FaultId(1));
+    assert_eq!(fixture.gather(fixture.b, S).0.len(), window);
 }
 
 #[test]
@@ -234,37 +254,43 @@ fn a_write_goes_out_in_segments_and_a_killed_process_may_lose_the_last_of_them()
     let bytes: Vec<u8> = (0..200).collect();
     let mut cut_inside = 0;
     for seed in 0..40 {
-        let mut story = Story::new(seed);
-        story.net.config.segment = 16;
-        story.net.config.tail_lost_ppm = MILLION;
+        let mut fixture = Fixture::new(seed);
+        fixture.net.config.segment = 16;
+        fixture.net.config.tail_lost_ppm = MILLION;
         let mut sent = 0;
         while sent < bytes.len() {
-            let Write::Taken(taken) = story.write(story.a, &bytes[sent..]) else { panic!("room") };
+            let Write::Taken(taken) = fixture.write(fixture.a, &bytes[sent..]) else {
+                panic!("the window is unexpectedly full")
+            };
             assert!((1..=16).contains(&taken));
             sent += taken;
         }
-        story.net.kill(story.now, A);
-        story.net.check_invariants();
-        let (left, end) = story.gather(story.b, S);
-        assert_eq!(left, bytes[..left.len()], "what is left is a beginning");
+        fixture.net.kill(fixture.now, A);
+        fixture.net.check_invariants();
+        let (left, end) = fixture.gather(fixture.b, S);
+        assert_eq!(left, bytes[..left.len()], "the received bytes must be a prefix of those sent");
         assert_eq!(end, Read::Failed(ErrorKind::ConnectionReset));
         cut_inside += u32::from(left.len() % 16 != 0);
     }
-    assert!(cut_inside > 20, "{cut_inside} of 40 break inside a segment");
+    assert!(cut_inside > 20, "only {cut_inside} of 40 streams were cut inside a segment");
 }
 
 #[test]
 fn dials_are_refused_or_hang_as_faults_say() {
-    let mut story = Story::new(1);
-    story.net.inject(story.now, FaultId(1), A, B, LinkFault::RefuseConnect);
-    let refused = story.net.answer(story.now, process(A, 1), B, 2380).unwrap();
+    let mut fixture = Fixture::new(1);
+    fixture.net.inject(fixture.now, FaultId(1), A, B, LinkFault::RefuseConnect);
+    let refused = fixture.net.answer(fixture.now, process(A, 1), B, 2380).unwrap();
     assert!(matches!(refused, Answer::Refused(_)));
-    story.net.heal(story.now, FaultId(1));
-    story.net.inject(story.now, FaultId(2), A, B, LinkFault::HangConnect);
-    assert_eq!(story.net.dial(story.now, process(A, 1), B).unwrap(), Syn::Vanishes);
-    assert_eq!(story.net.effect(FaultId(1)).dials_refused, 1);
-    assert_eq!(story.net.effect(FaultId(2)).dials_hung, 1);
-    assert_eq!(story.write(story.a, b"x"), Write::Taken(1), "what is connected stays so");
+    fixture.net.heal(fixture.now, FaultId(1));
+    fixture.net.inject(fixture.now, FaultId(2), A, B, LinkFault::HangConnect);
+    assert_eq!(fixture.net.dial(fixture.now, process(A, 1), B).unwrap(), Syn::Vanishes);
+    assert_eq!(fixture.net.effect(FaultId(1)).dials_refused, 1);
+    assert_eq!(fixture.net.effect(FaultId(2)).dials_hung, 1);
+    assert_eq!(
+        fixture.write(fixture.a, b"x"),
+        Write::Taken(1),
+        "existing connections must be unaffected"
+    );
 }
 
 #[test]
@@ -275,18 +301,18 @@ fn slow_lossy_and_narrow_links_count_what_they_did() {
         (LinkFault::Loss { ppm: MILLION / 5 }, MS),
         (LinkFault::Bandwidth { bytes_per_s: 10_000 }, 100 * MS),
     ] {
-        let mut story = Story::new(1);
-        let start = story.now;
-        story.net.inject(start, CUT, A, B, fault);
+        let mut fixture = Fixture::new(1);
+        let start = fixture.now;
+        fixture.net.inject(start, CUT, A, B, fault);
         for _ in 0..20 {
-            story.write(story.a, &[0; 100]);
+            fixture.write(fixture.a, &[0; 100]);
         }
-        let Read::Wait(Some(at)) = story.net.read(start, story.b, 1, Waker::noop()) else {
-            panic!("too early")
+        let Read::Wait(Some(at)) = fixture.net.read(start, fixture.b, 1, Waker::noop()) else {
+            panic!("expected the data to be in flight")
         };
         assert!(at >= start + least_ns || matches!(fault, LinkFault::Bandwidth { .. }));
-        assert_eq!(story.gather(story.b, 30 * S).0.len(), 2_000, "{fault:?}");
-        let effect = story.net.effect(CUT);
+        assert_eq!(fixture.gather(fixture.b, 30 * S).0.len(), 2_000, "{fault:?}");
+        let effect = fixture.net.effect(CUT);
         assert!(effect.delay_ns > 0, "{fault:?} {effect:?}");
     }
 }
@@ -298,59 +324,59 @@ fn nothing_queues_or_is_lost_longer_than_its_fault() {
         (LinkFault::Loss { ppm: MILLION }, 2 * S),
         (LinkFault::Loss { ppm: MILLION / 4 * 3 }, 2 * S),
     ] {
-        let mut story = Story::new(1);
-        story.net.inject(story.now, CUT, A, B, fault);
+        let mut fixture = Fixture::new(1);
+        fixture.net.inject(fixture.now, CUT, A, B, fault);
         for _ in 0..20 {
-            story.write(story.a, &[7; 1_000]);
+            fixture.write(fixture.a, &[7; 1_000]);
         }
-        let before = story.gather(story.b, S).0.len();
+        let before = fixture.gather(fixture.b, S).0.len();
         assert!(before < 20_000, "{fault:?}");
-        story.net.heal(story.now, CUT);
-        assert_eq!(before + story.gather(story.b, most_ns).0.len(), 20_000, "{fault:?}");
+        fixture.net.heal(fixture.now, CUT);
+        assert_eq!(before + fixture.gather(fixture.b, most_ns).0.len(), 20_000, "{fault:?}");
     }
 }
 
 #[test]
 fn corruption_flips_one_bit() {
-    let mut story = Story::new(1);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Corrupt { ppm: MILLION });
-    story.write(story.a, &[0; 64]);
-    let (bytes, _) = story.gather(story.b, 10 * MS);
+    let mut fixture = Fixture::new(1);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Corrupt { ppm: MILLION });
+    fixture.write(fixture.a, &[0; 64]);
+    let (bytes, _) = fixture.gather(fixture.b, 10 * MS);
     assert_eq!(bytes.iter().map(|byte| byte.count_ones()).sum::<u32>(), 1);
-    assert_eq!(story.net.effect(CUT).bits_flipped, 1);
+    assert_eq!(fixture.net.effect(CUT).bits_flipped, 1);
 }
 
 #[test]
 fn peer_messages_are_copied_and_overtaken() {
-    let mut story = Story::new(1);
+    let mut fixture = Fixture::new(1);
     let message = |n: u8| Bytes::copy_from_slice(&[n]);
-    assert_eq!(story.net.peer_message(0, A, B, message(1)), [message(1)]);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Duplicate { ppm: MILLION });
-    assert_eq!(story.net.peer_message(0, A, B, message(2)), [message(2), message(2)]);
-    story.net.heal(story.now, CUT);
-    story.net.inject(story.now, CUT, A, B, LinkFault::Reorder { ppm: MILLION });
-    assert!(story.net.peer_message(0, A, B, message(3)).is_empty());
-    assert_eq!(story.net.peer_message(0, A, B, message(4)), [message(4), message(3)]);
-    let effect = story.net.effect(CUT);
+    assert_eq!(fixture.net.peer_message(0, A, B, message(1)), [message(1)]);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Duplicate { ppm: MILLION });
+    assert_eq!(fixture.net.peer_message(0, A, B, message(2)), [message(2), message(2)]);
+    fixture.net.heal(fixture.now, CUT);
+    fixture.net.inject(fixture.now, CUT, A, B, LinkFault::Reorder { ppm: MILLION });
+    assert!(fixture.net.peer_message(0, A, B, message(3)).is_empty());
+    assert_eq!(fixture.net.peer_message(0, A, B, message(4)), [message(4), message(3)]);
+    let effect = fixture.net.effect(CUT);
     assert_eq!((effect.messages_duplicated, effect.messages_reordered), (1, 1));
 }
 
 #[test]
 fn a_fault_elsewhere_changes_no_latency_here() {
     let arrivals = |with_fault: bool| {
-        let mut story = Story::new(3);
+        let mut fixture = Fixture::new(3);
         if with_fault {
             let slow = LinkFault::Slow(Latency::uniform(MS, 50 * MS));
-            story.net.inject(story.now, CUT, B, A, slow);
-            story.net.inject(story.now, FaultId(2), A, B, LinkFault::Corrupt { ppm: 500_000 });
+            fixture.net.inject(fixture.now, CUT, B, A, slow);
+            fixture.net.inject(fixture.now, FaultId(2), A, B, LinkFault::Corrupt { ppm: 500_000 });
         }
         (0..50u64)
             .map(|round| {
-                story.now += 10 * MS;
-                story.write(story.b, b"other way");
-                story.write(story.a, b"this way");
-                let Read::Wait(Some(at)) = story.read(story.b) else { panic!("round {round}") };
-                story.gather(story.b, 5 * MS);
+                fixture.now += 10 * MS;
+                fixture.write(fixture.b, b"other way");
+                fixture.write(fixture.a, b"this way");
+                let Read::Wait(Some(at)) = fixture.read(fixture.b) else { panic!("round {round}") };
+                fixture.gather(fixture.b, 5 * MS);
                 at
             })
             .collect::<Vec<_>>()
@@ -358,7 +384,7 @@ fn a_fault_elsewhere_changes_no_latency_here() {
     assert_eq!(arrivals(false), arrivals(true));
 }
 
-/// What may happen to a connection without breaking it.
+/// An operation or fault that does not break a connection.
 #[derive(Clone, Debug)]
 enum Event {
     Write { from_a: bool, len: usize },
@@ -381,8 +407,8 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Bytes that tell their place in the stream.
-fn tape(from: usize, len: usize) -> Vec<u8> {
+/// Returns test bytes whose values depend on their offset in the stream.
+fn pattern(from: usize, len: usize) -> Vec<u8> {
     (from..from + len).map(|at| (at * 31 + at / 256) as u8).collect()
 }
 
@@ -394,21 +420,21 @@ proptest! {
         seed: u64,
         events in prop::collection::vec(event(), 0..80),
     ) {
-        let mut story = Story::new(seed);
+        let mut fixture = Fixture::new(seed);
         let mut sent = [0usize; 2];
         let mut received = [Vec::new(), Vec::new()];
         for event in events {
-            let now = story.now;
+            let now = fixture.now;
             match event {
                 Event::Write { from_a, len } => {
-                    let (end, side) = if from_a { (story.a, 0) } else { (story.b, 1) };
-                    if let Write::Taken(len) = story.write(end, &tape(sent[side], len)) {
+                    let (end, side) = if from_a { (fixture.a, 0) } else { (fixture.b, 1) };
+                    if let Write::Taken(len) = fixture.write(end, &pattern(sent[side], len)) {
                         sent[side] += len;
                     }
                 }
                 Event::Read { at_a, limit } => {
-                    let (end, side) = if at_a { (story.a, 1) } else { (story.b, 0) };
-                    match story.net.read(now, end, limit, Waker::noop()) {
+                    let (end, side) = if at_a { (fixture.a, 1) } else { (fixture.b, 0) };
+                    match fixture.net.read(now, end, limit, Waker::noop()) {
                         Read::Bytes(bytes) => received[side].extend_from_slice(&bytes),
                         Read::Wait(_) => {}
                         other => prop_assert!(false, "{other:?}"),
@@ -417,30 +443,30 @@ proptest! {
                 Event::Cut { id, a_to_b, clog } => {
                     let (from, to) = if a_to_b { (A, B) } else { (B, A) };
                     let fault = if clog { LinkFault::Clog } else { LinkFault::Cut };
-                    story.net.inject(now, FaultId(id), from, to, fault);
+                    fixture.net.inject(now, FaultId(id), from, to, fault);
                 }
                 Event::Slow { id, a_to_b } => {
                     let (from, to) = if a_to_b { (A, B) } else { (B, A) };
                     let slow = LinkFault::Slow(Latency::uniform(MS, 80 * MS));
-                    story.net.inject(now, FaultId(id), from, to, slow);
+                    fixture.net.inject(now, FaultId(id), from, to, slow);
                 }
-                Event::Heal { id } => story.net.heal(now, FaultId(id)),
-                Event::Pass { ms } => story.now += ms * MS,
+                Event::Heal { id } => fixture.net.heal(now, FaultId(id)),
+                Event::Pass { ms } => fixture.now += ms * MS,
             }
-            story.net.check_invariants();
+            fixture.net.check_invariants();
         }
-        (0..4).for_each(|id| story.net.heal(story.now, FaultId(id)));
-        let ends = [story.b, story.a];
+        (0..4).for_each(|id| fixture.net.heal(fixture.now, FaultId(id)));
+        let ends = [fixture.b, fixture.a];
         for (side, end) in ends.into_iter().enumerate() {
-            story.net.shut(story.now, end.peer());
-            let (rest, last) = story.gather(end, 60 * S);
+            fixture.net.shut(fixture.now, end.peer());
+            let (rest, last) = fixture.gather(end, 60 * S);
             received[side].extend_from_slice(&rest);
             prop_assert_eq!(last, Read::End);
-            prop_assert_eq!(&received[side], &tape(0, sent[side]));
+            prop_assert_eq!(&received[side], &pattern(0, sent[side]));
         }
         for end in ends {
-            story.net.close(story.now, end);
+            fixture.net.close(fixture.now, end);
         }
-        prop_assert_eq!(story.net.connections(), 0);
+        prop_assert_eq!(fixture.net.connections(), 0);
     }
 }

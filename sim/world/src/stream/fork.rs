@@ -1,18 +1,18 @@
-//! Where a run leaves the recorded one: up to a moment it is the same, and then another future.
+//! Forks: a forked run matches the recorded run up to a given time, then diverges.
 //!
-//! In another future latencies, the times of disks and restarts, and what a process draws when it
-//! starts come from other seeds, and no further fault begins. Clients go on with the steps of their
-//! tape. A process that runs keeps what it has drawn, its election timeouts as well.
+//! After the fork point, network and disk latencies, restart delays and the entropy of newly started processes use
+//! different seeds, and no new fault starts. Clients continue with their recorded workload. Running processes keep
+//! their random state, including their election timeouts.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// One of the futures that a run can have from a moment on.
+/// Selects one alternative continuation of a run from a given time on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fork {
-    /// The first moment that is drawn otherwise (ns).
+    /// Simulated time from which random draws differ (ns).
     pub at_ns: u64,
-    /// Which future.
+    /// Number of the continuation. Each number gives different seeds.
     pub number: u64,
 }
 
@@ -30,7 +30,9 @@ impl FromStr for Fork {
             let (at_ns, number) = text.split_once(':')?;
             Some(Fork { at_ns: at_ns.parse().ok()?, number: number.parse().ok()? })
         };
-        parts().ok_or_else(|| format!("`{text}` is no fork; one is `5400000000:3`"))
+        parts().ok_or_else(|| {
+            format!("invalid fork `{text}`: expected TIME_NS:NUMBER, such as `5400000000:3`")
+        })
     }
 }
 

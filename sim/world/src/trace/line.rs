@@ -1,4 +1,4 @@
-//! One event of the trace, as people read it and as `trace.ndjson` holds it.
+//! Trace events, with their text form and their JSON form in `trace.ndjson`.
 
 use std::fmt;
 
@@ -6,12 +6,12 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use crate::member::Member;
 
-/// What kind of event.
+/// The category of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Connections and bytes.
     Net,
-    /// Operations of a file system.
+    /// File system operations.
     Disk,
     /// A timer fired, or a clock was changed.
     Timer,
@@ -23,12 +23,12 @@ pub enum Kind {
     Fault,
     /// A process started or ended.
     Process,
-    /// Anything else worth a line.
+    /// Any other event.
     Note,
 }
 
 impl Kind {
-    /// The word for it in `trace.ndjson`.
+    /// Returns the name used in `trace.ndjson`.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Net => "net",
@@ -43,26 +43,26 @@ impl Kind {
     }
 }
 
-/// What happened.
+/// The content of a trace event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Detail {
-    /// In words.
+    /// A text description.
     Words(Box<str>),
-    /// A frequent event: see [`Trace::record_bytes`](super::Trace::record_bytes).
+    /// A high-frequency event in compact form; see [`Trace::record_bytes`](super::Trace::record_bytes).
     Numbers {
-        /// What was done.
+        /// The operation and its arguments.
         event: Event,
-        /// Digest of the bytes it moved, 0 without any.
+        /// Digest of the bytes transferred, or 0 if there were none.
         digest: u128,
     },
 }
 
-/// A frequent event: nothing of it is formatted until a line is read.
+/// A high-frequency event. It is formatted only when displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What was done.
+    /// The operation's name, such as `tx` or `write`.
     pub verb: &'static str,
-    /// To what, as the verb says.
+    /// The operation's arguments, whose meaning depends on `verb`.
     pub numbers: [u64; 3],
 }
 
@@ -83,16 +83,16 @@ impl fmt::Display for Detail {
     }
 }
 
-/// One event.
+/// One event of the trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// True simulated time, in nanoseconds.
+    /// Simulated time of the event (ns).
     pub at_ns: u64,
-    /// The member it happened to, if one.
+    /// The member on which the event occurred, if any.
     pub member: Option<Member>,
-    /// What kind.
+    /// The event's category.
     pub kind: Kind,
-    /// What happened.
+    /// The event's content.
     pub detail: Detail,
 }
 

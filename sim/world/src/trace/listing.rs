@@ -1,23 +1,23 @@
-//! The listing of a run: one line an event, on standard error, while the run goes on.
+//! The event listing: prints one line per event to standard error while a run executes.
 //!
-//! Lines have fixed columns: time, place, topic, and what happened. Events come from two sides:
-//! those that the hash covers ([`Trace::record`](super::Trace::record)), put into words here, and
-//! those that are told for people alone ([`Trace::tell`](super::Trace::tell)).
+//! The columns are time, member, topic and description. There are two sources: hashed events
+//! ([`Trace::record`](super::Trace::record)), which this module formats, and display-only messages
+//! ([`Trace::tell`](super::Trace::tell)).
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Write as _;
 
 use super::look::{Columns, Topic, Window};
-use super::plain::plain;
+use super::plain::{label_fault_id, plain};
 use super::{Detail, Event, Kind, Line};
 use crate::member::Member;
 
-/// Where lines go, and what their words need.
+/// The listing's filter, and the state needed to format events.
 #[derive(Debug)]
 pub(super) struct Listing {
     window: Window,
-    /// Both ends of each connection; the end that dialled comes first.
+    /// The addresses of each connection, dialing end first.
     connections: BTreeMap<u64, [String; 2]>,
 }
 
@@ -30,7 +30,7 @@ impl Listing {
         self.window.clone()
     }
 
-    /// Takes in an event that the hash covers, and lists it if it says something to a person.
+    /// Prints a hashed event if it passes the filter and is useful to a reader.
     pub(super) fn hear(&mut self, line: &Line) {
         self.learn(line);
         let topic = match line.kind {
@@ -38,15 +38,15 @@ impl Listing {
             Kind::Disk => Topic::Disk,
             Kind::Fault => Topic::Fault,
             Kind::Process => Topic::Proc,
-            // Clients are told of with their requests and answers.
+            // Client operations are listed separately, with their requests and responses.
             Kind::Client | Kind::Timer | Kind::Entropy | Kind::Note => return,
         };
         if !self.window.shows(line.at_ns, line.member, topic) {
             return;
         }
         let words = match &line.detail {
-            Detail::Words(words) if says_again(line.kind, words) => return,
-            Detail::Words(words) => plain(words).replace("->", "→"),
+            Detail::Words(words) if is_duplicate(line.kind, words) => return,
+            Detail::Words(words) => label_fault_id(plain(words)).replace("->", "→"),
             Detail::Numbers { event, .. } => match self.moved(topic, *event) {
                 Some(words) => words,
                 None => return,
@@ -55,7 +55,7 @@ impl Listing {
         print(line.at_ns, line.member, topic, format_args!("{words}"));
     }
 
-    /// Lists what is told for people alone.
+    /// Prints a display-only message if it passes the filter.
     pub(super) fn tell(
         &self,
         at_ns: u64,
@@ -68,7 +68,7 @@ impl Listing {
         }
     }
 
-    /// Remembers who talks on a connection: `connection 7 c3:40001->m1:2379`.
+    /// Records a connection's addresses from an event such as `connection 7 c3:40001->m1:2379`.
     fn learn(&mut self, line: &Line) {
         let (Kind::Net, Detail::Words(words)) = (line.kind, &line.detail) else { return };
         let named = || {
@@ -79,7 +79,7 @@ impl Listing {
         self.connections.extend(named());
     }
 
-    /// An event on a connection in words; disks tell of their own.
+    /// Formats a connection event. Returns `None` for disk events, which the disk lists itself.
     fn moved(&self, topic: Topic, event: Event) -> Option<String> {
         let Event { verb, numbers: [connection, side, bytes] } = event;
         let moves_bytes = matches!(verb, "tx" | "rx");
@@ -96,13 +96,13 @@ impl Listing {
     }
 }
 
-/// Whether another event says the same.
-fn says_again(kind: Kind, words: &str) -> bool {
+/// Returns whether the event duplicates another line of the listing.
+fn is_duplicate(kind: Kind, words: &str) -> bool {
     kind == Kind::Process && ["boot ", "kill "].iter().any(|start| words.starts_with(start))
 }
 
 fn print(at_ns: u64, member: Option<Member>, topic: Topic, words: fmt::Arguments<'_>) {
     let place = member.map_or_else(|| "-".to_owned(), |member| member.to_string());
-    // Whoever reads may have seen enough.
+    // Ignore errors: the reader may have closed the pipe.
     let _ = writeln!(std::io::stderr(), "{}{words}", Columns { at_ns, place: &place, topic });
 }

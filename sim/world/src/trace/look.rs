@@ -1,4 +1,4 @@
-//! What somebody wants to see of a run while it happens, and where the run is to stop.
+//! Options for inspecting a run: which events to list, and where to stop.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,73 +7,73 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::Member;
 
-/// What to show; nothing of it changes what happens up to the stop.
+/// Options for inspecting a run. They do not affect its behaviour before the stop point.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Look {
     /// Which events are listed.
     pub list: Option<Window>,
     /// Where the run stops.
     pub stop: Option<Stop>,
-    /// Whom it shows there; every member when absent.
+    /// The member whose state is shown at the stop point; all members if `None`.
     pub of: Option<Member>,
-    /// The run is cut short after the first event at this moment or later (ns), and judged as far as it came.
+    /// Ends the run after the first event at or after this time (ns), and checks the history up to that point.
     pub cut_ns: Option<u64>,
 }
 
 impl Look {
-    /// As `child --look` takes it.
+    /// Serializes the options as the value of `child --look`.
     pub fn argument(&self) -> String {
-        serde_json::to_string(self).expect("a look has only string keys")
+        serde_json::to_string(self).expect("inspection options serialize to JSON")
     }
 }
 
-/// Where a run stops, so that somebody can look around.
+/// The point at which a run stops for inspection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stop {
     /// After this event, counted from 1.
     After(u64),
-    /// After the first event at this moment or later (ns): a timer would change what happens.
+    /// After the first event at or after this time (ns). A timer for the exact time would perturb the run.
     At(u64),
 }
 
-/// The events that are listed.
+/// A filter that selects the events to list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
-    /// From here (ns).
+    /// Start of the time range, inclusive (ns).
     pub from_ns: u64,
-    /// To here (ns).
+    /// End of the time range, inclusive (ns).
     pub to_ns: u64,
-    /// Only what happens at this member.
+    /// If set, events on other members are omitted.
     pub member: Option<Member>,
-    /// Only these; all when empty.
+    /// The topics to list; all if empty.
     pub only: Vec<Topic>,
 }
 
-/// What an event is about.
+/// The topic of a listed event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Topic {
-    /// Messages of consensus, votes, roles, what is committed and applied.
+    /// Raft messages, votes, role changes, commits and applies.
     Raft,
-    /// Calls of clients and their answers, watch streams.
+    /// Client requests and responses, and watch streams.
     Rpc,
-    /// Operations of the members' disks.
+    /// Disk operations.
     Disk,
-    /// Connections; their bytes only when they are asked for by name.
+    /// Connections. Data transfers are listed only if this topic is selected explicitly.
     Net,
-    /// Faults that begin and end.
+    /// Fault injection and healing.
     Fault,
-    /// Members' processes that start and end.
+    /// Starts and exits of member processes.
     Proc,
-    /// Rare paths that members reach.
+    /// Coverage probes: rare code paths that a member reached.
     Probe,
-    /// The members' own log.
+    /// The members' log output.
     Log,
 }
 
 impl Topic {
-    /// All, in the order in which they are named to a person.
+    /// All topics, in display order.
     pub const ALL: [Topic; 8] = [
         Topic::Raft,
         Topic::Rpc,
@@ -85,7 +85,7 @@ impl Topic {
         Topic::Log,
     ];
 
-    /// Its word, at most five letters.
+    /// Returns the topic's name, which has at most five letters.
     pub fn word(self) -> &'static str {
         match self {
             Topic::Raft => "raft",
@@ -105,37 +105,37 @@ impl FromStr for Topic {
 
     fn from_str(word: &str) -> Result<Topic, String> {
         let named = Topic::ALL.into_iter().find(|topic| topic.word() == word);
-        named.ok_or_else(|| format!("no event is about `{word}`"))
+        named.ok_or_else(|| format!("unknown event topic `{word}`"))
     }
 }
 
 impl Window {
-    /// The whole run, but only these events.
+    /// Returns a filter for the topics in `only`, over the whole run and all members.
     pub fn whole(only: Vec<Topic>) -> Window {
         Window { from_ns: 0, to_ns: u64::MAX, member: None, only }
     }
 
-    /// Whether an event is listed. What happens at no member is listed beside every member.
+    /// Returns whether an event passes the filter. Events without a member pass any member filter.
     pub fn shows(&self, at_ns: u64, member: Option<Member>, topic: Topic) -> bool {
         (self.from_ns..=self.to_ns).contains(&at_ns)
             && (self.only.is_empty() || self.only.contains(&topic))
             && (self.member.is_none() || member.is_none() || self.member == member)
     }
 
-    /// Whether the bytes on connections are listed too.
+    /// Returns whether data transfers on connections are listed.
     pub(super) fn shows_bytes(&self) -> bool {
         self.only.contains(&Topic::Net)
     }
 }
 
-/// The columns in front of what happened: `  5.407213 m1  raft  `.
+/// The prefix columns of a listing line, such as `  5.407213 m1  raft  `.
 #[derive(Clone, Copy, Debug)]
 pub struct Columns<'a> {
-    /// When (ns).
+    /// Simulated time of the event (ns).
     pub at_ns: u64,
-    /// Where: a member, another host, or `-`.
+    /// The member or client on which the event occurred, or `-`.
     pub place: &'a str,
-    /// About what.
+    /// The event's topic.
     pub topic: Topic,
 }
 

@@ -1,15 +1,13 @@
-//! The trace: a rolling hash over every event, and the lines worth keeping.
+//! The event trace: a rolling hash over all events, and optionally the events themselves.
 //!
-//! Two runs of one seed are the same run when their hashes are equal. The hash covers every event:
-//! bytes on the network, operations of a disk, timers that fired, entropy drawn, client operations,
-//! faults. There is one hash for the whole run and one for each member.
+//! Two runs of a seed are identical if their hashes are equal. The hash covers network traffic, disk operations,
+//! timers, entropy draws, client operations and faults. There is one hash for the whole run and one per member.
 //!
-//! Lines are kept for people ([`Keep`]); keeping them never changes the hash. The last [`RECENT`]
-//! lines are always there, for the report of a stuck run. With [`Keep::Everything`] two runs can be
-//! compared line by line to find the first event that differs.
+//! [`Keep`] selects the events to retain for debugging, and never affects the hash. The last [`RECENT`] events are
+//! always retained, for the report of a stuck run. With [`Keep::Everything`], two runs can be compared line by line
+//! to find the first difference.
 //!
-//! Whoever looks at a run ([`Look`]) is told more, in words, and may stop it after an event. None of
-//! that is hashed.
+//! [`Look`] enables a more detailed event listing and can stop the run after an event. Neither affects the hash.
 
 mod line;
 mod listing;
@@ -30,21 +28,21 @@ pub use line::{Detail, Event, Kind, Line};
 use listing::Listing;
 pub use look::{Columns, Look, Stop, Topic, Window};
 
-/// How many of the latest lines are always kept.
+/// The number of most recent events that are always retained.
 pub const RECENT: usize = 50;
 
-/// The most lines kept for `trace.ndjson`: about 150 MB.
+/// Maximum number of events retained for `trace.ndjson`, about 150 MB.
 const LINES_MAX: usize = 2_000_000;
 
-/// Which events are kept as lines.
+/// Which events the trace retains.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Keep {
-    /// None (but the latest few).
+    /// None, apart from the last [`RECENT`].
     #[default]
     Nothing,
-    /// Those of these kinds.
+    /// Events of these kinds.
     Kinds(Vec<Kind>),
-    /// All.
+    /// All events.
     Everything,
 }
 
@@ -58,17 +56,17 @@ impl Keep {
     }
 }
 
-/// The trace of one run; clones are handles to the same one.
+/// The event trace of one run. Clones share the same trace.
 #[derive(Clone, Debug)]
 pub struct Trace {
     state: Arc<Mutex<State>>,
     is_watched: bool,
     is_listed: bool,
-    /// Whether the stop is for the judge, and not for somebody who looks around.
+    /// Whether the stop point ends the run early for checking, as opposed to stopping it for inspection.
     cuts: bool,
 }
 
-/// Called when the run is to stop.
+/// Callback invoked when the run reaches its stop point.
 type OnStop = Box<dyn FnOnce() + Send>;
 
 struct State {
@@ -92,12 +90,12 @@ impl fmt::Debug for State {
 }
 
 impl Trace {
-    /// An empty trace.
+    /// Creates an empty trace.
     pub fn new(keep: Keep) -> Trace {
         Trace::watched(keep, Look::default())
     }
 
-    /// An empty trace of a run that somebody looks at.
+    /// Creates an empty trace with the listing and stop point given in `look`.
     pub fn watched(keep: Keep, look: Look) -> Trace {
         let Look { list, stop, of: _, cut_ns } = look;
         let is_listed = list.is_some();
@@ -120,17 +118,17 @@ impl Trace {
         Trace { state: Arc::new(Mutex::new(state)), is_watched, is_listed, cuts }
     }
 
-    /// Whether anybody looks at the run, now or in its report.
+    /// Returns whether the run is being inspected: events are retained or listed, or it stops for inspection.
     pub fn is_watched(&self) -> bool {
         self.is_watched
     }
 
-    /// Whether anybody reads what is told.
+    /// Returns whether the event listing is enabled.
     pub fn is_listed(&self) -> bool {
         self.is_listed
     }
 
-    /// Tells people of something; it is no event of the hash.
+    /// Prints a message to the event listing, if enabled. The message is not hashed.
     pub fn tell(
         &self,
         at_ns: u64,
@@ -146,34 +144,34 @@ impl Trace {
         }
     }
 
-    /// The events that are listed; where none are, those of the members' log.
+    /// Returns the listing's filter. Without a listing, returns a filter for the members' log output only.
     pub fn window(&self) -> Window {
         let state = self.state();
         let listed = state.listing.as_ref().map(Listing::window);
         listed.unwrap_or_else(|| Window::whole(vec![Topic::Log]))
     }
 
-    /// Whether the run was stopped, so that somebody can look around.
+    /// Returns whether the run has stopped for inspection.
     pub fn has_stopped(&self) -> bool {
         !self.cuts && self.state().has_stopped
     }
 
-    /// Whether the run was cut short, to be judged as far as it came.
+    /// Returns whether the run was ended early by [`Look::cut_ns`].
     pub fn is_cut_short(&self) -> bool {
         self.cuts && self.state().has_stopped
     }
 
-    /// Whether the run is to stop before its end.
+    /// Returns whether the run has a stop point.
     pub fn stops(&self) -> bool {
         self.state().stop.is_some()
     }
 
-    /// Whom to call when the run has come to where it is to stop.
+    /// Sets the callback to invoke when the run reaches its stop point.
     pub fn on_stop(&self, stop: impl FnOnce() + Send + 'static) {
         self.state().on_stop = Some(Box::new(stop));
     }
 
-    /// Records an event described in words.
+    /// Records an event with a text description. The text is hashed, so changing it changes the event hash.
     pub fn record(
         &self,
         at_ns: u64,
@@ -184,8 +182,8 @@ impl Trace {
         self.add(Line { at_ns, member, kind, detail: Detail::Words(words.to_string().into()) });
     }
 
-    /// Records one of the frequent events: a verb, three numbers whose meaning the verb fixes, and
-    /// the bytes it moved. Nothing is formatted until a line is read.
+    /// Records a high-frequency event: a verb, three verb-specific numbers and a digest of the bytes transferred.
+    /// Formatting is deferred until the event is displayed.
     pub fn record_bytes(
         &self,
         at_ns: u64,
@@ -232,42 +230,42 @@ impl Trace {
         state.recent.push_back(line);
     }
 
-    /// The hash over every event so far.
+    /// Returns the hash of all events so far.
     pub fn hash(&self) -> u128 {
         self.state().hash.0
     }
 
-    /// The hash over every event of one member so far.
+    /// Returns the hash of all events on `member` so far.
     pub fn member_hash(&self, member: Member) -> u128 {
         self.state().members.entry(member).or_default().0
     }
 
-    /// How many events there were: the measure of a run that makes no progress.
+    /// Returns the number of events so far, which is used to detect runs that make no progress.
     pub fn events(&self) -> u64 {
         self.state().events
     }
 
-    /// The latest lines, oldest first.
+    /// Returns the most recent events, oldest first.
     pub fn recent(&self) -> Vec<Line> {
         self.state().recent.iter().cloned().collect()
     }
 
-    /// Takes the lines kept so far.
+    /// Takes the events retained so far.
     pub fn take_lines(&self) -> Vec<Line> {
         std::mem::take(&mut self.state().lines)
     }
 
-    /// How many lines were wanted but not kept, because there were too many.
+    /// Returns the number of events that were not retained because the limit was reached.
     pub fn lines_dropped(&self) -> u64 {
         self.state().lines_dropped
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no one panics while holding the trace")
+        self.state.lock().expect("trace mutex poisoned")
     }
 }
 
-/// A hash over digests, in the order in which they came.
+/// An order-sensitive rolling hash of event digests.
 #[derive(Clone, Copy, Debug, Default)]
 struct Rolling(u128);
 
@@ -280,10 +278,10 @@ impl Rolling {
     }
 }
 
-/// The longest verb of a frequent event, in bytes.
+/// Maximum length of [`Event::verb`], in bytes.
 const VERB_MAX: usize = 38;
 
-/// The digest of one line, over everything in the line.
+/// Returns a digest of all fields of `line`.
 fn digest(line: &Line) -> u128 {
     let mut bytes = [0; 50 + VERB_MAX];
     bytes[..8].copy_from_slice(&line.at_ns.to_le_bytes());

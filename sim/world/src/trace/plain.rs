@@ -1,13 +1,15 @@
-//! Events in the words of people. What the hash covers has values as Rust prints them, and must stay as it is.
+//! Makes hashed events readable for the listing. The hashed text itself uses `Debug` output and must not change.
 
-/// An event whose values read as words: `PowerLoss { keep: Nothing, tear_ppm: 0 }` as `power loss (keep nothing)`.
+use std::time::Duration;
+
+/// Rewrites `Debug` structs in `event`: `PowerLoss { keep: Nothing, tear_ppm: 0 }` becomes `power loss (keep nothing)`.
 pub(super) fn plain(event: &str) -> String {
     let mut text = event.to_owned();
-    // The innermost value comes first: its words have no braces any more.
+    // Rewrite the innermost struct first; its replacement contains no braces.
     while let Some((begin, end)) = innermost(&text) {
         let (before, fields) = (&text[..begin], &text[begin + 3..end]);
         let (head, name) = before.rsplit_once(' ').unwrap_or(("", before));
-        let name = unsaid(&spaced(name), event);
+        let name = strip_repeated_prefix(&spaced(name), event);
         let fields: Vec<String> = fields.split(", ").filter_map(field).collect();
         let said = match &fields[..] {
             [] => name,
@@ -19,24 +21,48 @@ pub(super) fn plain(event: &str) -> String {
     text
 }
 
-/// Where the first value without another one inside begins and ends: at ` { ` and at ` }`.
+/// Returns the positions of the ` { ` and ` }` around the first struct that has no nested struct.
 fn innermost(text: &str) -> Option<(usize, usize)> {
     let end = text.find(" }")?;
     Some((text[..end].rfind(" { ")?, end))
 }
 
-/// A field in words; nothing where it says that there is nothing.
+/// Formats one struct field. Returns `None` if its value is 0, `false` or `None`.
 fn field(field: &str) -> Option<String> {
     let Some((name, value)) = field.split_once(": ") else { return Some(field.to_owned()) };
     let name = name.replace('_', " ");
     match value {
         "0" | "false" | "None" => None,
         "true" => Some(name),
-        value => Some(format!("{name} {}", spaced(value))),
+        value => {
+            Some(with_unit(&name, value).unwrap_or_else(|| format!("{name} {}", spaced(value))))
+        }
     }
 }
 
-/// `PowerLoss` as `power loss`.
+/// Formats a `ppm` field as a percentage and an `ns` field as a duration. Returns `None` for other fields.
+fn with_unit(name: &str, value: &str) -> Option<String> {
+    if let Some(name) = name.strip_suffix("ppm") {
+        let ppm: u32 = value.parse().ok()?;
+        return Some(format!("{name}{}%", f64::from(ppm) / 10_000.0));
+    }
+    let name = name.strip_suffix(" ns")?;
+    Some(format!("{name} {:?}", Duration::from_nanos(value.parse().ok()?)))
+}
+
+/// Labels the bare fault id of a fault event: `inject 7 m1 disk stall` becomes `fault 7: inject m1 disk stall`.
+pub(super) fn label_fault_id(event: String) -> String {
+    let verbs = ["inject", "heal", "reset", "power loss", "bit rot", "bad sector"];
+    let labelled = verbs.into_iter().find_map(|verb| {
+        let rest = event.strip_prefix(verb)?.strip_prefix(' ')?;
+        let (id, rest) = rest.split_at(rest.find(' ').unwrap_or(rest.len()));
+        let id: u32 = id.parse().ok()?;
+        Some(format!("fault {id}: {verb}{rest}"))
+    });
+    labelled.unwrap_or(event)
+}
+
+/// Converts `PowerLoss` to `power loss`.
 fn spaced(name: &str) -> String {
     let mut words = String::new();
     for letter in name.chars() {
@@ -48,8 +74,8 @@ fn spaced(name: &str) -> String {
     words
 }
 
-/// The words of a name without those with which the event begins.
-fn unsaid(name: &str, event: &str) -> String {
+/// Removes the leading words of `name` that `event` already starts with.
+fn strip_repeated_prefix(name: &str, event: &str) -> String {
     let words: Vec<&str> = name.split(' ').collect();
     let said = (0..=words.len()).rev().find(|count| event.starts_with(&words[..*count].join(" ")));
     words[said.unwrap_or(0)..].join(" ")
@@ -57,10 +83,10 @@ fn unsaid(name: &str, event: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::plain;
+    use super::{label_fault_id, plain};
 
     #[test]
-    fn values_read_as_words() {
+    fn debug_structs_are_made_readable() {
         let event = "power loss 7 m1 PowerLoss { keep: Nothing, tear_ppm: 0, spares_header: true } \
                      PowerLossEffect { sectors_lost: 264, names_lost: 0 }";
         let told = "power loss 7 m1 (keep nothing, spares header) effect (sectors lost 264)";
@@ -69,5 +95,14 @@ mod tests {
         assert_eq!(plain(event), "inject 7 m1 disk slow disk (times range (least 1, most 5))");
         assert_eq!(plain("inject 7 m1 disk Stall { by: 0 }"), "inject 7 m1 disk stall");
         assert_eq!(plain("kill 7 m1 { "), "kill 7 m1 { ");
+    }
+
+    #[test]
+    fn units_and_fault_ids_are_labelled() {
+        let event = "inject 7 m1 disk Odd { ppm: 25000, tear_ppm: 10000, least_ns: 50000000 }";
+        let listed = "fault 7: inject m1 disk odd (2.5%, tear 1%, least 50ms)";
+        assert_eq!(label_fault_id(plain(event)), listed);
+        assert_eq!(label_fault_id("heal 7".to_owned()), "fault 7: heal");
+        assert_eq!(label_fault_id("clock m1 heal".to_owned()), "clock m1 heal");
     }
 }

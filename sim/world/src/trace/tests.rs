@@ -1,4 +1,4 @@
-//! What the event hash depends on, and which lines are kept.
+//! Tests of the event hash's inputs and of event retention.
 
 use super::*;
 

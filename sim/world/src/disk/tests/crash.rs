@@ -1,4 +1,4 @@
-//! Power losses against a model of every value that each byte may have afterwards.
+//! Checks power losses against a model that tracks the permitted values of every byte.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// Every value that a byte may have after a power loss: the durable one, then unsynced ones.
+/// The values that a byte may have after a power loss: its durable value or any unsynced one.
 #[derive(Clone, Debug, Default)]
 struct Byte {
     durable: u8,
@@ -58,13 +58,13 @@ impl Byte {
     }
 }
 
-/// Checks what a power loss has left, and goes on from it.
-fn check(story: &mut Story, bytes: &mut Vec<Byte>, synced_len: &mut usize, op: &Op) {
+/// Applies a power loss, checks the surviving bytes and resets the model to them.
+fn check(fixture: &mut Fixture, bytes: &mut Vec<Byte>, synced_len: &mut usize, op: &Op) {
     let &Op::Lose { keep, tear_ppm, garbage_ppm, region } = op else { return };
     let policy = PowerLoss { tear_ppm, garbage_ppm, region, ..PowerLoss::clean(keep) };
-    let effect = story.lose_power(policy);
-    let left = story.content("state").expect("its name is durable");
-    assert!(left.len() >= *synced_len, "synced bytes were cut off");
+    let effect = fixture.lose_power(policy);
+    let left = fixture.content("state").expect("the file's directory entry is durable");
+    assert!(left.len() >= *synced_len, "synced bytes were truncated");
     assert!(left.len() <= bytes.len());
     let touched: BTreeSet<usize> =
         (0..bytes.len()).filter(|at| !bytes[*at].unsynced.is_empty()).collect();
@@ -95,21 +95,21 @@ proptest! {
 
     #[test]
     fn no_synced_byte_is_ever_lost(seed: u64, ops in prop::collection::vec(op(), 1..60)) {
-        let mut story = Story::new(seed);
-        story.open("state");
-        story.sync_dir("");
+        let mut fixture = Fixture::new(seed);
+        fixture.open("state");
+        fixture.sync_dir("");
         let mut bytes: Vec<Byte> = Vec::new();
         let mut synced_len = 0;
         for op in &ops {
-            let file = story.open("state");
+            let file = fixture.open("state");
             match *op {
                 Op::Write { offset, len, fill } => {
-                    story.write(file, offset as u64, &vec![fill; len]).unwrap();
+                    fixture.write(file, offset as u64, &vec![fill; len]).unwrap();
                     bytes.resize(bytes.len().max(offset + len), Byte::default());
                     bytes[offset..offset + len].iter_mut().for_each(|b| b.unsynced.push(fill));
                 }
                 Op::Sync => {
-                    story.sync(file).unwrap();
+                    fixture.sync(file).unwrap();
                     for byte in &mut bytes {
                         byte.durable = byte.unsynced.pop().unwrap_or(byte.durable);
                         byte.unsynced.clear();
@@ -117,11 +117,11 @@ proptest! {
                     synced_len = bytes.len();
                 }
                 Op::CallSync => {
-                    story.disk.sync(story.caller(), file).result.unwrap();
+                    fixture.disk.sync(fixture.caller(), file).result.unwrap();
                 }
-                Op::Lose { .. } => check(&mut story, &mut bytes, &mut synced_len, op),
+                Op::Lose { .. } => check(&mut fixture, &mut bytes, &mut synced_len, op),
             }
-            story.disk.check_invariants();
+            fixture.disk.check_invariants();
         }
     }
 }

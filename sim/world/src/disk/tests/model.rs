@@ -1,4 +1,4 @@
-//! Random operations against a model so naive that it can be believed.
+//! Checks random file operations against a simple in-memory model.
 
 use std::collections::BTreeMap;
 
@@ -36,52 +36,52 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What every path holds, as a process sees it.
+/// The contents of each path, as a process reads them.
 type Model = BTreeMap<&'static str, Vec<u8>>;
 
-fn step(story: &mut Story, model: &mut Model, op: &Op) {
+fn step(fixture: &mut Fixture, model: &mut Model, op: &Op) {
     match *op {
         Op::Write { path, offset, len, fill } => {
-            let file = story.open(PATHS[path]);
-            story.write(file, offset, &vec![fill; len]).unwrap();
+            let file = fixture.open(PATHS[path]);
+            fixture.write(file, offset, &vec![fill; len]).unwrap();
             let content = model.entry(PATHS[path]).or_default();
             let end = offset as usize + len;
             content.resize(content.len().max(end), 0);
             content[offset as usize..end].fill(fill);
         }
         Op::SetLen { path, len } => {
-            let file = story.open(PATHS[path]);
-            story.disk.set_len(story.caller(), file, len).result.unwrap();
+            let file = fixture.open(PATHS[path]);
+            fixture.disk.set_len(fixture.caller(), file, len).result.unwrap();
             model.entry(PATHS[path]).or_default().resize(len as usize, 0);
         }
         Op::Truncate { path } => {
             let how = Open::Truncate;
-            story.disk.open(story.caller(), PATHS[path], how).result.unwrap();
+            fixture.disk.open(fixture.caller(), PATHS[path], how).result.unwrap();
             model.entry(PATHS[path]).or_default().clear();
         }
         Op::Rename { from, to } => {
-            let renamed = story.disk.rename(story.caller(), PATHS[from], PATHS[to]);
+            let renamed = fixture.disk.rename(fixture.caller(), PATHS[from], PATHS[to]);
             let content = model.remove(PATHS[from]);
             assert_eq!(renamed.result.is_ok(), content.is_some());
             content.and_then(|content| model.insert(PATHS[to], content));
         }
         Op::Remove { path } => {
-            let removed = story.disk.remove(story.caller(), PATHS[path]);
+            let removed = fixture.disk.remove(fixture.caller(), PATHS[path]);
             assert_eq!(removed.result.is_ok(), model.remove(PATHS[path]).is_some());
         }
         Op::Sync { path } => {
             if model.contains_key(PATHS[path]) {
-                let file = story.open(PATHS[path]);
-                story.sync(file).unwrap();
+                let file = fixture.open(PATHS[path]);
+                fixture.sync(file).unwrap();
             }
         }
         Op::SyncDirs => {
-            story.sync_dir("");
-            story.sync_dir("wal");
+            fixture.sync_dir("");
+            fixture.sync_dir("wal");
         }
         Op::Kill => {
-            story.disk.kill(story.now);
-            story.process = story.disk.boot(story.now);
+            fixture.disk.kill(fixture.now);
+            fixture.process = fixture.disk.boot(fixture.now);
         }
     }
 }
@@ -90,33 +90,33 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn reads_see_what_a_map_of_vectors_says(
+    fn reads_match_the_model(
         seed: u64,
         ops in prop::collection::vec(op(), 0..60),
         end in prop::sample::select(vec![Keep::Nothing, Keep::Everything]),
     ) {
-        let mut story = Story::new(seed);
-        story.disk.create_dir(story.caller(), "wal").result.unwrap();
-        story.sync_dir("");
+        let mut fixture = Fixture::new(seed);
+        fixture.disk.create_dir(fixture.caller(), "wal").result.unwrap();
+        fixture.sync_dir("");
         let mut model = Model::new();
         let mut durable = model.clone();
         for op in &ops {
-            step(&mut story, &mut model, op);
-            story.disk.check_invariants();
+            step(&mut fixture, &mut model, op);
+            fixture.disk.check_invariants();
             if matches!(op, Op::SyncDirs) {
-                // With every file synced as well, all that the model holds is durable.
+                // Syncing every file too makes the whole model durable.
                 for path in model.keys() {
-                    let file = story.open(path);
-                    story.sync(file).unwrap();
+                    let file = fixture.open(path);
+                    fixture.sync(file).unwrap();
                 }
                 durable = model.clone();
             }
             for path in PATHS {
-                prop_assert_eq!(story.content(path), model.get(path).cloned());
+                prop_assert_eq!(fixture.content(path), model.get(path).cloned());
             }
         }
         let all_durable = matches!(ops.last(), Some(Op::SyncDirs));
-        story.lose_power(PowerLoss::clean(end));
+        fixture.lose_power(PowerLoss::clean(end));
         let expected = match end {
             Keep::Everything => Some(&model),
             _ if all_durable => Some(&durable),
@@ -124,7 +124,7 @@ proptest! {
         };
         for path in PATHS {
             if let Some(expected) = expected {
-                prop_assert_eq!(story.content(path), expected.get(path).cloned());
+                prop_assert_eq!(fixture.content(path), expected.get(path).cloned());
             }
         }
     }

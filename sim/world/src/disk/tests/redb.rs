@@ -1,4 +1,4 @@
-//! redb on the simulated disk: no acknowledged durable commit is lost, whatever the power does.
+//! Checks that redb on the simulated disk loses no acknowledged durable commit on power loss.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -16,7 +16,7 @@ use crate::member::Member;
 
 const TABLE: TableDefinition<u64, u64> = TableDefinition::new("numbers");
 
-/// The file as redb wants it.
+/// Adapts a [`StateFile`] to redb's `StorageBackend`.
 #[derive(Debug)]
 struct OfRedb(StateFile);
 
@@ -42,7 +42,7 @@ impl StorageBackend for OfRedb {
     }
 }
 
-/// A disk that redb uses, with a clock to advance.
+/// A disk for redb, with a manually advanced clock.
 struct Device {
     volume: Arc<Mutex<Volume>>,
     time: Arc<AtomicU64>,
@@ -74,7 +74,7 @@ impl Device {
         database
     }
 
-    /// Runs a storage job, and lets a part of its time pass.
+    /// Runs a storage job, then advances the clock by its full duration or by a random part of it.
     fn job(&self, stream: &mut crate::stream::Stream, whole: bool, work: impl FnOnce()) {
         self.volume.lock().unwrap().begin_job();
         work();
@@ -128,7 +128,7 @@ fn no_acknowledged_commit_is_lost() {
                 device.job(&mut stream, true, || commit(&database, number, durability));
                 durable = if lazy { durable } else { number };
             }
-            // The last one may be cut short.
+            // The power loss may interrupt this last commit.
             number += 1;
             device.job(&mut stream, false, || commit(&database, number, Durability::Immediate));
             let keep = [Keep::Nothing, Keep::Everything, Keep::Prefix, Keep::Subset];
