@@ -1,4 +1,4 @@
-//! Questions to a member that are no operations: the history has no record of them.
+//! Maintenance, Cluster and Health RPCs. They are not recorded in the history.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::host::peer_url;
 use crate::member::Member;
 
 impl Client {
-    /// Asks a member for its hash at a revision.
+    /// Calls `HashKV` on `member` for `revision`.
     pub async fn hash_kv(
         &self,
         member: Member,
@@ -30,7 +30,7 @@ impl Client {
         Ok(maintenance.hash_kv(asked).await?.into_inner())
     }
 
-    /// Asks a member for the hash of its whole state.
+    /// Returns the hash of the member's entire state.
     #[cfg(madsim)]
     pub async fn hash(&self, member: Member, deadline_ns: u64) -> Result<pb::HashResponse, Status> {
         let mut maintenance = MaintenanceClient::new(self.channel(member));
@@ -54,7 +54,7 @@ impl Client {
         Ok(maintenance.downgrade(asked).await?.into_inner())
     }
 
-    /// Asks a member how it stands.
+    /// Returns the member's status.
     pub async fn status(
         &self,
         member: Member,
@@ -65,7 +65,7 @@ impl Client {
         Ok(maintenance.status(asked).await?.into_inner())
     }
 
-    /// Asks a member who belongs to the cluster, by its own state or by the quorum's.
+    /// Lists the cluster's members, with a linearizable read or from the member's local state.
     pub async fn member_list(
         &self,
         member: Member,
@@ -78,7 +78,7 @@ impl Client {
         Ok(cluster.member_list(asked).await?.into_inner())
     }
 
-    /// The id of a member, as another lists it.
+    /// Looks up the id of `member` in the member list served by `at`.
     pub async fn listed_id(
         &self,
         at: Member,
@@ -90,11 +90,11 @@ impl Client {
         if let Some(found) = found {
             return Ok(found.id);
         }
-        // Real members have other URLs, and are asked themselves.
+        // Members outside the simulation have different URLs, so get the id from the member itself.
         Ok(self.status(member, deadline_ns).await?.header.unwrap_or_default().member_id)
     }
 
-    /// Tells a leader to hand its office to another member.
+    /// Asks `leader` to transfer leadership to `heir`.
     pub async fn hand_over(
         &self,
         leader: Member,
@@ -113,7 +113,7 @@ impl Client {
         cluster.member_remove(asked).await.map(drop)
     }
 
-    /// Adds a member that votes.
+    /// Adds a voter or learner with the peer URL `url`.
     #[cfg(madsim)]
     pub async fn member_add(
         &self,
@@ -128,7 +128,7 @@ impl Client {
         Ok(cluster.member_add(asked).await?.into_inner())
     }
 
-    /// Tells the cluster where the member with this id is reached from now on. Gives back the members of the answer.
+    /// Updates the peer URL of member `id` and returns the member list from the response.
     #[cfg(madsim)]
     pub async fn member_update(
         &self,
@@ -143,7 +143,7 @@ impl Client {
         Ok(cluster.member_update(asked).await?.into_inner().members)
     }
 
-    /// Has the learner with this id vote. Gives back the members of the answer.
+    /// Promotes learner `id` to voter and returns the member list from the response.
     #[cfg(madsim)]
     pub async fn member_promote(
         &self,
@@ -156,7 +156,7 @@ impl Client {
         Ok(cluster.member_promote(asked).await?.into_inner().members)
     }
 
-    /// Tells a leader to hand its office to the member with this id.
+    /// Asks `leader` to transfer leadership to member `target_id`.
     pub async fn move_leader(
         &self,
         leader: Member,
@@ -168,14 +168,14 @@ impl Client {
         maintenance.move_leader(asked).await.map(drop)
     }
 
-    /// Tells a member to write its state anew.
+    /// Defragments the member's backend.
     pub async fn defragment(&self, member: Member, deadline_ns: u64) -> Result<(), Status> {
         let mut maintenance = MaintenanceClient::new(self.channel(member));
         let asked = timed(pb::DefragmentRequest {}, Duration::from_nanos(deadline_ns));
         maintenance.defragment(asked).await.map(drop)
     }
 
-    /// Asks a member for a snapshot of its store.
+    /// Streams a snapshot of the member's store.
     pub async fn snapshot(
         &self,
         member: Member,
@@ -186,7 +186,7 @@ impl Client {
         Ok(maintenance.snapshot(asked).await?.into_inner())
     }
 
-    /// Raises or disarms an alarm of the member with this id, or asks who has raised one of the kind.
+    /// Activates, deactivates or lists alarms of type `kind` for member `member_id`.
     pub async fn alarm(
         &self,
         at: Member,
@@ -201,7 +201,7 @@ impl Client {
         Ok(maintenance.alarm(asked).await?.into_inner())
     }
 
-    /// Asks for a put that needs room and changes nothing: the put is in a branch that is never taken.
+    /// Sends a transaction with a put in a branch that never runs: it is subject to the quota but changes nothing.
     #[cfg(madsim)]
     pub async fn put_in_vain(&self, at: Member, deadline_ns: u64) -> Result<(), Status> {
         let put = pb::PutRequest { key: "in vain".into(), ..pb::PutRequest::default() };
@@ -211,7 +211,7 @@ impl Client {
         kv.txn(timed(txn, Duration::from_nanos(deadline_ns))).await.map(drop)
     }
 
-    /// Asks a member whether it serves.
+    /// Calls the gRPC health check on `member`.
     pub async fn health(
         &self,
         member: Member,
@@ -222,7 +222,7 @@ impl Client {
         Ok(health.check(timed(whole, Duration::from_nanos(deadline_ns))).await?.into_inner())
     }
 
-    /// The first thing that a member tells of itself to whoever follows its health.
+    /// Opens a gRPC health watch on `member` and returns its first response.
     #[cfg(madsim)]
     pub async fn followed_health(
         &self,

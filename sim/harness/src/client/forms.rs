@@ -1,4 +1,4 @@
-//! Sound questions in forms that the traffic does not use: as JSON, with gzip, to the services Auth and Reflection.
+//! Valid requests that the regular workload does not send: JSON, gzip, and the Auth and Reflection services.
 
 use std::io::Read as _;
 use std::time::Duration;
@@ -17,25 +17,25 @@ use super::raw::{JSON_KEY, JSON_RANGE, RANGE, grpc, gzip, json, message};
 use super::{Client, timed};
 use crate::member::Member;
 
-/// The method of reflection, in both its versions. They have the same messages.
+/// The gRPC reflection method in its v1 and v1alpha versions, which use the same messages.
 pub const REFLECTION: [&str; 2] = [
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
 ];
 
-/// A linearizable question whose answer names the store's revision.
+/// A kind of linearizable request whose response carries the store's revision.
 #[derive(Clone, Copy, Debug)]
 pub enum Form {
-    /// A range through the gateway.
+    /// A range request through the JSON gateway.
     Json,
-    /// A range that is compressed, as is its answer.
+    /// A range request with a gzip-compressed request and response.
     Gzip,
-    /// Whether anybody has to log in.
+    /// An `AuthStatus` request.
     AuthStatus,
 }
 
 impl Client {
-    /// The revision that a member tells. Nothing when its answer has another form than the question asks for.
+    /// Sends a `form` request and returns the revision in its response, or `None` if the response is not as expected.
     pub async fn revision_in(
         &self,
         form: Form,
@@ -61,7 +61,7 @@ impl Client {
         })
     }
 
-    /// The services that a member lists at a path of [`REFLECTION`]. None when it answers something else.
+    /// Lists services through the [`REFLECTION`] method at `path`. Returns an empty list for any other response.
     pub async fn services(
         &self,
         path: &str,
@@ -83,7 +83,7 @@ impl Client {
     }
 }
 
-/// A number of 64 bits is a string there.
+/// Extracts the header revision. The gateway encodes 64-bit integers as JSON strings.
 fn revision_in_json(answer: &[u8]) -> Option<i64> {
     let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;
     answer["header"]["revision"].as_str()?.parse().ok()

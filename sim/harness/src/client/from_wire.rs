@@ -1,4 +1,4 @@
-//! From protobuf to the words of the history: every field of an answer, as it arrived.
+//! Converts protobuf responses to history types, preserving every field.
 
 use crate::recorder::Values;
 use crate::sabotage::sabotaged;
@@ -8,7 +8,6 @@ use mettle_checker::history::{
     RangeResponse, ResponseOp, TxnResponse, WatchResponse,
 };
 
-/// The header of an answer.
 pub(super) fn header(header: pb::ResponseHeader) -> Header {
     if sabotaged!("answers lose their header") {
         return Header { revision: header.revision, ..Header::default() };
@@ -32,7 +31,6 @@ fn key_value(kv: mvccpb::KeyValue, values: &Values) -> KeyValue {
     }
 }
 
-/// What a read found.
 pub(super) fn range(answer: pb::RangeResponse, values: &Values) -> RangeResponse {
     RangeResponse {
         header: answer.header.map(header),
@@ -42,7 +40,6 @@ pub(super) fn range(answer: pb::RangeResponse, values: &Values) -> RangeResponse
     }
 }
 
-/// A put was done.
 pub(super) fn put(answer: pb::PutResponse, values: &Values) -> PutResponse {
     PutResponse {
         header: answer.header.map(header),
@@ -50,7 +47,6 @@ pub(super) fn put(answer: pb::PutResponse, values: &Values) -> PutResponse {
     }
 }
 
-/// A deletion was done.
 pub(super) fn delete_range(
     answer: pb::DeleteRangeResponse,
     values: &Values,
@@ -62,7 +58,7 @@ pub(super) fn delete_range(
     }
 }
 
-/// A transaction was done; `None` when one of its answers is empty, which no server may send.
+/// Converts a transaction response. Returns `None` if it has an empty operation response, which is invalid.
 pub(super) fn txn(answer: pb::TxnResponse, values: &Values) -> Option<TxnResponse> {
     use pb::response_op::Response;
     let operation = |operation: pb::ResponseOp| {
@@ -82,12 +78,10 @@ pub(super) fn txn(answer: pb::TxnResponse, values: &Values) -> Option<TxnRespons
     })
 }
 
-/// A compaction was done.
 pub(super) fn compact(answer: pb::CompactionResponse) -> CompactResponse {
     CompactResponse { header: answer.header.map(header) }
 }
 
-/// Something arrived on a watch stream.
 pub(super) fn watch(answer: pb::WatchResponse, values: &Values) -> WatchResponse {
     WatchResponse {
         header: answer.header.map(header).unwrap_or_default(),

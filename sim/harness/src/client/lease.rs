@@ -1,4 +1,4 @@
-//! Calls about leases. A renewal is one question and one answer on a stream of its own.
+//! Lease RPCs. Each keep-alive uses its own stream, with one request and one response.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tonic::Status;
 use super::from_wire::header;
 use super::{opened, timed};
 
-/// Calls what is about leases.
+/// Sends a lease request, and returns the response and the connection that it arrived on.
 pub(super) async fn send(
     channel: Channel,
     request: &Request,
@@ -38,7 +38,7 @@ pub(super) async fn send(
             let asked = tokio_stream::once(pb::LeaseKeepAliveRequest { id: lease.id });
             let (mut answers, dial) =
                 opened(leases.lease_keep_alive(timed(asked, deadline)).await?);
-            let ended = || Status::internal("the stream ended without an answer");
+            let ended = || Status::internal("the keep-alive stream ended without a response");
             let answer = answers.message().await?.ok_or_else(ended)?;
             let pb::LeaseKeepAliveResponse { header: said, id, ttl } = answer;
             let answer = LeaseKeepAliveResponse { header: said.map(header), id, ttl };
@@ -60,6 +60,6 @@ pub(super) async fn send(
             let header = answer.header.map(header);
             (Response::LeaseLeases(LeaseLeasesResponse { header, leases }), dial)
         }
-        other => unreachable!("{} is about no lease", other.op().name()),
+        other => unreachable!("{} is not a lease request", other.op().name()),
     })
 }

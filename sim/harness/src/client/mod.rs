@@ -1,11 +1,11 @@
-//! The recording client: calls the real gRPC API, records every answer, and never tries twice.
+//! The recording client: calls the real gRPC API, records every response, and never retries.
 //!
-//! Only this room writes history. The client records an operation before sending the request, and
-//! completes the record when the call returns. Times are of the true clock, not of the client's.
+//! Only this module writes the history. The client records an operation before sending the request, and completes the
+//! record when the call returns. Timestamps use simulated time, not the client's own clock.
 //!
-//! An outcome is `fail` in two cases: the request was certainly not put on the wire, or the error is
-//! in the checker's closed table. An unknown outcome ends the process (as in Jepsen), and the client
-//! goes on as a new process.
+//! An outcome is `fail` only if the request was definitely never sent, or if the error is on the checker's list of
+//! definite failures. As in Jepsen, an unknown outcome retires the logical process, and the client continues under a
+//! new process id.
 
 mod ask;
 mod connection;
@@ -54,36 +54,36 @@ use crate::recorder::{CallResult, Count, Recorder};
 use crate::trace::{Kind, Trace};
 use crate::traffic::Patience;
 
-/// What a client needs of the world.
+/// The environment that a client runs in.
 #[derive(Clone)]
 pub struct Place {
-    /// Its sockets.
+    /// The client's sockets.
     pub net: Arc<dyn Net>,
-    /// Its own clock: deadlines and pauses.
+    /// The client's own clock, used for deadlines and sleeps.
     pub clock: Arc<dyn Clock>,
-    /// True time in ns, for the history.
+    /// Returns the reference time for history timestamps (ns), which clock faults do not affect.
     pub now_ns: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// Where its calls leave a line.
+    /// The trace in which calls are recorded.
     pub trace: Trace,
-    /// The election timeout of the cluster that it calls (ms).
+    /// The cluster's election timeout (ms).
     pub election_ms: u64,
-    /// Whether the members serve JSON at a port of its own.
+    /// Whether members serve the JSON gateway on a separate port.
     pub is_http_apart: bool,
 }
 
-/// One sequential process on a client's host, with the host's channel to each member.
+/// One sequential logical process on a client host, with that host's channel to each member.
 pub struct Client {
     place: Place,
     number: ClientNumber,
     recorder: Recorder,
     process: u64,
     channels: Vec<Channel>,
-    /// To the gateway of each member: the same channels, unless JSON has a port of its own.
+    /// Channels to each member's JSON gateway. Same as `channels` unless the gateway has its own port.
     gateways: Vec<Channel>,
 }
 
 impl Client {
-    /// Client `number` (its host is `Host::Client(number)`) of a cluster of `members`.
+    /// Creates client `number`, on host `Host::Client(number)`, for a cluster of size `members`.
     pub fn new(place: Place, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
         let settings = connection::settings(place.election_ms);
         let to_each = |port| -> Vec<Channel> {
@@ -101,7 +101,7 @@ impl Client {
         Client { place, number, recorder, process, channels, gateways }
     }
 
-    /// Another process on the same host: it shares the connections, and calls for itself.
+    /// Returns a new logical process on the same host, which shares this client's connections.
     #[must_use]
     pub fn beside(&self) -> Client {
         let Client { place, number, recorder, process: _, channels, gateways } = self;
@@ -111,22 +111,22 @@ impl Client {
         Client { place, number: *number, recorder, process, channels, gateways }
     }
 
-    /// True time (ns).
+    /// Returns the reference time used for history timestamps (ns).
     pub fn now_ns(&self) -> u64 {
         (self.place.now_ns)()
     }
 
-    /// Waits by the client's clock.
+    /// Sleeps for `duration_ns` on the client's clock.
     pub async fn pause(&self, duration_ns: u64) {
         self.place.clock.sleep(Duration::from_nanos(duration_ns)).await;
     }
 
-    /// The history it writes to.
+    /// Returns the recorder that holds the history.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
-    /// The history's number of a connection: no other client or member has it.
+    /// Returns the connection id for the history, unique across all clients and members.
     fn connection(&self, member: Member, dial: Dial) -> u64 {
         u64::from(self.number.get()) << 40 | u64::from(member) << 32 | dial.0
     }
@@ -135,13 +135,13 @@ impl Client {
         self.channels[member.index()].clone()
     }
 
-    /// Calls one operation at a member, once; gives back how it ended.
+    /// Sends `request` to `member` once, records it in the history and returns the outcome.
     pub async fn call(&mut self, member: Member, request: Request, deadline_ns: u64) -> Called {
         self.call_for(member, request, Patience::of(deadline_ns)).await
     }
 
-    /// Calls one operation at a member, once, and may drop the call in flight. What became of a
-    /// dropped call is unknown.
+    /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
+    /// unknown outcome.
     pub async fn call_for(
         &mut self,
         member: Member,
@@ -153,7 +153,7 @@ impl Client {
         self.recorder.waits(id, patience.deadline_ns, patience.abandoned_ns.is_some());
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
         let deadline = Duration::from_nanos(patience.deadline_ns);
-        // Every second range that may be told in pieces is.
+        // Use RangeStream for every second eligible range request.
         let sending = self.send(member, &request, deadline, id.is_multiple_of(2));
         let answer = match patience.abandoned_ns {
             None => sending.await,
@@ -202,7 +202,7 @@ impl Client {
             Request::Range(range) if in_pieces && pieces::may_be(range) => {
                 let asked = to_wire::range(range);
                 let reading = Box::pin(pieces::read(&mut kv, &asked, deadline));
-                let late = |_| Err(Status::deadline_exceeded("the pieces came too slowly"));
+                let late = |_| Err(Status::deadline_exceeded("the RangeStream call timed out"));
                 let read = timeout(&*self.place.clock, deadline, reading).await;
                 let (answer, dial) = read.unwrap_or_else(late)?;
                 (Response::Range(from_wire::range(answer, values)), dial)
@@ -223,8 +223,11 @@ impl Client {
             }
             Request::Txn(txn) => {
                 let (answer, dial) = opened(kv.txn(timed(to_wire::txn(txn), deadline)).await?);
-                let answer = from_wire::txn(answer, values)
-                    .ok_or_else(|| Status::internal("an answer inside the transaction is empty"))?;
+                let answer = from_wire::txn(answer, values).ok_or_else(|| {
+                    Status::internal(
+                        "the transaction response contains an empty operation response",
+                    )
+                })?;
                 (Response::Txn(answer), dial)
             }
             Request::Compact(compact) => {
@@ -237,7 +240,7 @@ impl Client {
             | Request::WatchProgress(_)
             | Request::WatchResponse(_)
             | Request::WatchEnd(_)
-            | Request::Quiesced(_) => unreachable!("watches have a stream of their own"),
+            | Request::Quiesced(_) => unreachable!("watch requests must be sent on a watch stream"),
             Request::LeaseGrant(_)
             | Request::LeaseRevoke(_)
             | Request::LeaseKeepAlive(_)
@@ -249,17 +252,17 @@ impl Client {
     }
 }
 
-/// How a call ended.
+/// The result of a recorded call.
 #[derive(Debug)]
 pub struct Called {
-    /// As the history has it.
+    /// The outcome recorded in the history.
     pub outcome: Outcome,
-    /// With what.
+    /// The response or error.
     pub ending: CallResult,
 }
 
 impl Called {
-    /// The answer, if there was one.
+    /// Returns the response, if the call succeeded.
     pub fn response(&self) -> Option<&Response> {
         match &self.ending {
             CallResult::Answered(response) => Some(response),
@@ -267,7 +270,7 @@ impl Called {
         }
     }
 
-    /// The error in words, if there was one.
+    /// Returns the error as `code: message`, if the call failed.
     pub fn error(&self) -> Option<String> {
         match &self.ending {
             CallResult::Answered(_) => None,
@@ -278,10 +281,10 @@ impl Called {
     }
 }
 
-/// An answer, and the connection it came on.
+/// Splits a response into its message and the connection that it arrived on.
 fn opened<T>(answer: tonic::Response<T>) -> (T, Dial) {
     let dial = answer.extensions().get().copied();
-    (answer.into_inner(), dial.expect("every answer of a channel names its connection"))
+    (answer.into_inner(), dial.expect("the channel tags every response with its connection"))
 }
 
 fn timed<T>(message: T, deadline: Duration) -> tonic::Request<T> {

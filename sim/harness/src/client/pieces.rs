@@ -1,4 +1,4 @@
-//! Ranges that come in pieces (RangeStream), put together to what Range answers.
+//! Reads a range with `RangeStream` and assembles the chunks into one `Range` response.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use super::{opened, timed};
 
-/// Whether a range may be asked for in pieces: several keys in their own order, with nothing left out.
+/// Returns whether `RangeStream` supports the request: a key range with no sort order and no revision filters.
 pub(super) fn may_be(request: &RangeRequest) -> bool {
     let bounds = [
         request.min_mod_revision,
@@ -22,8 +22,8 @@ pub(super) fn may_be(request: &RangeRequest) -> bool {
     is_plain && !request.range_end.is_empty()
 }
 
-/// Reads all pieces. Servers before etcd 3.7 know none, and a compaction may overtake the pieces: then the range is
-/// asked for as a whole.
+/// Reads all chunks. Falls back to `Range` if the server lacks `RangeStream` (before etcd 3.7), or if the revision is
+/// compacted mid-stream.
 pub(super) async fn read(
     kv: &mut KvClient<Channel>,
     asked: &pb::RangeRequest,

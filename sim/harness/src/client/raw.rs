@@ -1,4 +1,4 @@
-//! Requests that are put together byte by byte, where a generated client would not write them so.
+//! Builds raw HTTP/2 requests that a generated gRPC client could not send.
 
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -21,15 +21,15 @@ use tonic::{Code, Status};
 use super::Client;
 use crate::member::Member;
 
-/// Where gRPC has Range.
+/// Path of the gRPC `Range` method.
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
-/// Where the gateway has Range.
+/// Path of the JSON gateway's range endpoint.
 pub(super) const JSON_RANGE: &str = "/v3/kv/range";
 
-/// A fit body for [`JSON_RANGE`].
+/// A valid request body for [`JSON_RANGE`].
 pub(super) const JSON_KEY: &str = r#"{"key":"Zm9ybQ=="}"#;
 
-/// A call of gRPC. Without an `encoding` its messages are plain.
+/// Builds a gRPC request, with a `grpc-encoding` header if `encoding` is given.
 pub(super) fn grpc(path: &str, encoding: Option<&str>, body: Body) -> Request<Body> {
     let mut request = Request::post(path).header(CONTENT_TYPE, "application/grpc");
     if let Some(encoding) = encoding {
@@ -38,12 +38,12 @@ pub(super) fn grpc(path: &str, encoding: Option<&str>, body: Body) -> Request<Bo
     request.body(body).expect("path and headers are well formed")
 }
 
-/// A request to the gateway.
+/// Builds a JSON gateway request.
 pub(super) fn json(path: &str, text: String) -> Request<Body> {
     Request::post(path).body(Body::new(text)).expect("the path is well formed")
 }
 
-/// A body of one message, whose prefix tells of `told_bytes`.
+/// Builds a body with one gRPC message whose length prefix claims `told_bytes`.
 pub(super) fn message(is_compressed: bool, told_bytes: usize, bytes: &[u8]) -> Body {
     let mut framed = vec![u8::from(is_compressed)];
     framed.put_u32(told_bytes as u32);
@@ -51,7 +51,7 @@ pub(super) fn message(is_compressed: bool, told_bytes: usize, bytes: &[u8]) -> B
     Body::new(Full::new(Bytes::from(framed)))
 }
 
-/// A body that begins a message, and never goes on.
+/// Builds a body that starts a gRPC message and never finishes it.
 pub(super) fn endless() -> Body {
     let first = Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0])));
     Body::new(StreamBody::new(stream::iter([first]).chain(stream::pending())))
@@ -59,11 +59,11 @@ pub(super) fn endless() -> Body {
 
 pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(plain).and_then(|()| encoder.finish()).expect("the buffer grows")
+    encoder.write_all(plain).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
 }
 
 impl Client {
-    /// Sends a request to the address for its protocol. Answers the whole body, or the refusal, be it of gRPC or of the gateway.
+    /// Sends `request` to the gRPC or gateway port, as appropriate. Returns the full response body or the error.
     pub(super) async fn raw(
         &self,
         at: Member,
@@ -74,7 +74,7 @@ impl Client {
         self.raw_over(channels[at.index()].clone(), request, deadline_ns).await
     }
 
-    /// The same, over any channel.
+    /// Sends `request` over `channel`. Returns the full response body or the error.
     pub(super) async fn raw_over(
         &self,
         mut channel: Channel,
@@ -83,23 +83,23 @@ impl Client {
     ) -> Result<Bytes, Status> {
         let asking = Box::pin(async {
             let (head, body) = channel.call(request).await?.into_parts();
-            unrefused(&head.headers)?;
+            check_status(&head.headers)?;
             let body = body.collect().await?;
-            body.trailers().map_or(Ok(()), unrefused)?;
+            body.trailers().map_or(Ok(()), check_status)?;
             let body = body.to_bytes();
-            if head.status.is_success() { Ok(body) } else { Err(refusal_in_json(&body)) }
+            if head.status.is_success() { Ok(body) } else { Err(gateway_error(&body)) }
         });
         let told = timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), asking).await;
-        told.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer came")))
+        told.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out waiting for a response")))
     }
 }
 
-fn unrefused(headers: &HeaderMap) -> Result<(), Status> {
+fn check_status(headers: &HeaderMap) -> Result<(), Status> {
     Status::from_header_map(headers).filter(|status| status.code() != Code::Ok).map_or(Ok(()), Err)
 }
 
-/// A page that is no refusal of the gateway becomes `NotFound` with the page's text: no fault brings that code about.
-fn refusal_in_json(page: &[u8]) -> Status {
+/// Parses a gateway error body. Any other body maps to `NotFound`, a code that no injected fault can cause.
+fn gateway_error(page: &[u8]) -> Status {
     #[derive(serde::Deserialize)]
     struct Refusal {
         code: i32,

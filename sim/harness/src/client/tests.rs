@@ -1,4 +1,4 @@
-//! What goes over the wire and comes back is what the history says, and what a watcher was given.
+//! Tests of the protobuf conversions and of per-watcher response tracking.
 
 use bytes::Bytes;
 use mettle_api::{etcdserverpb as pb, mvccpb};
@@ -8,7 +8,7 @@ use mettle_checker::history::{
     WatchResponse,
 };
 
-use super::watching::{Heard, WatchOver, Watching};
+use super::watching::{Heard, StreamWatchers, WatchOver};
 use super::*;
 use crate::recorder::Values;
 
@@ -28,7 +28,7 @@ fn kv(key: &[u8]) -> mvccpb::KeyValue {
 }
 
 #[test]
-fn an_answer_is_recorded_with_every_field() {
+fn a_response_is_recorded_with_every_field() {
     let answer =
         pb::RangeResponse { header: Some(header(9)), kvs: vec![kv(b"a")], more: true, count: 4 };
     let range = from_wire::range(answer, &Values::default());
@@ -40,7 +40,7 @@ fn an_answer_is_recorded_with_every_field() {
 }
 
 #[test]
-fn a_transaction_with_an_empty_answer_is_no_answer() {
+fn a_txn_response_with_an_empty_operation_is_rejected() {
     let put = pb::response_op::Response::ResponsePut(pb::PutResponse::default());
     let answer = |response| pb::TxnResponse {
         header: Some(header(2)),
@@ -83,7 +83,7 @@ fn a_request_is_sent_with_every_field() {
     let outer = TxnRequest { success: vec![RequestOp::Txn(inner)], ..TxnRequest::default() };
     let sent = to_wire::txn(&outer);
     let Some(pb::request_op::Request::RequestTxn(inner)) = &sent.success[0].request else {
-        panic!("a transaction in a transaction: {sent:?}")
+        panic!("expected a nested transaction: {sent:?}")
     };
     assert_eq!(inner.compare[0].result(), pb::compare::CompareResult::Less);
     let operand = Some(pb::compare::TargetUnion::ModRevision(4));
@@ -92,7 +92,7 @@ fn a_request_is_sent_with_every_field() {
 }
 
 #[test]
-fn a_watch_is_asked_for_with_its_filters() {
+fn a_watch_request_is_sent_with_its_filters() {
     let request = WatchCreateRequest {
         start_revision: 4,
         filters: vec![WatchFilter::NoDelete],
@@ -101,7 +101,7 @@ fn a_watch_is_asked_for_with_its_filters() {
     };
     let sent = to_wire::watch_create(&request).request_union;
     let Some(pb::watch_request::RequestUnion::CreateRequest(sent)) = sent else {
-        panic!("no create request: {sent:?}")
+        panic!("expected a watch create request: {sent:?}")
     };
     let filters = [i32::from(pb::watch_create_request::FilterType::Nodelete)];
     assert_eq!((sent.start_revision, sent.prev_kv), (4, true));
@@ -109,7 +109,7 @@ fn a_watch_is_asked_for_with_its_filters() {
 }
 
 #[test]
-fn a_failed_call_says_why_and_an_answered_one_does_not() {
+fn a_failed_call_has_an_error_and_no_response() {
     let status = Status::unavailable("no leader");
     let called =
         Called { outcome: Outcome::Unknown, ending: CallResult::Refused(error_answer(&status)) };
@@ -133,22 +133,34 @@ fn response(created: bool, revision: i64, events: &[i64]) -> WatchResponse {
 }
 
 #[test]
-fn a_watcher_has_what_events_and_progress_notices_say() {
+fn events_and_progress_notifications_advance_a_watcher() {
     let mut heard = Heard::default();
-    heard.take_in(&response(true, 9, &[]));
-    assert_eq!((heard.created, heard.revision), (true, 0), "made, and nothing delivered yet");
-    heard.take_in(&response(false, 9, &[7, 8]));
-    assert_eq!((heard.events, heard.revision), (2, 8), "up to the last event, not the header");
-    heard.take_in(&response(false, 12, &[]));
-    assert_eq!((heard.events, heard.revision), (2, 12), "a progress notice covers its revision");
+    heard.on_response(&response(true, 9, &[]));
+    assert_eq!(
+        (heard.created, heard.revision),
+        (true, 0),
+        "a create response delivers no revision"
+    );
+    heard.on_response(&response(false, 9, &[7, 8]));
+    assert_eq!(
+        (heard.events, heard.revision),
+        (2, 8),
+        "the revision must come from the last event, not the header"
+    );
+    heard.on_response(&response(false, 12, &[]));
+    assert_eq!(
+        (heard.events, heard.revision),
+        (2, 12),
+        "a progress notification must advance the revision"
+    );
 }
 
 #[test]
-fn a_cancelled_watcher_is_given_nothing_more() {
+fn a_cancel_response_does_not_advance_the_revision() {
     let mut heard = Heard { revision: 5, ..Heard::default() };
     let mut canceled = response(false, 20, &[]);
     (canceled.canceled, canceled.compact_revision) = (true, 11);
-    heard.take_in(&canceled);
+    heard.on_response(&canceled);
     assert_eq!((heard.over, heard.revision), (WatchOver::Canceled(11), 5));
 }
 
@@ -158,22 +170,27 @@ fn of(watch_id: i64, mut answer: WatchResponse) -> WatchResponse {
 }
 
 #[test]
-fn each_watcher_of_a_stream_is_given_its_own() {
-    let mut watching = Watching::default();
+fn responses_are_routed_by_watch_id() {
+    let mut watching = StreamWatchers::default();
     (0..3).for_each(|_| watching.asked());
-    watching.take_in(&of(7, response(true, 3, &[])));
-    watching.take_in(&of(0, response(true, 3, &[])));
-    watching.take_in(&of(0, response(false, 5, &[4, 5])));
-    let revisions =
-        |watching: &Watching| watching.heard.iter().map(|heard| heard.revision).collect::<Vec<_>>();
-    assert_eq!(revisions(&watching), [0, 5, 0], "the second has the id 0");
-    watching.take_in(&of(-1, response(false, 9, &[])));
-    assert_eq!(revisions(&watching), [9, 9, 0], "the third is not made yet");
-    assert_eq!((watching.cancels(0), watching.cancels(0)), (Some(7), None), "once");
-    assert_eq!(watching.cancels(2), None, "it has no id yet");
+    watching.on_response(&of(7, response(true, 3, &[])));
+    watching.on_response(&of(0, response(true, 3, &[])));
+    watching.on_response(&of(0, response(false, 5, &[4, 5])));
+    let revisions = |watching: &StreamWatchers| {
+        watching.heard.iter().map(|heard| heard.revision).collect::<Vec<_>>()
+    };
+    assert_eq!(revisions(&watching), [0, 5, 0], "watch id 0 belongs to the second watcher");
+    watching.on_response(&of(-1, response(false, 9, &[])));
+    assert_eq!(revisions(&watching), [9, 9, 0], "the third watcher is not created yet");
+    assert_eq!(
+        (watching.cancels(0), watching.cancels(0)),
+        (Some(7), None),
+        "a watcher is cancelled only once"
+    );
+    assert_eq!(watching.cancels(2), None, "a watcher without an id cannot be cancelled");
     let mut over = of(7, response(false, 9, &[]));
     over.canceled = true;
-    watching.take_in(&over);
+    watching.on_response(&over);
     let overs: Vec<WatchOver> = watching.heard.iter().map(|heard| heard.over).collect();
     assert_eq!(overs, [WatchOver::Left, WatchOver::Broken, WatchOver::Broken]);
 }
@@ -181,39 +198,43 @@ fn each_watcher_of_a_stream_is_given_its_own() {
 #[test]
 fn a_cancel_is_answered_before_later_requests() {
     let both_canceled = || {
-        let mut watching = Watching::default();
+        let mut watching = StreamWatchers::default();
         for id in [0, 1] {
             watching.asked();
-            watching.take_in(&of(id, response(true, 3, &[])));
+            watching.on_response(&of(id, response(true, 3, &[])));
         }
         watching.asked();
         for place in [0, 1] {
             assert!(watching.cancels(place).is_some());
             watching.cancel_sent(place);
         }
-        watching.take_in(&of(2, response(true, 3, &[])));
-        assert_eq!(watching.passed_over(), None, "the third was asked for before the cancels");
+        watching.on_response(&of(2, response(true, 3, &[])));
+        assert_eq!(
+            watching.passed_over(),
+            None,
+            "the third watcher was requested before the cancels"
+        );
         watching
     };
     let end = |id| WatchResponse { canceled: true, ..of(id, response(false, 3, &[])) };
     let mut watching = both_canceled();
-    watching.take_in(&end(1));
+    watching.on_response(&end(1));
     assert_eq!((watching.passed_over(), watching.passed_over()), (Some(0), None));
     let mut watching = both_canceled();
-    watching.take_in(&end(0));
+    watching.on_response(&end(0));
     watching.asked();
     assert_eq!(watching.passed_over(), None);
-    watching.take_in(&of(3, response(true, 3, &[])));
+    watching.on_response(&of(3, response(true, 3, &[])));
     assert_eq!(watching.passed_over(), Some(1));
 }
 
 #[test]
-fn a_part_of_a_response_leaves_its_last_revision_open() {
+fn a_fragment_leaves_its_last_revision_incomplete() {
     let mut heard = Heard::default();
     let mut part = response(false, 9, &[7, 8]);
     part.fragment = true;
-    heard.take_in(&part);
+    heard.on_response(&part);
     assert_eq!(heard.revision, 7);
-    heard.take_in(&response(false, 9, &[8]));
+    heard.on_response(&response(false, 9, &[8]));
     assert_eq!(heard.revision, 8);
 }

@@ -1,4 +1,4 @@
-//! From the words of the history to protobuf: what a client puts on the wire.
+//! Converts requests from history types to protobuf.
 
 use bytes::Bytes;
 use mettle_api::etcdserverpb as pb;
@@ -11,7 +11,6 @@ fn bytes(blob: &Blob) -> Bytes {
     Bytes::copy_from_slice(blob)
 }
 
-/// A read.
 pub(super) fn range(request: &RangeRequest) -> pb::RangeRequest {
     use pb::range_request::{SortOrder as Order, SortTarget as Target};
     let order = match request.sort_order {
@@ -43,7 +42,6 @@ pub(super) fn range(request: &RangeRequest) -> pb::RangeRequest {
     }
 }
 
-/// A put.
 pub(super) fn put(request: &PutRequest) -> pb::PutRequest {
     pb::PutRequest {
         key: bytes(&request.key),
@@ -55,7 +53,6 @@ pub(super) fn put(request: &PutRequest) -> pb::PutRequest {
     }
 }
 
-/// A deletion.
 pub(super) fn delete_range(request: &DeleteRangeRequest) -> pb::DeleteRangeRequest {
     pb::DeleteRangeRequest {
         key: bytes(&request.key),
@@ -64,7 +61,6 @@ pub(super) fn delete_range(request: &DeleteRangeRequest) -> pb::DeleteRangeReque
     }
 }
 
-/// A transaction.
 pub(super) fn txn(request: &TxnRequest) -> pb::TxnRequest {
     pb::TxnRequest {
         compare: request.compare.iter().map(compare).collect(),
@@ -108,12 +104,10 @@ fn compare(compare: &Compare) -> pb::Compare {
     }
 }
 
-/// A compaction.
 pub(super) fn compact(request: &CompactRequest) -> pb::CompactionRequest {
     pb::CompactionRequest { revision: request.revision, physical: request.physical }
 }
 
-/// A new watcher.
 pub(super) fn watch_create(request: &WatchCreateRequest) -> pb::WatchRequest {
     use pb::watch_create_request::FilterType;
     let filter = |filter: &WatchFilter| match filter {
@@ -133,13 +127,11 @@ pub(super) fn watch_create(request: &WatchCreateRequest) -> pb::WatchRequest {
     watch(pb::watch_request::RequestUnion::CreateRequest(create))
 }
 
-/// The end of a watcher.
 pub(super) fn watch_cancel(watch_id: i64) -> pb::WatchRequest {
     let cancel = pb::WatchCancelRequest { watch_id };
     watch(pb::watch_request::RequestUnion::CancelRequest(cancel))
 }
 
-/// A manual progress request.
 pub(super) fn watch_progress() -> pb::WatchRequest {
     watch(pb::watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
 }

@@ -1,8 +1,8 @@
-//! Bytes that are no call which a member could serve, each with the refusal that they must get.
+//! Requests that are invalid at the transport level, each with the error that a member must return.
 //!
 //! # Source
-//! grpc-go `server.go` and `rpc_util.go`. The words for a cut message, for JSON, for reflection, for the wrong address and for a
-//! slow request are the server's own.
+//! grpc-go `server.go` and `rpc_util.go`. The error texts for a truncated message, JSON, reflection, the wrong port and
+//! a slow request are specific to Mettle.
 
 use std::sync::LazyLock;
 
@@ -15,36 +15,36 @@ use crate::member::Member;
 
 const MIB: usize = 1 << 20;
 
-/// What is wrong with the bytes.
+/// A kind of request that is invalid at the transport level.
 #[derive(Clone, Copy, Debug)]
 pub enum Unfit {
-    /// The path names no service.
+    /// The path names an unknown service.
     Service,
-    /// The encoding is not gzip.
+    /// The encoding is unsupported (not gzip).
     Encoding,
     /// The stream ends inside a message.
     CutMessage,
-    /// A message says that it is gzip, and is not.
+    /// A message is marked as gzip but is not.
     NoGzip,
-    /// A short message inflates beyond the limit.
+    /// A small message decompresses to more than the size limit.
     Inflated,
-    /// A message is longer than the limit.
+    /// A message exceeds the size limit.
     LongMessage,
-    /// The JSON is longer than the limit.
+    /// A JSON body exceeds the size limit.
     LongJson,
     /// The JSON is malformed.
     NoJson,
-    /// JSON goes to an address that serves gRPC alone.
+    /// A JSON request is sent to a gRPC-only port.
     Misaddressed,
-    /// A question to reflection asks nothing.
+    /// A reflection request is empty.
     EmptyReflection,
-    /// A method of [`UNBUILT`].
+    /// A call to one of the unimplemented methods in [`UNBUILT`].
     Unbuilt(&'static str),
-    /// The request never ends.
+    /// The request body never ends.
     Endless,
 }
 
-/// All that are refused at once, but for the methods of [`UNBUILT`].
+/// The invalid requests that are rejected immediately, except calls to the methods in [`UNBUILT`].
 pub const UNFIT: [Unfit; 10] = [
     Unfit::Service,
     Unfit::Encoding,
@@ -58,7 +58,7 @@ pub const UNFIT: [Unfit; 10] = [
     Unfit::EmptyReflection,
 ];
 
-/// The methods for users and roles.
+/// The Auth service's user and role management methods, which Mettle does not implement.
 pub const UNBUILT: [&str; 15] = [
     "AuthEnable",
     "AuthDisable",
@@ -78,7 +78,7 @@ pub const UNBUILT: [&str; 15] = [
 ];
 
 impl Unfit {
-    /// What a member answers.
+    /// Returns the error that a member must respond with.
     pub fn refusal(self) -> Refusal {
         use Code::{DeadlineExceeded, Internal, InvalidArgument, ResourceExhausted, Unimplemented};
         match self {
@@ -103,12 +103,12 @@ impl Unfit {
 }
 
 impl Client {
-    /// Whether these bytes are unfit for the cluster of this client.
+    /// Returns whether the request is invalid for this cluster. `Misaddressed` needs a separate gateway port.
     pub fn can_ask(&self, unfit: Unfit) -> bool {
         self.place.is_http_apart || !matches!(unfit, Unfit::Misaddressed)
     }
 
-    /// Sends unfit bytes. `Ok` when the member has served them.
+    /// Sends the invalid request. Returns `Ok` if the member accepted it, which is a bug.
     pub async fn ask_unfit(
         &self,
         at: Member,

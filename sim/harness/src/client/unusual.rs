@@ -1,4 +1,4 @@
-//! Calls in forms that the traffic does not use. The history has no record of them.
+//! Keep-alive and require-leader calls that the regular workload does not make. They are not recorded in the history.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::{Client, timed};
 use crate::member::Member;
 
 impl Client {
-    /// Renews leases on one stream. Answers the id and the time of each answer, up to the end of the stream.
+    /// Renews all `ids` on one stream. Returns the lease id and TTL of each response until the stream ends.
     pub async fn renew_each(
         &self,
         member: Member,
@@ -32,10 +32,12 @@ impl Client {
         };
         let told =
             timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), Box::pin(renewing));
-        told.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the stream did not end")))
+        told.await.unwrap_or_else(|_| {
+            Err(Status::deadline_exceeded("timed out waiting for the keep-alive stream to end"))
+        })
     }
 
-    /// Opens a stream for renewals that asks for a leader, and renews nothing.
+    /// Opens a keep-alive stream with `hasleader` set, and sends no requests on it.
     pub async fn idle_renewals(
         &self,
         member: Member,
@@ -48,7 +50,7 @@ impl Client {
         Some(opened.ok()?.ok()?.into_inner())
     }
 
-    /// Whether a member answers a read of its own store that asks for a leader.
+    /// Returns whether `member` serves a serializable read with `hasleader` set.
     pub async fn reads_with_leader(&self, member: Member, deadline_ns: u64) -> bool {
         let get =
             pb::RangeRequest { key: "converge".into(), serializable: true, ..Default::default() };

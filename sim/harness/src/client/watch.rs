@@ -1,4 +1,4 @@
-//! One watch stream with its watchers: every response becomes a line of the history.
+//! Runs one watch stream with its watchers, and records every response in the history.
 
 use std::time::Duration;
 
@@ -13,66 +13,66 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::metadata::MetadataValue;
 
-use super::watching::{Heard, WatchOver, Watching};
+use super::watching::{Heard, StreamWatchers, WatchOver};
 use super::{Client, error_answer, from_wire, to_wire};
 use crate::member::Member;
 use crate::recorder::{Breach, Count, WatchStream};
 
-/// How to listen.
+/// The parameters of one watch stream.
 #[derive(Clone, Debug)]
 pub struct Listen {
-    /// At which member.
+    /// The member to connect to.
     pub member: Member,
-    /// The watchers to ask for at once; their `stream` is filled in.
+    /// The watchers to create immediately. The client sets their `stream` field.
     pub requests: Vec<WatchCreateRequest>,
-    /// What to do meanwhile, in the order of time.
+    /// Actions to perform while the stream is open, in time order.
     pub acts: Vec<TimedAct>,
-    /// When to stop (true time, ns).
+    /// End time, on the history's clock (ns).
     pub until_ns: u64,
-    /// Cancel what is left at the end; otherwise drop the stream.
+    /// Whether to cancel the remaining watchers at the end, instead of just dropping the stream.
     pub cancel: bool,
-    /// Ask for a leader (`hasleader`): the stream is refused, or ends, where none is known.
+    /// Whether to set `hasleader`, so that the stream fails if the member has no leader.
     pub needs_leader: bool,
-    /// How long the stream may take to open (ns).
+    /// Timeout for opening the stream (ns).
     pub deadline_ns: u64,
 }
 
-/// Something to do at a time.
+/// An action on a watch stream, scheduled for a given time.
 #[derive(Clone, Debug)]
 pub struct TimedAct {
-    /// When (true time, ns).
+    /// Scheduled time, on the history's clock (ns).
     pub at_ns: u64,
-    /// What.
+    /// The action.
     pub act: Act,
 }
 
-/// Something that a client does on an open stream.
+/// An action that a client performs on an open watch stream.
 #[derive(Clone, Debug)]
 pub enum Act {
-    /// Asks for progress.
+    /// Sends a progress request.
     Progress,
-    /// Asks for another watcher.
+    /// Creates another watcher.
     Watch(WatchCreateRequest),
-    /// Cancels the watcher that was asked for in this place, from 0.
+    /// Cancels the watcher with this zero-based index, in order of creation requests.
     Cancel(usize),
-    /// Takes nothing from the stream for so long (ns).
+    /// Stops reading from the stream for this duration (ns).
     StopReading(u64),
-    /// Sends an empty request, and cancels a watcher that never was. The history has no record of either.
+    /// Sends an empty request and cancels a nonexistent watcher. Neither is recorded in the history.
     #[cfg(madsim)]
     Nonsense,
-    /// Closes the client's half of the stream: nothing more is sent.
+    /// Half-closes the stream, so that the client sends nothing more.
     #[cfg(madsim)]
     Close,
 }
 
 impl Client {
-    /// Watches until `until_ns`, or until the stream breaks or every watcher is over. `heard` is
-    /// told after each response. Answers what each watcher was given, in the order of the requests.
+    /// Watches until `until_ns`, until the stream breaks, or until every watcher has ended. Calls `heard` after each
+    /// response. Returns each watcher's progress, in request order.
     pub async fn listen(&mut self, listen: Listen, mut heard: impl FnMut(&[Heard])) -> Vec<Heard> {
         let Listen { member, requests, acts, until_ns, cancel, needs_leader, deadline_ns } = listen;
-        let (asks, asked) = mpsc::channel(ASKS);
-        let watching = Watching::default();
-        let mut line = Line {
+        let (asks, asked) = mpsc::channel(REQUEST_QUEUE_LEN);
+        let watching = StreamWatchers::default();
+        let mut line = OpenStream {
             client: self,
             member,
             stream: self.recorder.stream(),
@@ -116,65 +116,65 @@ impl Client {
     }
 }
 
-/// The end of a stream that the client did not ask for, and that brought no status.
+/// Builds the error to record when a stream ends unexpectedly without a gRPC error status.
 fn ended(code: &str, message: &str) -> ErrorAnswer {
     ErrorAnswer { code: code.to_owned(), message: message.to_owned() }
 }
 
-/// How etcd ends the streams of clients that asked for a leader (`hasleader`).
+/// The error with which etcd ends `hasleader` streams when there is no leader.
 const NO_LEADER: &str = "etcdserver: no leader";
 
-/// The rule about it.
-const UNASKED: &str = "only who asks for a leader is told of none";
+/// Name of the rule that only `hasleader` streams may fail with [`NO_LEADER`].
+const NO_LEADER_RULE: &str = "only who asks for a leader is told of none";
 
-/// The rule about cancels. A member answers the requests of one stream in their order, so the rule needs no clock.
-const CANCELS: &str = "watches end when cancelled";
+/// Name of the rule that cancels take effect. It needs no timeout, as a stream's requests are answered in order.
+const CANCEL_RULE: &str = "watches end when cancelled";
 
-/// Requests that may wait to be sent.
-const ASKS: usize = 64;
+/// Capacity of the queue of outgoing watch requests.
+const REQUEST_QUEUE_LEN: usize = 64;
 
-/// How long the answers to cancels may take before the stream is dropped all the same (ns).
+/// How long to wait for cancel responses before dropping the stream (ns).
 const CANCEL_WAIT_NS: u64 = 200_000_000;
 
-/// One open stream.
-struct Line<'a> {
+/// An open watch stream.
+struct OpenStream<'a> {
     client: &'a Client,
     member: Member,
     stream: u64,
-    /// `None` when the client has closed its half.
+    /// The queue of outgoing requests; `None` once the client has half-closed the stream.
     asks: Option<mpsc::Sender<pb::WatchRequest>>,
-    watching: Watching,
+    watching: StreamWatchers,
     needs_leader: bool,
 }
 
-/// What came next.
+/// The result of waiting for the next watch response.
 enum Step {
-    /// A response.
+    /// A response arrived.
     Answer,
-    /// A response, and no watcher is left.
+    /// A response arrived and ended the last watcher.
     LastOver,
-    /// The end of the stream, with an error or without.
+    /// The stream ended, possibly with an error.
     Over(Option<ErrorAnswer>),
-    /// The time waited for.
+    /// The wait timed out.
     Time,
 }
 
-impl Line<'_> {
+impl OpenStream<'_> {
     fn now_ns(&self) -> u64 {
         self.client.now_ns()
     }
 
     fn on(&self) -> WatchStream {
-        let Line { client, member, stream, .. } = self;
+        let OpenStream { client, member, stream, .. } = self;
         WatchStream { process: client.process, member: *member, stream: *stream }
     }
 
-    /// Sends a message, unless too many wait to be sent already.
+    /// Queues a message. Returns false if the queue is full or closed.
     fn send(&self, message: pb::WatchRequest) -> bool {
         self.asks.as_ref().is_some_and(|asks| asks.try_send(message).is_ok())
     }
 
-    /// Sends a request, and records what was sent.
+    /// Queues a request and, if that succeeds, records it in the history.
     fn ask(&self, message: pb::WatchRequest, request: Request) -> bool {
         let sent = self.send(message);
         if sent {
@@ -203,7 +203,7 @@ impl Line<'_> {
         sent
     }
 
-    /// Cancels every watcher that is left; says whether there was one.
+    /// Cancels all remaining watchers and returns whether there were any.
     fn cancel_all(&mut self) -> bool {
         let places = 0..self.watching.heard.len();
         places.filter(|place| self.cancel(*place)).count() > 0
@@ -237,12 +237,15 @@ impl Line<'_> {
     fn over(self, error: Option<ErrorAnswer>) -> Vec<Heard> {
         let lacks_leader = error.as_ref().is_some_and(|error| error.message == NO_LEADER);
         if !self.needs_leader {
-            self.client.recorder.looked(UNASKED);
+            self.client.recorder.looked(NO_LEADER_RULE);
         }
         if lacks_leader && !self.needs_leader {
-            let reason = format!("{} ended a watch stream for want of a leader", self.member);
+            let reason = format!(
+                "{} ended a watch stream with \"no leader\", although the client did not set hasleader",
+                self.member
+            );
             let at_ns = self.now_ns();
-            self.client.recorder.broken(Breach { rule: UNASKED, reason, at_ns });
+            self.client.recorder.broken(Breach { rule: NO_LEADER_RULE, reason, at_ns });
         }
         self.client.recorder.stream_over(self.on(), self.now_ns(), error);
         self.watching.heard
@@ -277,7 +280,7 @@ impl Line<'_> {
         };
         let answer = match answer {
             Ok(Some(answer)) => from_wire::watch(answer, self.client.recorder.values()),
-            // Only the client may leave without an error.
+            // The server must never end a watch stream cleanly, so record that as an error.
             Ok(None) => return Step::Over(Some(ended("Ok", "the server ended the stream"))),
             Err(status) => return Step::Over(Some(error_answer(&status))),
         };
@@ -288,18 +291,18 @@ impl Line<'_> {
         if answer.canceled && answer.compact_revision > 0 {
             recorder.count(Count::WatchesCompacted);
         }
-        self.watching.take_in(&answer);
+        self.watching.on_response(&answer);
         if cfg!(madsim) && self.watching.follows_a_cancel(&answer) {
-            recorder.looked(CANCELS);
+            recorder.looked(CANCEL_RULE);
         }
         recorder.arrived(self.on(), self.now_ns(), answer);
-        // Etcd does not promise that order, so real members are not held to the rule.
+        // etcd does not guarantee this order, so the rule applies only in simulation.
         if let Some(id) = self.watching.passed_over().filter(|_| cfg!(madsim)) {
             let member = self.member;
             let reason = format!(
-                "{member} passed over the cancel of watcher {id}, and answered a later request"
+                "{member} ignored the cancel request for watcher {id} but responded to a later request"
             );
-            recorder.broken(Breach { rule: CANCELS, reason, at_ns: self.now_ns() });
+            recorder.broken(Breach { rule: CANCEL_RULE, reason, at_ns: self.now_ns() });
         }
         let open = self.watching.heard.iter().any(|heard| heard.over == WatchOver::Broken);
         if open { Step::Answer } else { Step::LastOver }

@@ -1,35 +1,35 @@
-//! What the watchers of one stream were given: each response goes to the watcher whose it is.
+//! Routes the responses on a watch stream to its watchers, and tracks each watcher's progress.
 
 use mettle_checker::history::{EVERY_WATCHER, WatchResponse};
 
-/// What a watcher was given.
+/// The progress of one watcher.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
-    /// The server made the watcher.
+    /// Whether the server has confirmed the watcher's creation.
     pub created: bool,
-    /// Everything up to this revision (within its range) has been delivered; 0 for nothing yet.
+    /// Revision up to which all events in the watched range have been delivered; 0 if none yet.
     pub revision: i64,
-    /// Events delivered.
+    /// Number of events delivered.
     pub events: u64,
-    /// How it ended.
+    /// Why the watch ended.
     pub over: WatchOver,
 }
 
 /// Why a watch ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WatchOver {
-    /// The listener had enough.
+    /// The client ended it.
     #[default]
     Left,
     /// The stream broke.
     Broken,
-    /// The server cancelled it; with the oldest revision that can be watched, when that was why.
+    /// The server cancelled it. Holds the compact revision if compaction was the cause, and 0 otherwise.
     Canceled(i64),
 }
 
 impl Heard {
-    /// Adds one response.
-    pub(super) fn take_in(&mut self, answer: &WatchResponse) {
+    /// Updates the progress with one response.
+    pub(super) fn on_response(&mut self, answer: &WatchResponse) {
         self.created |= answer.created;
         if answer.canceled {
             self.over = WatchOver::Canceled(answer.compact_revision);
@@ -37,7 +37,7 @@ impl Heard {
         }
         self.events += answer.events.len() as u64;
         let revision = match answer.events.last() {
-            // The rest of this revision is still to come.
+            // More fragments of this revision may follow.
             Some(last) if answer.fragment => last.kv.mod_revision - 1,
             Some(last) => last.kv.mod_revision,
             None if answer.created => 0,
@@ -47,42 +47,42 @@ impl Heard {
     }
 }
 
-/// The watchers of one stream, in the order in which they were asked for.
+/// The watchers of one stream, in the order of their create requests.
 #[derive(Debug, Default)]
-pub(super) struct Watching {
-    /// What each was given; one that is not over is [`WatchOver::Broken`], should the stream end.
+pub(super) struct StreamWatchers {
+    /// Each watcher's progress. Active watchers are marked [`WatchOver::Broken`], in case the stream ends.
     pub(super) heard: Vec<Heard>,
-    /// The id of each that was made.
+    /// Each watcher's id, once the server has created it.
     ids: Vec<Option<i64>>,
-    /// Whether its client cancelled it.
+    /// Whether the client has cancelled each watcher.
     canceled: Vec<bool>,
-    /// So many requests were answered, which are answered in their order.
+    /// Number of create responses received. They arrive in request order.
     answered: usize,
-    /// The cancels that were sent, in order: the watcher's place, and how many watchers had been asked for by then.
+    /// Cancel requests in send order: the watcher's index, and the number of create requests sent before the cancel.
     cancels_sent: Vec<(usize, usize)>,
 }
 
-impl Watching {
-    /// A watcher is asked for.
+impl StreamWatchers {
+    /// Records that a create request was sent.
     pub(super) fn asked(&mut self) {
         self.heard.push(Heard { over: WatchOver::Broken, ..Heard::default() });
         self.ids.push(None);
         self.canceled.push(false);
     }
 
-    /// The watcher in this place is about to be cancelled: its id, unless it has none or is over.
+    /// Marks the watcher at index `place` as cancelled and returns its id, or `None` if it cannot be cancelled.
     pub(super) fn cancels(&mut self, place: usize) -> Option<i64> {
         let heard = self.heard.get(place)?;
         let id = (*self.ids.get(place)?).filter(|_| heard.over == WatchOver::Broken)?;
         if std::mem::replace(&mut self.canceled[place], true) { None } else { Some(id) }
     }
 
-    /// The cancel of the watcher in this place was sent.
+    /// Records that a cancel request was sent for the watcher at index `place`.
     pub(super) fn cancel_sent(&mut self, place: usize) {
         self.cancels_sent.push((place, self.heard.len()));
     }
 
-    /// Whether the response that was just taken in answers a request that was sent after a cancel.
+    /// Returns whether `answer`, the response just processed, belongs to a request that was sent after a cancel.
     pub(super) fn follows_a_cancel(&self, answer: &WatchResponse) -> bool {
         let mut sent = self.cancels_sent.iter();
         if answer.created {
@@ -91,9 +91,9 @@ impl Watching {
         answer.canceled && sent.skip(1).any(|(place, _)| self.ids[*place] == Some(answer.watch_id))
     }
 
-    /// The id of a watcher that goes on, though a request sent after its cancel has been answered. Said once.
+    /// Returns the id of a watcher that is still active although a request after its cancel was answered. Reports once.
     pub(super) fn passed_over(&mut self) -> Option<i64> {
-        // Where two watchers had one id, nobody knows which cancel was answered.
+        // If two watchers had the same id, it is ambiguous which cancel was answered.
         let is_answered = |&(place, _): &(usize, usize)| {
             self.heard[place].over == WatchOver::Left
                 && self.ids.iter().filter(|id| **id == self.ids[place]).count() == 1
@@ -108,14 +108,14 @@ impl Watching {
         self.ids[place]
     }
 
-    /// Gives a response to the watcher whose it is, or to all.
-    pub(super) fn take_in(&mut self, answer: &WatchResponse) {
+    /// Routes a response to its watcher, or to all watchers if it is a broadcast.
+    pub(super) fn on_response(&mut self, answer: &WatchResponse) {
         if answer.created {
             let place = self.answered;
             self.answered += 1;
             if let Some(heard) = self.heard.get_mut(place) {
                 self.ids[place] = Some(answer.watch_id);
-                heard.take_in(answer);
+                heard.on_response(answer);
             }
             return;
         }
@@ -123,7 +123,7 @@ impl Watching {
             let whose =
                 answer.watch_id == EVERY_WATCHER || self.ids[place] == Some(answer.watch_id);
             if whose && self.ids[place].is_some() && heard.over == WatchOver::Broken {
-                heard.take_in(answer);
+                heard.on_response(answer);
                 if self.canceled[place] && matches!(heard.over, WatchOver::Canceled(0)) {
                     heard.over = WatchOver::Left;
                 }
@@ -131,7 +131,7 @@ impl Watching {
         }
     }
 
-    /// The listener has had enough of all that are not over.
+    /// Marks all active watchers as ended by the client.
     pub(super) fn leave(&mut self) {
         for heard in self.heard.iter_mut().filter(|heard| heard.over == WatchOver::Broken) {
             heard.over = WatchOver::Left;

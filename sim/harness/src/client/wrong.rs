@@ -1,9 +1,9 @@
-//! Requests that no member may serve, whatever its state, each with the refusal that it must get. A history has no words
-//! for them.
+//! Requests with invalid arguments, each with the error that a member must return. The history format cannot
+//! represent them.
 //!
 //! # Source
-//! etcd `rpctypes/error.go` and grpc-go's health service. etcd lets an unknown comparison through, and has no words for an
-//! alarm without a kind: these two are the server's own.
+//! etcd `rpctypes/error.go` and grpc-go's health service. Two errors are specific to Mettle: etcd accepts an unknown
+//! comparison, and has no error text for an alarm without a type.
 
 use std::time::Duration;
 
@@ -21,13 +21,13 @@ use tonic::{Code, Status};
 use super::{Client, timed};
 use crate::member::Member;
 
-/// No enumeration of the API has this number.
+/// A value that no enum in the API defines.
 const UNDEFINED: i32 = 99;
 
-/// A code and a text. A text that ends with `…` goes on with values.
+/// An expected gRPC status code and message. A message that ends in `…` is matched as a prefix.
 pub type Refusal = (Code, &'static str);
 
-/// What is wrong with a request.
+/// A kind of request with invalid arguments.
 #[derive(Clone, Copy, Debug)]
 pub enum Wrong {
     SortOrder,
@@ -44,13 +44,13 @@ pub enum Wrong {
 }
 
 impl Wrong {
-    /// Whether the request is right while a downgrade is enabled.
+    /// Returns whether the request becomes valid while a downgrade is enabled.
     pub fn fits_a_downgrade(self) -> bool {
         matches!(self, Wrong::NothingToCancel)
     }
 }
 
-/// Each wrong request, with its code and text.
+/// Each invalid request with its expected status code and message.
 pub const WRONG: [(Wrong, Code, &str); 11] = [
     (Wrong::SortOrder, Code::InvalidArgument, "etcdserver: invalid sort option"),
     (Wrong::Comparison, Code::InvalidArgument, "etcdserver: invalid compare"),
@@ -66,7 +66,7 @@ pub const WRONG: [(Wrong, Code, &str); 11] = [
 ];
 
 impl Client {
-    /// Sends a wrong request. `Ok` when the member has served it.
+    /// Sends the invalid request. Returns `Ok` if the member accepted it.
     pub async fn ask_wrong(
         &self,
         at: Member,

@@ -1,4 +1,4 @@
-//! Questions to the tape: how one member served clients in a stretch of time.
+//! History queries about how one member served clients during a time interval.
 
 use std::ops::RangeInclusive;
 
@@ -6,7 +6,7 @@ use crate::member::Member;
 use crate::sabotage::sabotaged;
 use mettle_checker::history::{Op, Outcome, Record};
 
-/// Whether an operation called at `from_ns` or later was answered by `member`.
+/// Returns whether `member` successfully served an operation or watch response that began at or after `from_ns`.
 pub(super) fn served_since(records: &[Record], member: Member, from_ns: u64) -> bool {
     if sabotaged!("every member has served again") {
         return true;
@@ -20,7 +20,7 @@ pub(super) fn served_since(records: &[Record], member: Member, from_ns: u64) -> 
     })
 }
 
-/// Whether an operation called at `member` in this time took so long or longer.
+/// Returns whether an operation sent to `member` during `time` took at least `least_ns`.
 pub(super) fn slow(
     records: &[Record],
     member: Member,
@@ -36,8 +36,8 @@ pub(super) fn slow(
     })
 }
 
-/// Whether an operation called at `member` in this time had no answer, though its client did not
-/// leave by itself.
+/// Returns whether an operation sent to `member` during `time` has an unknown outcome, ignoring calls that the client
+/// abandoned on purpose.
 pub(super) fn unanswered(
     records: &[Record],
     left: impl Fn(u64) -> bool,

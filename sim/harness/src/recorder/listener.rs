@@ -1,26 +1,25 @@
-//! Whoever wants to hear of records while they are made.
+//! An optional callback that observes history records as they are written.
 
 use std::fmt;
 
 use mettle_checker::history::Record;
 
-/// A record that was begun, or that is over for its client.
+/// A notification that a history record was started or completed.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard<'a> {
-    /// When (ns).
+    /// Time of the notification (ns).
     pub now_ns: u64,
-    /// The record as it is now.
+    /// The record's current state.
     pub record: &'a Record,
-    /// Whether a call is over.
+    /// Whether the call has ended, as opposed to having just started.
     pub is_over: bool,
 }
 
-/// Whoever listens.
-type Ear = Box<dyn Fn(Heard<'_>) + Send>;
+type Callback = Box<dyn Fn(Heard<'_>) + Send>;
 
-/// Called with each record; nobody by default.
+/// The callback for history records, if one is set.
 #[derive(Default)]
-pub(super) struct Listener(Option<Ear>);
+pub(super) struct Listener(Option<Callback>);
 
 impl Listener {
     pub(super) fn new(hear: impl Fn(Heard<'_>) + Send + 'static) -> Listener {

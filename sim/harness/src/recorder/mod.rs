@@ -1,11 +1,11 @@
-//! The recorder: the history while it is written, and what a run reads from it meanwhile.
+//! Records the history of client operations, and answers queries about it during a run.
 //!
-//! - The *tape* holds the records: ids in order of the calls, times of one true clock.
-//! - *Steering* is what traffic depends on: the highest revision, the compact revision, and the
-//!   revision that each evidence watcher has delivered.
-//! - *Values* are held once, however often they are answered.
-//! - *Counts* are what traffic came to, for the floor of the run.
-//! - *Effects* are questions to the tape: did a fault change what a client saw?
+//! - `tape` stores the records, with ids in call order and timestamps from one reference clock.
+//! - `steering` tracks what the workload depends on: the highest revision, the compact revision, and the revision
+//!   delivered to each member's evidence watcher (the watcher that collects its events for the checker).
+//! - `values` deduplicates long values.
+//! - `counts` counts workload activity, for the scenario's minimum activity check.
+//! - `effects` queries the history to determine whether a fault affected clients.
 
 mod counts;
 mod effects;
@@ -35,10 +35,10 @@ use crate::member::Member;
 use crate::sabotage::sabotaged;
 use counts::Counts;
 use listener::Listener;
-use steering::Steering;
-use tape::Tape;
+use steering::RevisionTracker;
+use tape::RecordStore;
 
-/// Takes down what clients do and see; clones are handles to the same history.
+/// Records clients' requests and responses. Clones share the same history.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
     state: Arc<Mutex<State>>,
@@ -47,8 +47,8 @@ pub struct Recorder {
 
 #[derive(Debug, Default)]
 struct State {
-    tape: Tape,
-    steering: Steering,
+    tape: RecordStore,
+    steering: RevisionTracker,
     counts: Counts,
     breaches: Vec<Breach>,
     cases: BTreeMap<&'static str, u64>,
@@ -56,7 +56,7 @@ struct State {
 }
 
 impl State {
-    /// Appends the record that `make` makes for the next id; answers that id.
+    /// Appends the record that `make` builds for the next id, notifies the listener and returns the id.
     fn push(&mut self, make: impl FnOnce(u64) -> Record) -> u64 {
         let id = self.tape.push(make);
         let record = &self.tape.records()[id as usize];
@@ -65,34 +65,34 @@ impl State {
     }
 }
 
-/// A rule that an answer broke which the history has no words for.
+/// A rule violation that a client detected itself, because the history format cannot represent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breach {
-    /// The rule.
+    /// Name of the violated rule.
     pub rule: &'static str,
-    /// What happened, in words.
+    /// Description of the violation.
     pub reason: String,
-    /// When (ns).
+    /// Time of the violation (ns).
     pub at_ns: u64,
 }
 
-/// How a call came back.
+/// The result of a call.
 #[derive(Clone, Debug)]
 pub enum CallResult {
-    /// With an answer.
+    /// The server returned a response.
     Answered(Response),
-    /// With an error before anything was put on the wire.
+    /// The call failed before the request was sent.
     NeverSent(ErrorAnswer),
-    /// With an error of the server or of the transport.
+    /// The server or the transport returned an error.
     Refused(ErrorAnswer),
 }
 
 /// One watch stream of one client.
 #[derive(Clone, Copy, Debug)]
 pub struct WatchStream {
-    /// The process that listens.
+    /// The logical process that owns the stream.
     pub process: u64,
-    /// At which member.
+    /// The member that serves the stream.
     pub member: Member,
     /// The stream's number in the history.
     pub stream: u64,
@@ -107,26 +107,26 @@ impl WatchStream {
 
 impl Recorder {
     fn state(&self) -> MutexGuard<'_, State> {
-        // What was recorded before a panic is still what happened.
+        // Records written before a panic are still valid.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The long values of the history.
+    /// Returns the pool that deduplicates long values.
     pub fn values(&self) -> &Values {
         &self.values
     }
 
-    /// A new sequential process.
+    /// Allocates an id for a new sequential logical process.
     pub fn process(&self) -> u64 {
         self.state().tape.process()
     }
 
-    /// A new watch stream.
+    /// Allocates an id for a new watch stream.
     pub fn stream(&self) -> u64 {
         self.state().tape.stream()
     }
 
-    /// An operation is about to be sent: its id. Its outcome stays unknown until [`Recorder::ended`].
+    /// Records an operation before it is sent and returns its id. Its outcome is unknown until [`Recorder::ended`].
     pub fn called(&self, process: u64, member: Member, now_ns: u64, request: Request) -> u64 {
         let mut state = self.state();
         state.steering.asked(&request);
@@ -134,17 +134,17 @@ impl Recorder {
         state.push(|id| Record::called(id, process, member.into(), now_ns, request))
     }
 
-    /// How long the client is ready to wait for an operation, and whether it may leave before.
+    /// Records the deadline of operation `id`, and whether the client may abandon it earlier.
     pub fn waits(&self, id: u64, deadline_ns: u64, may_leave: bool) {
         self.state().tape.waits(id, deadline_ns, may_leave);
     }
 
-    /// What is known of each call beside its record, by the record's id.
+    /// Returns the deadline and end time of each call, keyed by record id.
     pub fn calls(&self) -> BTreeMap<u64, Call> {
         self.state().tape.calls()
     }
 
-    /// The answer to an operation.
+    /// Completes the record of operation `id` and returns its outcome.
     pub fn ended(&self, id: u64, now_ns: u64, ending: &CallResult) -> Outcome {
         let blur_ns = if sabotaged!("times are blurred by a millisecond") { 1_000_000 } else { 0 };
         let now_ns = now_ns + blur_ns;
@@ -169,36 +169,36 @@ impl Recorder {
         outcome
     }
 
-    /// Whom to tell of each record from now on.
+    /// Sets a callback that is invoked whenever a record is started or completed.
     pub fn listen(&self, hear: impl Fn(Heard<'_>) + Send + 'static) {
         self.state().listener = Listener::new(hear);
     }
 
-    /// An operation was answered on this connection.
+    /// Records the connection on which the response to operation `id` arrived.
     pub fn connected(&self, id: u64, connection: u64) {
         self.state().tape.connected(id, connection);
     }
 
-    /// Something was sent on a watch stream.
+    /// Records a request sent on a watch stream.
     pub fn sent(&self, on: WatchStream, now_ns: u64, request: Request) {
         let WatchStream { process, member, stream: _ } = on;
         let record = |id| Record::sent(id, process, member.into(), now_ns, request);
         self.state().push(record);
     }
 
-    /// Something arrived on a watch stream.
+    /// Records a response received on a watch stream.
     pub fn arrived(&self, on: WatchStream, now_ns: u64, response: WatchResponse) {
         let mut state = self.state();
         state.steering.watched(&response);
         state.push(|id| Record::watch_response(on.record(id, now_ns), response));
     }
 
-    /// A watch stream is over.
+    /// Records the end of a watch stream.
     pub fn stream_over(&self, on: WatchStream, now_ns: u64, error: Option<ErrorAnswer>) {
         self.state().push(|id| Record::watch_end(on.record(id, now_ns), error));
     }
 
-    /// From then to now nothing was wrong, and everybody listened.
+    /// Records a quiescent period, in which no fault was active and all watchers were reading.
     pub fn quiesced(&self, from_ns: u64, now_ns: u64) {
         if sabotaged!("the quiet time is not recorded") {
             return;
@@ -206,7 +206,7 @@ impl Recorder {
         self.state().tape.push(|id| Record::quiesced(id, from_ns, now_ns));
     }
 
-    /// How many watchers were asked for at `member` since a moment.
+    /// Returns the number of watch create requests sent to `member` since `from_ns`.
     #[cfg(madsim)]
     pub fn watchers_since(&self, member: Member, from_ns: u64) -> usize {
         let state = self.state();
@@ -215,17 +215,18 @@ impl Recorder {
         latest.filter(asked).filter(|it| it.member == u64::from(member)).count()
     }
 
-    /// The evidence watcher at `member` has delivered everything up to `revision`.
+    /// Records that the watcher collecting checker evidence at `member` has received all events up to `revision`.
     pub fn delivered(&self, member: Member, revision: i64) {
         self.state().steering.delivered(member, revision);
     }
 
-    /// Up to where the evidence watcher at `member` has delivered.
+    /// Returns the revision up to which the watcher collecting checker evidence at `member` has received all events.
     pub fn delivered_by(&self, member: Member) -> i64 {
         self.state().steering.delivered_by(member)
     }
 
-    /// Up to where clients may compact: what every evidence watcher has delivered, unless the plan lets them go on.
+    /// Returns the highest revision that clients may compact. Unless the plan allows more, that is the revision which
+    /// all watchers collecting checker evidence have reached.
     pub fn compactable(&self, plan: &Plan) -> i64 {
         if !plan.traffic.evidence || plan.traffic.compact_ahead {
             return self.revision();
@@ -233,84 +234,84 @@ impl Recorder {
         Member::all(plan.members).map(|member| self.delivered_by(member)).min().unwrap_or(0)
     }
 
-    /// The last revision above `after` and up to `to` that is known to delete something.
+    /// Returns the highest revision in `(after, to]` that is known to contain a delete.
     pub fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
         self.state().steering.deleted_between(after, to)
     }
 
-    /// Highest revision seen by anybody.
+    /// Returns the highest revision that any client has seen.
     pub fn revision(&self) -> i64 {
         self.state().steering.revision()
     }
 
-    /// How many requests so far may have made a revision.
+    /// Returns the number of requests so far that may have created a revision.
     pub fn writes(&self) -> i64 {
         self.state().steering.writes()
     }
 
-    /// Highest revision anybody asked to compact.
+    /// Returns the highest revision that may have been compacted.
     pub fn compacted(&self) -> i64 {
         self.state().steering.compacted()
     }
 
-    /// The cluster compacts by itself: traffic does not count on what lies before this revision.
+    /// Records that auto-compaction may have removed the revisions before `revision`.
     pub fn forgets_before(&self, revision: i64) {
         self.state().steering.forgets_before(revision);
     }
 
-    /// Whether an operation called at `from_ns` or later was answered by `member`.
+    /// Returns whether `member` successfully served an operation that began at or after `from_ns`.
     pub fn served_since(&self, member: Member, from_ns: u64) -> bool {
         effects::served_since(self.state().tape.records(), member, from_ns)
     }
 
-    /// Whether an operation called at `member` in this time had no answer.
+    /// Returns whether an operation sent to `member` between `from_ns` and `to_ns` has an unknown outcome.
     pub fn unanswered_between(&self, member: Member, from_ns: u64, to_ns: u64) -> bool {
         let state = self.state();
         let left = |id| state.tape.left(id);
         effects::unanswered(state.tape.records(), left, member, from_ns..=to_ns)
     }
 
-    /// Whether an operation called at `member` in this time took so long or longer.
+    /// Returns whether an operation sent to `member` during `time` took at least `least_ns`.
     pub fn slow_between(&self, member: Member, time: RangeInclusive<u64>, least_ns: u64) -> bool {
         effects::slow(self.state().tape.records(), member, time, least_ns)
     }
 
-    /// How the operations ended so far.
+    /// Returns the number of operations so far, by outcome.
     pub fn operations(&self) -> Operations {
         self.state().tape.operations()
     }
 
-    /// Something happened that is no record of the history.
+    /// Increments a workload counter.
     pub fn count(&self, what: Count) {
         self.state().counts.add(what);
     }
 
-    /// A rule has a case: an answer that could break the rule.
+    /// Counts one evaluation of `rule`, for coverage reporting.
     pub fn looked(&self, rule: &'static str) {
         *self.state().cases.entry(rule).or_default() += 1;
     }
 
-    /// Hands over how many cases each rule had.
+    /// Takes the number of evaluations of each rule.
     pub fn take_cases(&self) -> BTreeMap<&'static str, u64> {
         std::mem::take(&mut self.state().cases)
     }
 
-    /// An answer broke a rule.
+    /// Records a rule violation.
     pub fn broken(&self, breach: Breach) {
         self.state().breaches.push(breach);
     }
 
-    /// Hands over the rules that were broken.
+    /// Takes the recorded rule violations.
     pub fn take_breaches(&self) -> Vec<Breach> {
         std::mem::take(&mut self.state().breaches)
     }
 
-    /// What traffic came to, by the word that a floor has for it.
+    /// Returns the workload counters, keyed by the names used in a scenario's `[floor]` table.
     pub fn traffic(&self) -> BTreeMap<String, u64> {
-        self.state().counts.by_word()
+        self.state().counts.by_name()
     }
 
-    /// Hands the history over.
+    /// Takes the recorded history.
     pub fn take(&self) -> Vec<Record> {
         self.state().tape.take()
     }

@@ -1,4 +1,4 @@
-//! What is recorded, what traffic goes by, and what counts as an effect of a fault.
+//! Tests of history recording, revision tracking and fault effect queries.
 
 use mettle_checker::history::{
     Blob, CompactRequest, Event, EventType, Header, KeyValue, Op, PutRequest, PutResponse,
@@ -24,7 +24,7 @@ fn error(code: &str, message: &str) -> ErrorAnswer {
 }
 
 #[test]
-fn ids_follow_the_calls_and_an_outcome_is_open_until_the_answer() {
+fn ids_are_in_call_order_and_pending_outcomes_are_unknown() {
     let recorder = Recorder::default();
     let (first, second) = (recorder.process(), recorder.process());
     assert_eq!((first, second), (1, 2));
@@ -38,7 +38,7 @@ fn ids_follow_the_calls_and_an_outcome_is_open_until_the_answer() {
     let seen = (records[1].process, records[1].member, records[1].connection);
     assert_eq!(seen, (second, 2, 77));
     assert_eq!((records[1].call_ns, records[1].return_ns), (11, Some(15)));
-    assert!(recorder.take().is_empty(), "the history is handed over once");
+    assert!(recorder.take().is_empty(), "take must leave the history empty");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_compaction_counts_when_it_was_not_in_the_future() {
 }
 
 #[test]
-fn watchers_tell_how_far_the_store_is_and_where_it_deleted() {
+fn watch_responses_update_the_revision_and_known_deletes() {
     let recorder = Recorder::default();
     let on = WatchStream { process: 1, member: M1, stream: recorder.stream() };
     let event = |kind, mod_revision| {
@@ -86,8 +86,12 @@ fn watchers_tell_how_far_the_store_is_and_where_it_deleted() {
     recorder.stream_over(on, 6, None);
     assert_eq!(recorder.revision(), 12);
     assert_eq!(recorder.deleted_between(7, 12), Some(9));
-    assert_eq!(recorder.deleted_between(9, 12), None, "above the first bound");
-    assert_eq!(recorder.operations(), Operations::default(), "a watch is no operation");
+    assert_eq!(recorder.deleted_between(9, 12), None, "the lower limit must be exclusive");
+    assert_eq!(
+        recorder.operations(),
+        Operations::default(),
+        "watch records must not count as operations"
+    );
     let ops: Vec<Op> = recorder.take().iter().map(|record| record.request.op()).collect();
     assert_eq!(ops, [Op::WatchResponse, Op::WatchEnd]);
 }
@@ -106,20 +110,20 @@ fn a_member_has_served_when_a_later_call_was_answered() {
     let early = recorder.called(1, M1, 10, put());
     recorder.ended(early, 30, &answered(2));
     assert!(recorder.served_since(M1, 10));
-    assert!(!recorder.served_since(M1, 20), "it was called before");
+    assert!(!recorder.served_since(M1, 20), "a call that began earlier must not count");
     let late = recorder.called(2, M1, 25, put());
-    assert!(!recorder.served_since(M1, 20), "it is not answered yet");
+    assert!(!recorder.served_since(M1, 20), "a pending call must not count");
     recorder.ended(late, 40, &answered(3));
     assert!(recorder.served_since(M1, 20) && !recorder.served_since(M2, 20));
 }
 
 #[test]
-fn somebody_missed_a_member_when_a_call_in_that_time_had_no_answer() {
+fn unanswered_calls_are_found_by_member_and_time() {
     let recorder = Recorder::default();
     recorder.called(1, M1, 10, put());
     let answered_one = recorder.called(2, M1, 20, put());
     recorder.ended(answered_one, 21, &answered(2));
     assert!(recorder.unanswered_between(M1, 10, 15));
-    assert!(!recorder.unanswered_between(M1, 11, 30), "what was called then was answered");
+    assert!(!recorder.unanswered_between(M1, 11, 30), "every call in this interval got a response");
     assert!(!recorder.unanswered_between(M2, 0, 100));
 }

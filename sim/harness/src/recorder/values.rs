@@ -1,22 +1,22 @@
-//! Values: a long one is held once, however often members send it.
+//! Deduplicates long values in the history.
 //!
-//! Every watcher is sent every value, and with the value before. Without this a history of large
-//! values takes many times the bytes that were written.
+//! Every watcher receives every value, often with the previous value too. Without deduplication, a history of large
+//! values would use many times the memory of the data written.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use mettle_checker::history::Blob;
 
-/// Shorter ones are copied.
+/// Values shorter than this many bytes are copied instead of deduplicated.
 const SHORT: usize = 256;
 
-/// The long values of a history; clones are handles to the same ones.
+/// A pool of the long values in a history. Clones share the same pool.
 #[derive(Clone, Debug, Default)]
 pub struct Values(Arc<Mutex<BTreeSet<Blob>>>);
 
 impl Values {
-    /// These bytes, in the memory of those that came before if they did.
+    /// Returns `bytes` as a `Blob`, reusing the allocation of an equal long value if there is one.
     pub fn shared(&self, bytes: &[u8]) -> Blob {
         if bytes.len() < SHORT {
             return Blob::from(bytes);

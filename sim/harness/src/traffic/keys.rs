@@ -1,14 +1,14 @@
-//! Keys: from numbers to names, in an order that both share.
+//! Maps key numbers to key names, preserving their order.
 
 use mettle_checker::history::Blob;
 use mettle_scenarios::settings::{KeyShape, Traffic};
 
 use crate::stream::Stream;
 
-/// Every key of a shape that is not binary begins with this.
+/// The prefix of all keys, except the first and last key of the binary shape.
 const PREFIX: &[u8] = b"k";
 
-/// The keys of a run's traffic.
+/// The key space of a run's workload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyNames {
     count: u32,
@@ -17,17 +17,16 @@ pub(super) struct KeyNames {
     hot_permille: u64,
 }
 
-/// First key and end of a range.
+/// A key range, in etcd's `key` and `range_end` form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Span {
     /// The first key.
     pub(super) key: Blob,
-    /// The first key that is no longer meant; empty for a single key, `\0` for no end.
+    /// The exclusive end: empty for a single key, `\0` for no upper limit.
     pub(super) range_end: Blob,
 }
 
 impl KeyNames {
-    /// The keys of a run.
     pub(super) fn new(traffic: &Traffic) -> KeyNames {
         KeyNames {
             count: traffic.keys.max(1) as u32,
@@ -37,24 +36,24 @@ impl KeyNames {
         }
     }
 
-    /// How many there are.
+    /// Returns the number of keys.
     pub(super) fn count(&self) -> u32 {
         self.count
     }
 
-    /// Whether names are more than a prefix and a number.
+    /// Returns whether key names are just a prefix and a number.
     pub(super) fn is_plain(&self) -> bool {
         self.shape == KeyShape::Plain
     }
 
-    /// Draws the number of a key.
+    /// Draws a key number, favouring hot keys as configured.
     pub(super) fn draw(&self, stream: &mut Stream) -> u32 {
         let hot = self.hot_permille > 0 && stream.below(1000) < self.hot_permille;
         let among = if hot { self.hot_keys.min(self.count.into()) } else { self.count.into() };
         stream.below(among) as u32
     }
 
-    /// The name of a key by its number; names sort as numbers do, beyond the last key as well.
+    /// Returns the name of key `number`. Names sort in numeric order, even for numbers past the last key.
     pub(super) fn name(&self, number: u32) -> Blob {
         match self.shape {
             KeyShape::Plain => Blob::from(format!("k{number:04}")),
@@ -66,7 +65,7 @@ impl KeyNames {
         }
     }
 
-    /// The first and the last key have no prefix: they stand at the ends of the key space.
+    /// Returns a binary key name. The first and last keys have no prefix, to cover both ends of the key space.
     fn binary(&self, number: u32) -> Vec<u8> {
         if number == 0 {
             return vec![0];
@@ -84,12 +83,12 @@ impl KeyNames {
         name
     }
 
-    /// Every key that begins with the prefix of all (in a binary shape all but the first and last).
+    /// Returns the range of all keys that start with [`PREFIX`].
     pub(super) fn prefix() -> Span {
         beginning_with(PREFIX)
     }
 
-    /// Every key that begins with the name of a key, or with what it has in common with others.
+    /// Returns a prefix range that covers key `number` and its neighbours or children.
     pub(super) fn beneath(&self, number: u32) -> Span {
         let name = self.name(number);
         let common = match self.shape {
@@ -100,14 +99,14 @@ impl KeyNames {
         beginning_with(&name[..common])
     }
 
-    /// Every key there is.
+    /// Returns the range of all keys.
     pub(super) fn everything() -> Span {
         Span { key: Blob::from(&[0u8]), range_end: Blob::from(&[0u8]) }
     }
 }
 
-/// Every key that begins with a prefix: up to the prefix with its last byte raised, or without end
-/// when no byte can be.
+/// Returns the range of keys that start with `prefix`. As in etcd's client, the end is the prefix with its last
+/// non-0xff byte incremented, or unlimited if there is no such byte.
 fn beginning_with(prefix: &[u8]) -> Span {
     let kept = prefix.len() - prefix.iter().rev().take_while(|byte| **byte == 0xff).count();
     let mut end = prefix[..kept].to_vec();

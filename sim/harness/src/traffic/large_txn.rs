@@ -1,5 +1,4 @@
-//! Large transactions: up to etcd's limit of operations, one inside another, with reads of the past
-//! and deletes that overlap.
+//! Generates large transactions: up to etcd's operation limit, with nesting, historical reads and overlapping deletes.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +9,10 @@ use mettle_scenarios::settings::wide;
 
 use super::{Draw, KeyNames, Span};
 
-/// Operations that etcd takes in one transaction, with those of transactions inside it.
-pub(super) const MOST_OPERATIONS: u64 = 128;
+/// etcd's default limit on operations per transaction, including those of nested transactions.
+pub(super) const MAX_TXN_OPS: u64 = 128;
 
-/// Keys of one execution of a branch: what it puts, and what it deletes before that.
+/// The keys that one execution path of a transaction puts and deletes.
 #[derive(Clone, Default)]
 struct Written {
     puts: BTreeSet<u32>,
@@ -21,9 +20,9 @@ struct Written {
 }
 
 impl Draw<'_> {
-    /// A transaction of up to [`MOST_OPERATIONS`].
+    /// Generates a transaction with up to [`MAX_TXN_OPS`] operations.
     pub(super) fn large_txn(&mut self) -> TxnRequest {
-        self.large_txn_of(MOST_OPERATIONS, &mut Written::default(), &mut Written::default())
+        self.large_txn_of(MAX_TXN_OPS, &mut Written::default(), &mut Written::default())
     }
 
     fn large_txn_of(
@@ -46,10 +45,10 @@ impl Draw<'_> {
         TxnRequest { compare, success, failure }
     }
 
-    /// `count` operations; one of them may be a transaction that has `left` of its own.
+    /// Generates `count` operations. One of them may be a nested transaction with up to `left` operations.
     fn branch(&mut self, count: u64, left: u64, written: &mut Written) -> Vec<RequestOp> {
         let inside = (left > 0 && self.percent(40)).then(|| self.stream.below(count.max(1)));
-        // All may be deleted first or last, whatever is put: to etcd the end `\0` is no interval.
+        // A delete of all keys never conflicts with a put, because etcd's overlap check treats the end `\0` as empty.
         let swept = self.percent(5).then_some(if count.is_multiple_of(2) { 0 } else { count - 1 });
         let mut branch = Vec::new();
         for at in 0..count {
@@ -98,7 +97,7 @@ impl Draw<'_> {
                 if written.puts.range(number..end).next().is_some() {
                     return RequestOp::Range(self.past());
                 }
-                // Two deletes of a branch may delete the same key.
+                // etcd allows two deletes in one branch to overlap.
                 written.deletes.extend(number..end);
                 RequestOp::DeleteRange(DeleteRangeRequest {
                     key: self.keys.name(number),
@@ -115,12 +114,12 @@ impl Draw<'_> {
         }
     }
 
-    /// A read at an earlier revision, now and then a compacted one or the next.
+    /// Generates a read at a past revision, or occasionally at a compacted or future one.
     fn past(&mut self) -> RangeRequest {
         let mut range = if self.percent(60) { self.get() } else { self.range() };
         let place = self.stream.below(100);
         range.revision = match place {
-            // The compact revision itself can be read.
+            // Subtract 1, because the compact revision itself is still readable.
             0 | 1 => (self.seen.compacted() - 1).max(1),
             2 => self.seen.revision() + 1,
             _ => self.seen.a_revision(&mut self.stream),

@@ -1,4 +1,4 @@
-//! Leases: granted under ids that the client picks, put with, renewed, ended and asked for. Some run out.
+//! Generates lease operations: grant, put with a lease, keep-alive, revoke and queries. Some leases expire.
 
 use mettle_checker::history::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
@@ -7,16 +7,16 @@ use mettle_checker::history::{
 
 use super::Draw;
 
-/// A lease nobody granted: puts with it are refused.
+/// A lease id that is never granted, so puts that use it are rejected.
 pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
 
-/// The longest time that a lease is granted for (s): those that nobody renews run out within the run.
+/// Maximum TTL of generated leases (s). Short enough that unrenewed leases expire during the run.
 pub const LONGEST_TTL: u64 = 8;
 
-/// Of so many keys on leases that a client has seen, in their order, it takes one.
+/// A client picks a leased key from among the first this many that it has seen, in key order.
 const LEASED_KEYS: u64 = 4;
 
-/// One in so many leases has a negative id, which the API allows.
+/// One in this many leases has a negative id, which the API allows.
 const NEGATIVE_ONE_IN: i64 = 4;
 
 impl Draw<'_> {
@@ -43,7 +43,7 @@ impl Draw<'_> {
         }
     }
 
-    /// A key that hangs on a lease is written again and stays there, or is read.
+    /// Generates a read of a leased key, or a put that keeps its lease.
     fn leased_key(&mut self) -> Request {
         let place = self.stream.below(LEASED_KEYS);
         let key = match self.seen.leased(place as usize) {
@@ -57,7 +57,7 @@ impl Draw<'_> {
         Request::Put(PutRequest { key, value, ignore_lease: true, ..PutRequest::default() })
     }
 
-    /// A lease of this client; rarely one that was never granted; 0 for a client without leases.
+    /// Picks one of this client's leases, or rarely a nonexistent one. Returns 0 if the client has no leases.
     pub(super) fn a_lease(&mut self) -> i64 {
         let known = self.seen.leases();
         let place = self.stream.below(known.len().max(1) as u64) as usize;
@@ -68,10 +68,10 @@ impl Draw<'_> {
         }
     }
 
-    /// A new lease; at times one whose id is taken, or one for too long.
+    /// Generates a lease grant, occasionally with a duplicate id or an excessive TTL.
     fn grant(&mut self, draw: u64) -> LeaseGrantRequest {
         let id = 1 + self.stream.below(i64::MAX as u64) as i64;
-        // The sign follows from the number: a draw of its own would shift the draws behind it.
+        // Derive the sign from the id: a separate draw would shift all later draws.
         let id = if id % NEGATIVE_ONE_IN == 0 { -id } else { id };
         let ttl = 1 + self.stream.below(LONGEST_TTL) as i64;
         match (draw, self.seen.leases().first(), self.percent(20)) {

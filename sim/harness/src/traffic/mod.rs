@@ -1,11 +1,11 @@
-//! The traffic: every choice drawn from a stream named by the lane and the operation's ordinal.
+//! The workload generator. A *lane* is one sequential process of a client, and each of its operations is drawn from a
+//! random stream keyed by the lane and the operation's ordinal.
 //!
-//! Values are unique (`lane.ordinal.part`): a value that is read names its write, and the judge
-//! places writes of unknown outcome by their values. A client's choices depend on the revisions and
-//! values that it has seen (compare-and-swap on the last revision, reads of the past) and on the
-//! compact revision.
+//! Values are unique (`lane.ordinal.part`), so a value that is read identifies its write. The checker uses this to
+//! place writes with an unknown outcome. A client's choices also depend on the compact revision and on the revisions
+//! and values that it has seen, for example in compare-and-swap and historical reads.
 //!
-//! What was drawn can be taken down on a tape, and a tape can stand in for the draws: see `taping`.
+//! A generated workload can be recorded, and replayed instead of generated; see `taping`.
 
 mod keys;
 mod large_txn;
@@ -38,13 +38,13 @@ use crate::stream::{Stream, Streams};
 use keys::{KeyNames, Span};
 use values::ValueDraw;
 
-/// The shortest deadline of a client in a hurry (ns).
+/// Minimum deadline for calls that use a shortened deadline (ns).
 const SHORTEST_DEADLINE_NS: u64 = 5_000_000;
 
-/// A client that drops a call has waited at most so long (ns).
+/// Maximum time after which a client abandons a call that it plans to abandon (ns).
 const LONGEST_WAIT_NS: u64 = 100_000_000;
 
-/// Draws one lane's operations.
+/// Generates the operations of one sequential client process (a lane).
 #[derive(Debug)]
 pub struct Generator {
     streams: Streams,
@@ -60,10 +60,10 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// For one lane.
+    /// Creates the generator for `lane`.
     pub fn new(streams: Streams, lane: LaneNumber, traffic: &Traffic) -> Generator {
         let mut reads = streams.open("traffic-reader", lane.client.get().into(), 0);
-        // The first client writes in any case.
+        // Client 1 is never read-only, so that every run has a writer.
         let is_reader = lane.client.get() > 1 && reads.below(1000) < traffic.calls.readers_permille;
         let weights = &traffic.weights;
         Generator {
@@ -80,7 +80,7 @@ impl Generator {
         }
     }
 
-    /// The next operation: the next page of a list that has one, or anything.
+    /// Returns the next page request if a paginated list is in progress, and a random operation otherwise.
     pub fn next_operation(&mut self, seen: &Seen) -> Operation {
         self.ordinal += 1;
         let name = self.lane.step(self.ordinal);
@@ -92,7 +92,7 @@ impl Generator {
             seen,
             values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.values),
         };
-        // Uniform around the mean, so that no client waits for ever.
+        // A uniform distribution around the mean keeps every pause finite.
         let pause_ns = draw.stream.below(self.pace_ns.saturating_mul(2).saturating_add(1));
         let page = self.next_page.take();
         let (aim, request) = match page {
@@ -102,14 +102,14 @@ impl Generator {
         Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
     }
 
-    /// Takes in the answer to an operation of this lane.
+    /// Processes the response to one of this lane's operations, to continue a paginated list.
     pub fn hear(&mut self, operation: &Operation, answer: &Response) {
         if let Aim::FirstPage | Aim::LaterPage = operation.aim {
             self.next_page = paging::next_page(&operation.request, answer);
         }
     }
 
-    /// How long the next call waits, from a stream of its own.
+    /// Draws the next call's deadline and whether to abandon it, from a separate random stream.
     fn patience(&self) -> Patience {
         let mut patience = Patience::of(self.deadline_ns);
         let Calls { hurried_permille, abandoned_permille, .. } = self.calls;
@@ -132,7 +132,7 @@ impl Generator {
     }
 }
 
-/// The draws of one operation.
+/// The context for generating one operation.
 struct Draw<'a> {
     stream: Stream,
     keys: KeyNames,
@@ -152,7 +152,7 @@ impl Draw<'_> {
             here
         });
         let request = match chosen {
-            // Weights of zero everywhere: puts, so that a run does something.
+            // If all weights are zero, fall back to puts so that the run does something.
             None | Some(0) => Request::Put(self.put()),
             Some(1) => Request::Range(self.get()),
             Some(2) => Request::Range(self.range()),
@@ -176,7 +176,7 @@ impl Draw<'_> {
         (Aim::Answer, request)
     }
 
-    /// True in so many of 100 draws.
+    /// Returns true with a probability of `share` percent.
     fn percent(&mut self, share: u64) -> bool {
         self.stream.below(100) < share
     }
@@ -190,8 +190,8 @@ impl Draw<'_> {
         self.keys.name(number)
     }
 
-    /// A few neighbours, everything from a key on, all keys; with names that are not plain also what
-    /// begins with a prefix, what lies before a key, and one key as a range.
+    /// Draws a key range: a few adjacent keys, all keys from one key on, or all keys. With nested or binary key names
+    /// it may also be a prefix range, all keys before one key, or a single key as a range.
     fn span(&mut self) -> Span {
         let first = self.key_number();
         let key = self.keys.name(first);

@@ -1,4 +1,4 @@
-//! An operation says what a lane of a client asks, when the lane asks it, and how long the client waits.
+//! Workload operations: the request, when to send it, and how long to wait for the response.
 
 use mettle_checker::history::Request;
 use mettle_scenarios::tape::{Aim, StepName};
@@ -6,67 +6,67 @@ use mettle_scenarios::tape::{Aim, StepName};
 use crate::host::ClientNumber;
 use crate::member::Member;
 
-/// A lane of a client: one of its sequential processes.
+/// Identifies a lane: one of a client's concurrent sequential processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaneNumber {
-    /// Whose it is.
+    /// The client that owns the lane.
     pub client: ClientNumber,
-    /// From 0.
+    /// The lane's index within the client, from 0.
     pub lane: u16,
 }
 
 impl LaneNumber {
-    /// Names the random streams of the lane.
+    /// Returns the key for this lane's random streams.
     pub fn entity(self) -> u64 {
         u64::from(self.lane) << 32 | u64::from(self.client.get())
     }
 
-    /// The name of an operation, by its ordinal from 1.
+    /// Returns the name of this lane's operation number `ordinal`, counted from 1.
     pub fn step(self, ordinal: u64) -> StepName {
         let LaneNumber { client, lane } = self;
         StepName { client: client.get(), lane, ordinal }
     }
 }
 
-/// One operation, and how it is called.
+/// A workload operation and its call parameters.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// Which one it is.
+    /// The operation's unique name.
     pub name: StepName,
-    /// Whom to ask, when a tape says it.
+    /// The member to call, if a recorded workload specifies one.
     pub member: Option<Member>,
-    /// When to ask.
+    /// When to send the request.
     pub when: When,
-    /// What to ask.
+    /// The request to send.
     pub request: Request,
-    /// How long to wait.
+    /// How long to wait for the response.
     pub patience: Patience,
-    /// Why it is asked.
+    /// The request's purpose, such as fetching a page or provoking a rejection.
     pub aim: Aim,
 }
 
-/// When an operation is called, in a closed loop.
+/// When a closed-loop client sends an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// After a pause (ns).
     After(u64),
-    /// At a time (ns), if the lane is free by then.
+    /// At this time (ns), or as soon as the previous operation has finished.
     At(u64),
 }
 
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
     /// The call's deadline (ns).
     pub deadline_ns: u64,
-    /// It is shorter than deadlines are.
+    /// Whether the deadline was deliberately shortened.
     pub hurried: bool,
-    /// When the client drops the call, if it does (ns).
+    /// Time after which the client abandons the call, if it does (ns).
     pub abandoned_ns: Option<u64>,
 }
 
 impl Patience {
-    /// Waits to the deadline.
+    /// Returns a timeout that waits for the full deadline and never abandons the call.
     pub fn of(deadline_ns: u64) -> Patience {
         Patience { deadline_ns, hurried: false, abandoned_ns: None }
     }

@@ -1,4 +1,4 @@
-//! A lane whose operations come from a workload of a test's own.
+//! Takes a client's operations from a custom workload supplied by a test.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::{LaneNumber, Operation, Patience, When};
 use crate::stream::Streams;
 use crate::workload::{Turn, Workload};
 
-/// Asks a workload for one lane's operations.
+/// Adapts a custom [`Workload`] to one sequential client process (a lane).
 pub struct Own {
     workload: Box<dyn Workload>,
     streams: Streams,
@@ -21,7 +21,7 @@ pub struct Own {
 }
 
 impl Own {
-    /// For one lane.
+    /// Creates the adapter for `lane`.
     pub fn new(
         workload: Box<dyn Workload>,
         streams: Streams,
@@ -32,7 +32,7 @@ impl Own {
         Own { workload, streams, lane, ordinal: 0, pace_ns, deadline_ns }
     }
 
-    /// The next operation, after a pause around the mean.
+    /// Returns the workload's next operation, with a random pause before it.
     pub(super) fn next_operation(&mut self) -> Operation {
         self.ordinal += 1;
         let name = self.lane.step(self.ordinal);
@@ -44,7 +44,7 @@ impl Own {
         Operation { name, member: None, when, request, patience, aim: Aim::Answer }
     }
 
-    /// Takes in the answer to an operation of this lane.
+    /// Passes a response on to the workload.
     pub(super) fn hear(&mut self, operation: &Operation, answer: &Response) {
         self.workload.hear(&operation.request, answer);
     }

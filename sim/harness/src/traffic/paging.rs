@@ -1,26 +1,26 @@
-//! A list page by page: the first page says the revision, all later ones are read at that one.
+//! Generates paginated lists. All later pages are read at the revision returned with the first page.
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::settings::wide;
 
 use super::{Draw, KeyNames, Span};
 
-/// Keys on one page, at most.
-const LONGEST_PAGE: u64 = 500;
+/// Maximum number of keys per page.
+const MAX_PAGE_KEYS: u64 = 500;
 
 impl Draw<'_> {
-    /// The first page of a list of all keys, or of those with the usual prefix.
+    /// Generates the first page request for a list of all keys, or of all keys with the workload's prefix.
     pub(super) fn first_page(&mut self) -> RangeRequest {
         let whole = self.percent(50);
         let Span { key, range_end } =
             if whole { KeyNames::everything() } else { KeyNames::prefix() };
-        let most = LONGEST_PAGE.min(u64::from(self.keys.count()));
+        let most = MAX_PAGE_KEYS.min(u64::from(self.keys.count()));
         let limit = wide(1, most, |low, high| self.stream.between(low, high)) as i64;
         RangeRequest { key, range_end, limit, ..RangeRequest::default() }
     }
 }
 
-/// The page after the one that was answered; nothing when that was the last.
+/// Returns the request for the page after `answer`, or `None` if that was the last page.
 pub(super) fn next_page(page: &Request, answer: &Response) -> Option<RangeRequest> {
     let (Request::Range(page), Response::Range(answer)) = (page, answer) else { return None };
     let last = answer.kvs.last().filter(|_| answer.more)?;
@@ -60,7 +60,7 @@ mod tests {
         assert_eq!(second.range_end, first.range_end);
         let page = Request::Range(second);
         let third = next_page(&page, &answer(9, true, &["k3", "k4"])).unwrap();
-        assert_eq!(third.revision, 7, "writes have come in between");
+        assert_eq!(third.revision, 7, "later pages must keep the first page's revision");
         assert_eq!(next_page(&page, &answer(9, false, &["k3"])), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Ranges: one key or several, now or in the past, with every option of a read.
+//! Generates range requests: single-key and multi-key, current and historical, with all read options.
 
 use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
 
@@ -15,7 +15,7 @@ impl Draw<'_> {
         self.with_options(RangeRequest { key, range_end, ..RangeRequest::default() })
     }
 
-    /// What is answered: perhaps a part, in an order, within bounds.
+    /// Randomly adds `count_only`, `keys_only`, a limit, a sort order and revision filters.
     fn with_options(&mut self, mut range: RangeRequest) -> RangeRequest {
         match self.stream.below(10) {
             0 => range.count_only = true,
@@ -27,7 +27,6 @@ impl Draw<'_> {
         }
         if self.percent(25) {
             let orders = [SortOrder::None, SortOrder::Ascend, SortOrder::Descend];
-            // By value only where values are there to sort by.
             let targets = [
                 SortTarget::Key,
                 SortTarget::Version,
@@ -38,7 +37,7 @@ impl Draw<'_> {
             range.sort_order = orders[self.stream.below(3) as usize];
             range.sort_target = targets[self.stream.below(5) as usize];
         }
-        // Some ranges have several bounds.
+        // Some requests combine several revision filters.
         let bounds = if self.percent(10) { 1 + self.stream.below(3) } else { 0 };
         for _ in 0..bounds {
             let bound = self.seen.a_revision(&mut self.stream);
@@ -52,7 +51,7 @@ impl Draw<'_> {
         range
     }
 
-    /// Mostly readable history; at times compacted or in the future, to hear the refusal.
+    /// Generates a historical read. Some target a compacted or future revision, to exercise those errors.
     pub(super) fn history(&mut self) -> RangeRequest {
         let mut range = if self.percent(50) { self.get() } else { self.range() };
         range.revision = match self.stream.below(20) {

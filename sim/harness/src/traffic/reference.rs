@@ -1,8 +1,7 @@
-//! Requests as a tape has them: what a client had from earlier answers is written by name.
+//! Converts requests to and from their recorded form, in which data from earlier responses is stored symbolically.
 //!
-//! [`written`] and [`read`] undo each other for a client that has seen the same. For one that has
-//! seen something else, a request still means what it meant: "two revisions after that put", "if the
-//! key is as I saw it last".
+//! [`written`] and [`read`] are inverses if the client has seen the same responses. If it has seen different ones, the
+//! request keeps its intent, such as "two revisions after that put" or "if the key is unchanged since I last read it".
 
 use mettle_checker::history::{Blob, KeyValue, Request};
 use mettle_scenarios::tape::Reference;
@@ -13,17 +12,17 @@ use serde_json::Value;
 use super::Seen;
 use super::values;
 
-/// What a part of a request is.
+/// A field of a request that may be stored as a symbolic reference.
 enum Part<'a> {
     /// A revision of the store.
     Revision,
     /// The value of a put.
     Value,
-    /// What a compare holds this field of its key against.
+    /// A compare's operand: the key as the client last saw it, and the name of the compared field.
     Compared(Option<&'a KeyValue>, &'a str),
 }
 
-/// A request of a client that has seen this: its kind and its content.
+/// Returns the operation name and recorded JSON form of `request`, relative to what the client has seen.
 pub(super) fn written(request: &Request, seen: &Seen) -> (String, Value) {
     let mut content = match request {
         Request::Range(range) => json(range),
@@ -34,7 +33,7 @@ pub(super) fn written(request: &Request, seen: &Seen) -> (String, Value) {
         Request::LeaseRevoke(lease) | Request::LeaseKeepAlive(lease) => json(lease),
         Request::LeaseTimeToLive(lease) => json(lease),
         Request::LeaseLeases(all) => json(all),
-        other => unreachable!("no lane calls {}", other.op().name()),
+        other => unreachable!("{} is not a workload operation", other.op().name()),
     };
     visit(&mut content, seen, &mut |part, value| {
         if let Some(reference) = named(&part, value, seen) {
@@ -44,7 +43,7 @@ pub(super) fn written(request: &Request, seen: &Seen) -> (String, Value) {
     (request.op().name().to_owned(), content)
 }
 
-/// The request that a client has to ask which has seen this.
+/// Rebuilds a request from its recorded form, resolving references against what the client has seen.
 pub(super) fn read(op: &str, content: &Value, seen: &Seen) -> Result<Request, String> {
     let mut content = content.clone();
     visit(&mut content, seen, &mut |part, value| {
@@ -66,20 +65,20 @@ pub(super) fn read(op: &str, content: &Value, seen: &Seen) -> Result<Request, St
         "lease_time_to_live" => parsed(content).map(Request::LeaseTimeToLive),
         "lease_leases" => parsed(content).map(Request::LeaseLeases),
         _ => Err(format!(
-            "no client calls `{op}`; write range, put, delete_range, txn or lease_grant"
+            "unknown operation `{op}`; use range, put, delete_range, txn or a lease operation such as lease_grant"
         )),
     }
 }
 
 fn json<T: Serialize>(value: &T) -> Value {
-    serde_json::to_value(value).expect("requests are JSON")
+    serde_json::to_value(value).expect("requests serialize to JSON")
 }
 
 fn parsed<T: DeserializeOwned>(content: Value) -> Result<T, String> {
     serde_json::from_value(content).map_err(|error| error.to_string())
 }
 
-/// Shows `change` every part of a request, of its transactions and of their compares.
+/// Calls `change` on every referenceable field of a request, including nested transactions and compares.
 fn visit(content: &mut Value, seen: &Seen, change: &mut impl FnMut(Part<'_>, &mut Value)) {
     match content {
         Value::Array(elements) => {
@@ -112,7 +111,7 @@ fn visit(content: &mut Value, seen: &Seen, change: &mut impl FnMut(Part<'_>, &mu
     }
 }
 
-/// The number that a key has in a field.
+/// Returns the version or revision field `name` of `kv`.
 fn field(kv: &KeyValue, name: &str) -> i64 {
     match name {
         "version" => kv.version,
@@ -121,7 +120,7 @@ fn field(kv: &KeyValue, name: &str) -> i64 {
     }
 }
 
-/// What to write instead of a part; nothing when the client did not have it from an answer.
+/// Returns the symbolic reference for a field, or `None` if the field must be stored literally.
 fn named(part: &Part<'_>, value: &Value, seen: &Seen) -> Option<Reference> {
     match *part {
         Part::Revision => seen.named(value.as_i64()?),
@@ -140,7 +139,7 @@ fn named(part: &Part<'_>, value: &Value, seen: &Seen) -> Option<Reference> {
     }
 }
 
-/// What a reference stands for; nothing when it does not belong there.
+/// Resolves `reference`, or returns `None` if it is not valid for this field.
 fn meaning(part: &Part<'_>, reference: Reference, seen: &Seen) -> Option<Value> {
     Some(match (part, reference) {
         (Part::Value, Reference::Long(begin, block, bytes)) => {
@@ -171,7 +170,7 @@ mod tests {
     use crate::host::ClientNumber;
     use crate::stream::Streams;
 
-    /// An answer in which the store is at this revision, and one key was put just then.
+    /// Returns a range response at `revision`, with one key that was last modified at that revision.
     fn answer(key: &str, revision: i64) -> Response {
         let value = Blob::from(format!("v{revision}"));
         let (mod_revision, create_revision) = (revision, revision / 2 + 1);
@@ -187,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_has_seen_the_same_asks_the_same() {
+    fn replay_with_the_same_responses_rebuilds_the_same_requests() {
         let weights = OpWeights { large_txn: 2, malformed: 1, odd: 1, ..OpWeights::usual() };
         let values = Values { most: 5000, binary_permille: 300, ..Values::default() };
         let traffic =
@@ -200,7 +199,11 @@ mod tests {
             let operation = generator.next_operation(&seen);
             let (op, content) = written(&operation.request, &seen);
             let text = content.to_string();
-            assert!(text.len() < 60_000, "long values are short on a tape: {}", text.len());
+            assert!(
+                text.len() < 60_000,
+                "long values must be recorded compactly, but got {} bytes",
+                text.len()
+            );
             references += ["after", "newest", "compacted", "last_seen", "long"]
                 .map(|word| text.matches(&format!("{{\"{word}\":")).count())
                 .iter()
@@ -215,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_has_seen_less_means_the_same() {
+    fn replay_with_different_responses_preserves_intent() {
         let mut seen = Seen::default();
         for ordinal in 1..10 {
             seen.hear(step(ordinal), &answer("k", 10 * ordinal as i64));
@@ -228,18 +231,18 @@ mod tests {
         let past = written(&Request::Range(past), &seen);
         let unchanged = written(&Request::Txn(unchanged), &seen);
 
-        // The fifth step is gone, and revisions have other numbers.
+        // Replay without step 5 and with different revision numbers.
         let mut seen = Seen::default();
         seen.hear(step(4), &answer("k", 7));
         seen.hear(step(9), &answer("k", 12));
         let Ok(Request::Range(past)) = read(&past.0, &past.1, &seen) else { panic!("{past:?}") };
-        assert_eq!(past.revision, 9, "two after what the step before it returned");
+        assert_eq!(past.revision, 9, "expected the revision of step 4, plus 2");
         let Ok(Request::Txn(txn)) = read(&unchanged.0, &unchanged.1, &seen) else { panic!() };
         assert_eq!(txn.compare[0].operand, Operand::ModRevision(12));
     }
 
     #[test]
-    fn what_cannot_be_asked_is_refused() {
+    fn invalid_recorded_requests_are_rejected() {
         let read = |op, text| read(op, &serde_json::from_str(text).unwrap(), &Seen::default());
         assert!(read("put", r#"{"key":"k","value":{"long":["1.1.1:",".",9]}}"#).is_ok());
         for (op, text) in [

@@ -1,24 +1,24 @@
-//! Requests that validation must refuse, and odd ones that it must not.
+//! Generates invalid requests that must be rejected, and unusual ones that must be accepted.
 //!
 //! # Source
-//! etcd `v3rpc/key.go` says what is refused; `mvcc/kvstore_txn.go` what an odd range means.
+//! etcd's `v3rpc/key.go` defines what is rejected, and `mvcc/kvstore_txn.go` how unusual ranges behave.
 
 use mettle_checker::history::{
     Blob, Compare, CompareResult, DeleteRangeRequest, Operand, PutRequest, RangeRequest, Request,
     RequestOp, TxnRequest,
 };
 
-use super::large_txn::MOST_OPERATIONS;
+use super::large_txn::MAX_TXN_OPS;
 use super::{Draw, Span};
 
-/// Bytes of a value that makes a request larger than a member takes.
+/// A value size, in bytes, that exceeds the server's request size limit.
 const TOO_LARGE: usize = 1_600_000;
 
 impl Draw<'_> {
-    /// A request that no member may answer with anything but a refusal.
+    /// Generates a request that every member must reject.
     pub(super) fn malformed(&mut self) -> Request {
         let mut request = self.malformed_request();
-        // What is wrong alone is wrong in a transaction.
+        // An invalid request must also be rejected inside a transaction.
         if self.percent(50) {
             request = match request {
                 Request::Range(range) => alone(RequestOp::Range(range)),
@@ -27,7 +27,7 @@ impl Draw<'_> {
                 other => other,
             };
         }
-        // What is wrong with the branch that does not run is wrong all the same.
+        // Validation must cover the branch that does not run, too.
         if let Request::Txn(txn) = &mut request
             && self.percent(40)
         {
@@ -51,7 +51,7 @@ impl Draw<'_> {
             4 => Request::DeleteRange(DeleteRangeRequest::default()),
             5 => of(twice),
             6 => of(vec![RequestOp::Put(put), RequestOp::DeleteRange(delete)]),
-            7 => of(vec![get; MOST_OPERATIONS as usize + 1]),
+            7 => of(vec![get; MAX_TXN_OPS as usize + 1]),
             8 => {
                 let operand = Operand::Version(0);
                 let (key, range_end) = (Blob::default(), Blob::default());
@@ -59,7 +59,7 @@ impl Draw<'_> {
                 Request::Txn(TxnRequest { compare: vec![empty], ..TxnRequest::default() })
             }
             9 => {
-                // Each is small enough alone, and they are not together.
+                // Each transaction is within the operation limit, but their sum is not.
                 let inside = TxnRequest { success: vec![get.clone(); 65], ..TxnRequest::default() };
                 let mut success = vec![get; 63];
                 success.push(RequestOp::Txn(inside));
@@ -67,7 +67,7 @@ impl Draw<'_> {
             }
             10 => of(vec![RequestOp::Range(RangeRequest::default())]),
             11 => {
-                // The key is put in a transaction inside, and again beside it.
+                // The same key is put by both the nested and the outer transaction.
                 let inside = RequestOp::Txn(TxnRequest {
                     failure: vec![RequestOp::Put(put.clone())],
                     ..TxnRequest::default()
@@ -77,7 +77,7 @@ impl Draw<'_> {
             12 => {
                 let (range_end, operand) = (Blob::default(), Operand::Version(0));
                 let one = Compare { key, range_end, result: CompareResult::Equal, operand };
-                let compare = vec![one; MOST_OPERATIONS as usize + 1];
+                let compare = vec![one; MAX_TXN_OPS as usize + 1];
                 Request::Txn(TxnRequest { compare, ..TxnRequest::default() })
             }
             13..=16 => of(self.overlapping(put)),
@@ -85,14 +85,14 @@ impl Draw<'_> {
         }
     }
 
-    /// A put of a key that a range deletes as well, or that another transaction inside puts.
+    /// Generates operations in which a put conflicts with a range delete or with a put in a nested transaction.
     fn overlapping(&mut self, put: PutRequest) -> Vec<RequestOp> {
         let named = |tail: &str| Blob::from([put.key.as_slice(), tail.as_bytes()].concat());
         let delete = |from, to| {
             let (key, range_end) = (named(from), named(to));
             RequestOp::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
         };
-        // The narrow range begins nearer to the key, and ends before the key.
+        // `narrow` starts closer to the key than `wide` does, but does not contain it.
         let (first, wide, narrow) = (delete("5", "6"), delete("1", "9"), delete("2", "3"));
         let put = RequestOp::Put(PutRequest { key: named("5"), ..put });
         let then = |op| RequestOp::Txn(TxnRequest { success: vec![op], ..TxnRequest::default() });
@@ -112,8 +112,8 @@ impl Draw<'_> {
         PutRequest { key: self.key(), value: Blob::from("refused"), ..PutRequest::default() }
     }
 
-    /// A request that looks wrong and has a meaning: ends that lie below their keys, a negative
-    /// limit, bounds that leave nothing.
+    /// Generates an unusual but valid request: an inverted range, a negative limit, revision filters that match
+    /// nothing, or an empty transaction.
     pub(super) fn odd(&mut self) -> Request {
         let (first, second) = (self.key(), self.key());
         let (low, high) = if first <= second { (first, second) } else { (second, first) };
@@ -143,7 +143,7 @@ impl Draw<'_> {
                 })
             }
             4 => {
-                // No key is in the range, so that every comparison holds.
+                // Compare against an empty key range.
                 let operand = Operand::Value(Blob::from("nothing"));
                 let none = Compare { key, range_end, result: CompareResult::Equal, operand };
                 let failure = vec![RequestOp::Put(self.put_of_any())];
@@ -158,7 +158,7 @@ impl Draw<'_> {
     }
 }
 
-/// A transaction of one operation.
+/// Wraps `operation` in a transaction.
 fn alone(operation: RequestOp) -> Request {
     Request::Txn(TxnRequest { success: vec![operation], ..TxnRequest::default() })
 }

@@ -1,4 +1,4 @@
-//! What one client has seen of the store: the ground for its compares and its reads of the past.
+//! One client's view of the store, from which it builds compares and historical reads.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +15,18 @@ pub struct Seen {
     keys: BTreeMap<Blob, KeyValue>,
     revision: i64,
     compacted: i64,
-    /// What each operation returned, and which one was the first to return it.
+    /// The header revision of each operation's response. `first` maps each revision to the first operation with it.
     returned: BTreeMap<StepName, i64>,
     first: BTreeMap<i64, StepName>,
-    /// Leases that this client was granted last.
+    /// The leases most recently granted to this client.
     leases: Vec<i64>,
 }
 
-/// So many leases a client works with.
+/// Number of leases that a client remembers.
 const LEASES_MAX: usize = 4;
 
 impl Seen {
-    /// Takes in the answer to an operation.
+    /// Updates the view with the response to operation `step`.
     pub fn hear(&mut self, step: StepName, response: &Response) {
         let header = match response {
             Response::Range(answer) => {
@@ -64,33 +64,33 @@ impl Seen {
         }
     }
 
-    /// Takes in that history below `revision` may be gone.
+    /// Records that revisions below `revision` may be compacted.
     pub fn hear_compacted(&mut self, revision: i64) {
         self.compacted = self.compacted.max(revision);
     }
 
-    /// Leases that this client was granted last, some of which may be over.
+    /// Returns the leases most recently granted to this client. Some may have expired or been revoked.
     pub fn leases(&self) -> &[i64] {
         &self.leases
     }
 
-    /// One of the keys that this client last saw on a lease, by its place among them.
+    /// Returns the key at index `place` among those that had a lease when this client last saw them.
     pub fn leased(&self, place: usize) -> Option<&Blob> {
         let mut leased = self.keys.values().filter(|kv| kv.lease != 0);
         leased.nth(place).map(|kv| &kv.key)
     }
 
-    /// Highest revision seen.
+    /// Returns the highest revision seen.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Highest revision known compacted.
+    /// Returns the highest revision that may have been compacted.
     pub fn compacted(&self) -> i64 {
         self.compacted
     }
 
-    /// A revision that can probably still be read, at least 1; recent ones are likelier.
+    /// Draws a revision that is probably still readable, favouring recent ones. It is at least 1.
     pub fn a_revision(&self, stream: &mut Stream) -> i64 {
         let high = self.revision.max(1);
         let low = self.compacted.clamp(1, high);
@@ -99,7 +99,7 @@ impl Seen {
         high - back as i64
     }
 
-    /// A revision by what the client knows it from. The first one has no other name.
+    /// Expresses `revision` relative to something that the client has seen. Returns `None` for revisions up to 1.
     pub fn named(&self, revision: i64) -> Option<Reference> {
         if revision <= 1 {
             return None;
@@ -116,7 +116,7 @@ impl Seen {
         Some(Reference::After(*step, revision - returned))
     }
 
-    /// The revision of a name, at least 1; nothing when it is no revision's.
+    /// Resolves `reference` to a revision of at least 1, or returns `None` if it does not denote a revision.
     pub fn meaning(&self, reference: &Reference) -> Option<i64> {
         let revision = match *reference {
             Reference::After(step, more) => {
@@ -132,7 +132,7 @@ impl Seen {
         Some(revision.max(1))
     }
 
-    /// The condition that a key is as this client saw it last.
+    /// Returns a compare that succeeds if `key` is unchanged since this client last saw it.
     pub fn unchanged(&self, key: &Blob) -> Compare {
         let operand = match self.keys.get(key) {
             Some(kv) => Operand::ModRevision(kv.mod_revision),
@@ -146,7 +146,7 @@ impl Seen {
         }
     }
 
-    /// How this client saw a key last.
+    /// Returns the latest version of `key` that this client has seen.
     pub fn key(&self, key: &Blob) -> Option<&KeyValue> {
         self.keys.get(key)
     }

@@ -1,4 +1,4 @@
-//! The tape of a run: written while operations are drawn, or read instead of drawing any.
+//! Records a generated workload (the *tape*), or replays a recorded one instead of generating it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,18 +10,18 @@ use super::{Generator, LaneNumber, Operation, Own, Patience, Seen, WatchPlan, Wa
 use crate::host::ClientNumber;
 use crate::member::Member;
 
-/// Takes down what clients do, if anybody wants to know; clones write to the same tape.
+/// Records the workload, if recording is enabled. Clones write to the same recording.
 #[derive(Clone, Debug)]
 pub struct Taping(Option<Arc<Mutex<Tape>>>);
 
 impl Taping {
-    /// With a tape, or without.
+    /// Creates a workload recorder, which does nothing unless `wanted` is true.
     pub fn new(wanted: bool) -> Taping {
         Taping(wanted.then(Arc::default))
     }
 
-    /// An operation as the tape has it, for a client that has seen this and calls at a time. Whom it
-    /// calls is still to come.
+    /// Converts `operation` to its recorded form, or returns `None` if recording is disabled. [`Taping::called`] sets
+    /// the member later.
     pub fn step(&self, operation: &Operation, seen: &Seen, at_ns: u64) -> Option<Step> {
         self.0.as_ref()?;
         let Operation { name, request, patience, aim, .. } = operation;
@@ -40,14 +40,14 @@ impl Taping {
         })
     }
 
-    /// A step is called at this member now.
+    /// Records that `step` was sent to `member`.
     pub fn called(&self, step: Option<Step>, member: Member) {
         if let Some(step) = step {
             self.write(|tape| tape.steps.push(Step { member: member.into(), ..step }));
         }
     }
 
-    /// Nothing is called at a start of an open loop.
+    /// Records that an open-loop client skipped its scheduled call at `at_ns`.
     pub fn skipped(&self, client: ClientNumber, at_ns: u64) {
         let client = client.get();
         self.write(|tape| tape.skipped.push(SkippedStart { client, at_ns }));
@@ -55,7 +55,7 @@ impl Taping {
 
     fn watch(&self, watcher: &Watcher, at_ns: u64, plan: &WatchPlan) {
         self.write(|tape| {
-            let watch = serde_json::to_value(plan).expect("a watch is JSON");
+            let watch = serde_json::to_value(plan).expect("a watch plan serializes to JSON");
             let (number, ordinal, member) =
                 (watcher.number as u16, watcher.ordinal, plan.member.into());
             tape.watches.push(Watch { watcher: number, ordinal, member, at_ns, watch });
@@ -68,26 +68,26 @@ impl Taping {
         }
     }
 
-    /// Hands the tape over.
+    /// Takes the recorded workload.
     pub fn take(&self) -> Option<Tape> {
         let tape = self.0.as_ref()?;
         Some(std::mem::take(&mut tape.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
-/// Where a lane's operations come from.
+/// The source of the operations of one sequential client process (a lane).
 #[derive(Debug)]
 pub enum Source {
-    /// They are drawn.
+    /// The random workload generator.
     Drawn(Box<Generator>),
-    /// A test brings them.
+    /// A custom workload supplied by a test.
     Own(Own),
-    /// They stand on a tape.
+    /// A recorded workload.
     Taped(std::vec::IntoIter<Step>),
 }
 
 impl Source {
-    /// The steps of a lane.
+    /// Returns a source that replays the recorded steps of `lane`.
     pub fn taped(tape: &Tape, lane: LaneNumber) -> Source {
         let own = |step: &&Step| lane.step(step.name.ordinal) == step.name;
         let mut steps: Vec<Step> = tape.steps.iter().filter(own).cloned().collect();
@@ -95,18 +95,18 @@ impl Source {
         Source::Taped(steps.into_iter())
     }
 
-    /// The next operation of a client that has seen this; nothing when the tape has no more.
+    /// Returns the next operation, or `None` when a recorded workload is exhausted.
     pub fn next_operation(&mut self, seen: &Seen) -> Option<Operation> {
         match self {
             Source::Drawn(generator) => Some(generator.next_operation(seen)),
             Source::Own(own) => Some(own.next_operation()),
             Source::Taped(steps) => {
-                Some(operation(&steps.next()?, seen).expect("the tape was checked"))
+                Some(operation(&steps.next()?, seen).expect("the recorded workload was validated"))
             }
         }
     }
 
-    /// Takes in the answer to an operation of this lane.
+    /// Passes the response to an operation back to its source.
     pub fn hear(&mut self, operation: &Operation, answer: &mettle_checker::history::Response) {
         match self {
             Source::Drawn(generator) => generator.hear(operation, answer),
@@ -128,17 +128,17 @@ fn operation(step: &Step, seen: &Seen) -> Result<Operation, String> {
     })
 }
 
-/// Where a watcher's streams come from.
+/// The source of a watch client's streams.
 #[derive(Debug)]
 pub enum Watches {
-    /// They are drawn, and taken down.
+    /// Randomly generated streams, which are recorded if recording is enabled.
     Drawn(Box<Watcher>, Taping),
-    /// They stand on a tape.
+    /// A recorded workload.
     Taped(std::vec::IntoIter<Watch>),
 }
 
 impl Watches {
-    /// The streams of a watcher.
+    /// Returns a source that replays the recorded streams of watch client `watcher`.
     pub fn taped(tape: &Tape, watcher: u16) -> Watches {
         let own = tape.watches.iter().filter(|watch| watch.watcher == watcher);
         let mut watches: Vec<Watch> = own.cloned().collect();
@@ -146,7 +146,7 @@ impl Watches {
         Watches::Taped(watches.into_iter())
     }
 
-    /// When the next stream begins, now being this time; nothing when the tape has no more.
+    /// Returns the start time of the next stream, no earlier than `now_ns`, or `None` if there are no more.
     pub fn next_ns(&self, now_ns: u64) -> Option<u64> {
         match self {
             Watches::Drawn(..) => Some(now_ns),
@@ -154,7 +154,7 @@ impl Watches {
         }
     }
 
-    /// The stream that begins now; nothing when the tape has no more.
+    /// Returns the plan for the next stream, or `None` if there are no more.
     pub fn next_watch(&mut self, now_ns: u64) -> Option<WatchPlan> {
         match self {
             Watches::Drawn(watcher, taping) => {
@@ -163,7 +163,7 @@ impl Watches {
                 Some(plan)
             }
             Watches::Taped(watches) => {
-                Some(watch_plan(&watches.next()?).expect("the tape was checked"))
+                Some(watch_plan(&watches.next()?).expect("the recorded workload was validated"))
             }
         }
     }
@@ -174,8 +174,7 @@ fn watch_plan(watch: &Watch) -> Result<WatchPlan, serde_json::Error> {
     Ok(WatchPlan { member: Member::of(watch.member), ..plan })
 }
 
-/// Whether a run can do what stands on a tape; otherwise the first place that it cannot read, and
-/// why.
+/// Validates a recorded workload. The error names the first invalid step or watch and the reason.
 pub fn check(tape: &Tape) -> Result<(), String> {
     let nothing = Seen::default();
     let mut names = std::collections::BTreeSet::new();
@@ -183,7 +182,9 @@ pub fn check(tape: &Tape) -> Result<(), String> {
         let StepName { client, .. } = step.name;
         let wrong = |why: String| format!("step {}: {why}", step.name);
         if client == 0 || !names.insert(step.name) {
-            return Err(wrong("another step has this name, or no client has".to_owned()));
+            return Err(wrong(
+                "the step name is a duplicate, or its client number is 0".to_owned(),
+            ));
         }
         operation(step, &nothing).map_err(wrong)?;
     }

@@ -1,4 +1,4 @@
-//! What clients ask is repeatable, unique where it must be, and lawful.
+//! Tests that generated requests are deterministic and valid, and that their values are unique.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ fn requests(seed: u64, lane: LaneNumber) -> Vec<Request> {
 }
 
 #[test]
-fn a_client_repeats_itself_and_nobody_else() {
+fn requests_are_deterministic_per_seed_and_lane() {
     let one = lane(1, 0);
     assert_eq!(requests(7, one), requests(7, one));
     assert_ne!(requests(7, one), requests(8, one));
@@ -78,7 +78,7 @@ fn values_are_unique() {
         match request {
             Request::Put(put) if !put.ignore_value => values.push(put.value),
             Request::Txn(mut txn) => {
-                // The malformed ones repeat a put on purpose.
+                // Malformed transactions repeat a put on purpose.
                 let mut once = BTreeSet::new();
                 txn.success.retain(|operation| match operation {
                     RequestOp::Put(put) => once.insert(put.value.clone()),
@@ -96,7 +96,7 @@ fn values_are_unique() {
     assert_eq!(unique.len(), all);
 }
 
-/// Keys written by each execution of a branch; false when one is written twice.
+/// Collects the keys that a branch puts. Returns false if any execution path puts a key twice.
 fn written_once(operations: &[RequestOp], written: &mut BTreeSet<Blob>) -> bool {
     let mut once = true;
     for operation in operations {
@@ -144,7 +144,7 @@ fn watches_repeat_and_ask_for_progress_in_order() {
     }
 }
 
-/// What one execution of a branch changes.
+/// The keys that a transaction branch puts and deletes.
 #[derive(Clone, Default)]
 struct Changed {
     puts: BTreeSet<Blob>,
@@ -155,7 +155,7 @@ impl Changed {
     fn deletes(&self, key: &Blob) -> bool {
         self.deletes.iter().any(|span| match &span.range_end[..] {
             [] => *key == span.key,
-            // No interval to etcd's check: everything may be deleted beside puts.
+            // etcd's overlap check treats this range as empty, so it never conflicts with a put.
             [0] => false,
             _ => *key >= span.key && *key < span.range_end,
         })
@@ -166,7 +166,7 @@ impl Changed {
         assert!(self.puts.insert(key.clone()), "{key:?} is put twice");
     }
 
-    /// Of a branch, as etcd checks it: deletes first, then transactions inside, then puts.
+    /// Validates a branch in etcd's order: deletes, then nested transactions, then puts.
     fn of(operations: &[RequestOp]) -> Changed {
         let mut changed = Changed::default();
         for operation in operations {
@@ -208,7 +208,7 @@ fn of_weights(weights: OpWeights, keys: u64) -> Vec<Operation> {
 }
 
 #[test]
-fn large_transactions_are_lawful_and_reach_the_limit() {
+fn large_transactions_are_valid_and_reach_the_limit() {
     let weights = OpWeights { large_txn: 1, ..OpWeights::default() };
     let (mut largest, mut nested) = (0, 0);
     for operation in of_weights(weights, 300) {
@@ -224,7 +224,7 @@ fn large_transactions_are_lawful_and_reach_the_limit() {
 }
 
 #[test]
-fn malformed_requests_are_asked_for_their_refusal() {
+fn malformed_requests_are_marked_as_expecting_rejection() {
     let weights = OpWeights { malformed: 1, odd: 1, ..OpWeights::default() };
     let operations = of_weights(weights, 300);
     let refusals = operations.iter().filter(|operation| operation.aim == Aim::Refusal).count();
@@ -246,7 +246,7 @@ fn some_clients_only_read() {
 }
 
 #[test]
-fn some_calls_hurry_and_some_are_dropped() {
+fn some_calls_have_short_deadlines_and_some_are_abandoned() {
     let calls = Calls { hurried_permille: 300, abandoned_permille: 200, ..Calls::default() };
     let traffic = Traffic { calls, deadline_ns: 1_000_000_000, ..traffic() };
     let mut generator = Generator::new(Streams::new(3), lane(1, 0), &traffic);

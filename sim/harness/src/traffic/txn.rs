@@ -1,4 +1,4 @@
-//! Transactions: compares of every kind, branches of several operations, at times one inside another.
+//! Generates transactions with all kinds of compares, multi-operation branches and occasional nesting.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::Draw;
 use crate::sabotage::sabotaged;
 
 impl Draw<'_> {
-    /// A transaction; a few are malformed on purpose, to hear the refusal.
+    /// Generates a transaction. A few contain a duplicate put on purpose, which the server must reject.
     pub(super) fn txn(&mut self) -> TxnRequest {
         if self.percent(20) {
             return self.reads();
@@ -25,8 +25,8 @@ impl Draw<'_> {
         txn
     }
 
-    /// Ranges alone, of which some may be answered by the member itself: only where all are may the whole
-    /// transaction be.
+    /// Generates a read-only transaction that mixes serializable and linearizable ranges. The server may serve it
+    /// locally only if all of them are serializable.
     fn reads(&mut self) -> TxnRequest {
         let own = 50 * self.stream.below(3);
         let operations = 2 + self.stream.below(2);
@@ -38,8 +38,8 @@ impl Draw<'_> {
         TxnRequest { success, ..TxnRequest::default() }
     }
 
-    /// `then` and `otherwise` hold the keys already written by each outer branch: no key may be
-    /// written twice in one execution, which etcd refuses.
+    /// Generates a transaction at nesting level `depth`. `then` and `otherwise` hold the keys already written on each
+    /// branch's execution path, because etcd rejects writing a key twice.
     fn txn_at(
         &mut self,
         depth: u32,
@@ -129,7 +129,7 @@ impl Draw<'_> {
         RequestOp::Put(put)
     }
 
-    /// A range of keys none of which is written elsewhere in the branch.
+    /// Generates a range delete, or returns `None` if the branch already writes a key in the range.
     fn delete_between(&mut self, written: &mut BTreeSet<u32>) -> Option<RequestOp> {
         let first = self.key_number();
         let end = first + 1 + self.stream.below(4) as u32;

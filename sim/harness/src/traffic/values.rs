@@ -1,4 +1,4 @@
-//! Values: told apart by their names, of the lengths and contents that the plan asks for.
+//! Generates uniquely named values with the lengths and contents that the plan specifies.
 
 use mettle_checker::history::Blob;
 use mettle_scenarios::settings::{LONGEST_VALUE, Values, wide};
@@ -7,28 +7,28 @@ use rand::RngCore as _;
 use super::LaneNumber;
 use crate::stream::{Stream, Streams};
 
-/// Bytes of values in one request, after which they are as short as can be: below the server's
-/// limit for a request, with room for keys.
+/// Budget for the values of one request, in bytes; further values are empty. Leaves space for keys below the server's
+/// request size limit.
 const REQUEST_BYTES: u64 = 1_400_000;
 
-/// How many values are written again and again.
+/// Number of distinct values that are deliberately written repeatedly.
 const REPEATED: u64 = 4;
 
-/// Bytes that come again and again in a long value.
+/// Length in bytes of the block that is repeated to pad a long value.
 const BLOCK: usize = 61;
 
-/// Draws the values of one operation.
+/// Generates the values of one operation.
 pub(super) struct ValueDraw<'a> {
     settings: &'a Values,
     stream: Stream,
-    /// Names the operation.
+    /// The operation's name, which prefixes its values.
     name: String,
     drawn: u32,
     bytes: u64,
 }
 
 impl ValueDraw<'_> {
-    /// For the operation of a lane that has this ordinal.
+    /// Creates the value generator for operation `ordinal` of `lane`.
     pub(super) fn new(
         streams: Streams,
         lane: LaneNumber,
@@ -39,7 +39,7 @@ impl ValueDraw<'_> {
         ValueDraw { settings, stream, name: lane.step(ordinal).to_string(), drawn: 0, bytes: 0 }
     }
 
-    /// The next value: another one than all others, unless it is empty or a repeated one.
+    /// Returns the next value. It is unique unless it is empty or one of the deliberately repeated values.
     pub(super) fn next(&mut self) -> Blob {
         self.drawn += 1;
         let name = format!("{}.{}", self.name, self.drawn);
@@ -63,7 +63,7 @@ impl ValueDraw<'_> {
         Blob::from(&self.filled(name, length as usize, binary)[..])
     }
 
-    /// The name, and then up to `length` bytes: a block that repeats.
+    /// Returns `name` padded to `length` bytes with a repeating block.
     fn filled(&mut self, name: String, length: usize, binary: bool) -> Vec<u8> {
         if length <= name.len() {
             return name.into_bytes();
@@ -80,7 +80,7 @@ impl ValueDraw<'_> {
     }
 }
 
-/// How a value begins, and what then comes again and again; nothing for one that is short.
+/// Splits a long value into its prefix and repeating block. Returns `None` if it is short or does not repeat.
 pub(super) fn folded(value: &[u8]) -> Option<(String, Blob)> {
     const SHORT: usize = 3 * BLOCK;
     let begin = value.iter().take(BLOCK).position(|byte| *byte == b':').map_or(0, |at| at + 1);
@@ -90,7 +90,7 @@ pub(super) fn folded(value: &[u8]) -> Option<(String, Blob)> {
     Some((std::str::from_utf8(begin).ok()?.to_owned(), Blob::from(&rest[..block])))
 }
 
-/// The value of `length` bytes that begins so and goes on with a block that repeats.
+/// Builds a value of `length` bytes from the prefix `begin` and a repeating `block`.
 pub(super) fn unfolded(begin: String, block: &[u8], length: usize) -> Vec<u8> {
     let mut value = begin.into_bytes();
     let missing = length.saturating_sub(value.len());

@@ -1,4 +1,4 @@
-//! What watchers ask: where to start, for how long to listen, and where to go on after a break.
+//! Generates watch streams: key ranges, start revisions, durations, and resumption after a break.
 
 use mettle_checker::history::{Blob, WatchCreateRequest, WatchFilter};
 use mettle_scenarios::settings::{Traffic, WatchSettings, wide};
@@ -8,7 +8,7 @@ use super::{KeyNames, Span};
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
 
-/// Draws the watches of one watcher that comes and goes.
+/// Generates successive watch streams for one watch client.
 #[derive(Debug)]
 pub struct Watcher {
     streams: Streams,
@@ -20,95 +20,95 @@ pub struct Watcher {
     settings: WatchSettings,
 }
 
-/// One watch, from its creation to the watcher's moving on.
+/// The plan for one watch stream, from creation to close.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WatchPlan {
-    /// What to ask for; `stream` and `start_revision` are still 0.
+    /// The create request. `stream` and `start_revision` are set when it is sent.
     pub request: WatchCreateRequest,
-    /// Where to begin.
+    /// How to choose the start revision.
     #[serde(default)]
     pub start: Start,
-    /// At which member; a tape has it beside the watch.
+    /// The member to connect to. A recorded workload stores it outside this struct.
     #[serde(skip, default = "Member::first")]
     pub member: Member,
-    /// How long to listen (ns).
-    #[serde(default = "usual_listen_ns")]
+    /// How long to keep the stream open (ns).
+    #[serde(default = "default_listen_ns")]
     pub listen_ns: u64,
-    /// When to ask for progress, counted from the creation (ns, ascending).
+    /// Times of progress requests, relative to the stream's creation (ns, ascending).
     #[serde(default)]
     pub progress_ns: Vec<u64>,
-    /// Cancel politely at the end; otherwise just drop the stream.
+    /// Whether to cancel the watchers at the end, instead of just dropping the stream.
     #[serde(default)]
     pub cancel: bool,
-    /// Watchers beside the first, on the same stream.
+    /// Additional watchers on the same stream.
     #[serde(default)]
     pub beside: Vec<Beside>,
-    /// When to stop reading, and for how long.
+    /// An interval in which the client stops reading, if any.
     pub stops_reading: Option<Stop>,
-    /// Ask for a leader: the stream is refused, or ends, where none is known.
+    /// Whether to set `hasleader`, so that the stream fails if the member has no leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_leader: bool,
 }
 
-/// How long a watch listens whose scenario does not say (ns).
-const fn usual_listen_ns() -> u64 {
+/// Returns the stream duration to use if the scenario does not specify one (ns).
+const fn default_listen_ns() -> u64 {
     5_000_000_000
 }
 
-/// A watcher on a stream that has one already.
+/// An additional watcher on an existing stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Beside {
-    /// What to ask for; `stream` and `start_revision` are still 0.
+    /// The create request. `stream` and `start_revision` are set when it is sent.
     pub request: WatchCreateRequest,
-    /// Where to begin.
+    /// How to choose the start revision.
     #[serde(default)]
     pub start: Start,
-    /// When to ask, counted from the creation of the first (ns).
+    /// When to create the watcher, relative to the stream's creation (ns).
     #[serde(default)]
     pub after_ns: u64,
-    /// When to cancel it, counted from there as well; with the others when absent.
+    /// When to cancel the watcher, relative to the stream's creation (ns). If `None`, it ends with the stream.
     pub cancel_after_ns: Option<u64>,
 }
 
-/// A time in which a client reads nothing.
+/// An interval in which a client stops reading from its watch stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Stop {
-    /// When it begins, counted from the creation (ns).
+    /// Start, relative to the stream's creation (ns).
     pub after_ns: u64,
-    /// How long it lasts (ns).
+    /// Duration (ns).
     pub for_ns: u64,
 }
 
-/// Where a watch begins.
+/// How a watch's start revision is chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
-    /// With what comes next (revision 0).
+    /// From the current revision (start revision 0).
     #[default]
     Now,
     /// At the revision of the last known compaction, which is still watchable.
     Compacted,
-    /// So many in a thousand of the way from the compact revision to the newest one seen.
+    /// Between the compact revision and the newest revision seen, at this position in thousandths.
     Past(u32),
-    /// So many revisions ahead of the newest one seen.
+    /// This many revisions after the newest revision seen.
     Future(u32),
-    /// So many in a thousand of the way from the first revision to the compact revision.
+    /// At a compacted revision: between revision 1 and the compact revision, at this position in thousandths.
     Stale(u32),
-    /// After the last revision this watcher was given, with the same request as before.
+    /// After the last revision that this client received, reusing the previous request.
     Resume,
 }
 
-/// A client that reads nothing does so at least this long (ns).
+/// Minimum time for which a slow watcher stops reading (ns).
 const SHORTEST_STOP_NS: u64 = 50_000_000;
-/// And at most this long (ns).
+/// Maximum time for which a slow watcher stops reading (ns).
 const LONGEST_STOP_NS: u64 = 5_000_000_000;
 
-/// Ids that one place on a stream may choose from.
+/// Size of the range of client-chosen watch ids reserved for each watcher on a stream.
 const CHOSEN_IDS: u64 = 1000;
-/// And ids that every place may choose from.
+/// Number of small watch ids that all watchers on a stream may choose, in order to provoke collisions.
 const SMALL_IDS: u64 = 3;
 
 impl Start {
@@ -124,7 +124,7 @@ impl Start {
 }
 
 impl Watcher {
-    /// For one watcher (from 1).
+    /// Creates the generator for watch client number `watcher`.
     pub fn new(streams: Streams, watcher: u64, traffic: &Traffic, members: u32) -> Watcher {
         Watcher {
             streams,
@@ -137,7 +137,7 @@ impl Watcher {
         }
     }
 
-    /// The next watch.
+    /// Returns the plan for the next watch stream.
     pub fn next_watch(&mut self) -> WatchPlan {
         self.ordinal += 1;
         let mut stream = self.streams.open("traffic-watch", self.number, self.ordinal);
@@ -147,7 +147,7 @@ impl Watcher {
         let listen_ns = 200_000_000 + stream.below(4_000_000_000);
         let cancel = stream.below(2) == 0;
         let progress_ns = self.progress_times(&mut stream, listen_ns);
-        // From here on another stream: these came later.
+        // The remaining options use a separate random stream, so that they do not shift the draws above.
         let mut stream = self.streams.open("traffic-watch-beside", self.number, self.ordinal);
         self.choose(&mut stream, &mut request, 0);
         start = self.perhaps_stale(&mut stream, start);
@@ -171,7 +171,7 @@ impl Watcher {
         }
     }
 
-    /// Keys, filters and flags of a watcher.
+    /// Draws a watcher's key range, filters and flags.
     fn request(&self, stream: &mut Stream) -> WatchCreateRequest {
         let Span { key, range_end } = self.span(stream);
         let mut request = WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() };
@@ -180,7 +180,7 @@ impl Watcher {
         request.filters = match stream.below(20) {
             0 | 1 => vec![WatchFilter::NoPut],
             2 | 3 => vec![WatchFilter::NoDelete],
-            // Only the revisions of its progress are left.
+            // With both filters, the watcher receives only progress notifications.
             4 => vec![WatchFilter::NoPut, WatchFilter::NoDelete],
             5 => vec![WatchFilter::NoDelete, WatchFilter::NoPut],
             _ => Vec::new(),
@@ -188,8 +188,8 @@ impl Watcher {
         request
     }
 
-    /// Perhaps an id of its own, and parts. Rarely another watcher of the stream has the id, or the member
-    /// comes to it when it counts.
+    /// Randomly sets a client-chosen watch id and enables fragmentation. Rarely the id collides with that of another
+    /// watcher on the stream, or with one that the server would assign next.
     fn choose(&self, stream: &mut Stream, request: &mut WatchCreateRequest, place: u64) {
         if stream.below(1000) < self.settings.chosen_id_permille {
             let own = CHOSEN_IDS * (place + 1) + stream.below(CHOSEN_IDS);
@@ -199,7 +199,7 @@ impl Watcher {
         request.fragment = stream.below(1000) < self.settings.fragment_permille;
     }
 
-    /// Where to begin: at times at what is compacted.
+    /// Occasionally replaces `start` with a compacted revision.
     fn perhaps_stale(&self, stream: &mut Stream, start: Start) -> Start {
         let stale = stream.below(1000) < self.settings.stale_permille;
         let permille = stream.below(1000) as u32;
@@ -229,7 +229,7 @@ impl Watcher {
                 Span { key, range_end: self.keys.name(end) }
             }
             8 => Span { key, range_end: Blob::from(&[0u8]) },
-            // No key lies there: the watch is refused.
+            // An empty range, which the server rejects.
             9 if stream.below(4) == 0 => Span { range_end: key.clone(), key },
             _ => KeyNames::prefix(),
         }

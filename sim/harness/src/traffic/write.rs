@@ -1,4 +1,4 @@
-//! Plain writes: a put, a deletion, and a put that depends on what the client has seen.
+//! Generates simple writes: put, delete and compare-and-swap.
 
 use mettle_checker::history::{
     Blob, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
