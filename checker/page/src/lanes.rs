@@ -1,4 +1,4 @@
-//! Assigns processes to lanes: a client that continues after an unknown outcome keeps its lane.
+//! Assigns processes to timeline lanes. A client keeps its lane when an unknown outcome gives it a new process id.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use mettle_checker::history::{Op, Outcome};
 use mettle_checker::words::row::Row;
 use mettle_checker::words::who;
 
-/// One lane of the page.
+/// One horizontal lane of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Lane {
-    /// The processes by name, one after the other: `c1`, `c2 c9`, or `c2 … c31` if there are more;
-    /// `c2 compacts` for a process that does nothing else.
+    /// The label, which lists the lane's processes in order: `c1`, `c2 c9`, or `c2 … c31` if there are more. A process
+    /// that only compacts is labelled `c2 compacts`.
     pub name: String,
-    /// Whether the lane has watch streams only.
+    /// Whether the lane contains only watch streams.
     pub watch: bool,
-    /// The processes of the lane, one after the other.
+    /// The lane's process ids, in time order.
     pub processes: Vec<u64>,
 }
 
@@ -33,18 +33,17 @@ struct Process {
     kind: Kind,
     first_ns: u64,
     last_ns: u64,
-    /// The probable time at which the client continued as a new process.
+    /// Estimated time at which the client gave up and continued as a new process (ns).
     ended_ns: Option<u64>,
 }
 
-/// The lanes, clients first, and the lane of each process. `deadline_ns` is an operation's
-/// deadline.
+/// Returns the lanes, clients first, and each process's lane index. `deadline_ns` is the clients' request timeout.
 ///
-/// A history does not say which process follows another. A new process takes over the lane of the
-/// process that probably ended closest to its start.
+/// A history does not record which process succeeds which, so a new process takes the lane whose estimated end is
+/// closest to its start.
 pub fn assign(rows: &[Row], deadline_ns: u64) -> (Vec<Lane>, BTreeMap<u64, usize>) {
     let mut lanes: Vec<(Kind, Vec<u64>)> = Vec::new();
-    // Lanes whose process ended: the last record, the probable end, the lane.
+    // Lanes whose process has ended: (time of the last record, estimated end, lane index).
     let mut free: Vec<(u64, u64, usize)> = Vec::new();
     let mut of = BTreeMap::new();
     for process in processes(rows, deadline_ns) {
@@ -89,7 +88,7 @@ pub fn assign(rows: &[Row], deadline_ns: u64) -> (Vec<Lane>, BTreeMap<u64, usize
     (order.into_iter().map(lane).collect(), of)
 }
 
-/// The processes, by kind, in the order in which they started.
+/// Returns the processes, sorted by kind and then by start time.
 fn processes(rows: &[Row], deadline_ns: u64) -> Vec<Process> {
     let mut processes: BTreeMap<u64, Process> = BTreeMap::new();
     for row in rows {
@@ -118,7 +117,7 @@ fn processes(rows: &[Row], deadline_ns: u64) -> Vec<Process> {
     processes
 }
 
-/// The names of a lane's processes, short enough to stand beside the lane.
+/// Returns a label for a lane's processes that fits in the left margin.
 fn named(processes: &[u64]) -> String {
     const CHARS: usize = 12;
     let (first, last) = (who(processes[0]), who(processes[processes.len() - 1]));

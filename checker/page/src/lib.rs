@@ -1,14 +1,13 @@
-//! Presents a history: the lanes of its rows, the page that draws them, and a table for a terminal.
+//! Displays a history as an interactive HTML timeline or as a terminal table.
 //!
-//! | room | gives |
+//! | module | provides |
 //! |---|---|
-//! | [`lanes`] | which client each process belongs to |
-//! | [`scene`] | everything that is drawn, compact enough for a hundred thousand operations |
-//! | [`table`] | a few rows for a terminal |
-//! | `page` | one file that opens from disk: frame, style, scripts and the scene |
+//! | [`lanes`] | the assignment of processes to timeline lanes, one per client |
+//! | [`scene`] | the timeline's data, compact enough for 100,000 operations |
+//! | [`table`] | a short table for the terminal |
+//! | `page` | a self-contained HTML file with styles, scripts and data |
 //!
-//! `mettle-check --html` fills the page from a judgement; the simulator's reports add what they know
-//! besides: faults, leaders, seeds.
+//! `mettle-check --html` fills the page from a check's result. The simulator's reports add faults, leaders and seeds.
 
 pub mod lanes;
 mod page;

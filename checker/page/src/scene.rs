@@ -1,8 +1,7 @@
-//! The scene: the data that a page draws, in a compact form. A hundred thousand operations take
-//! some MB.
+//! The scene: the timeline's data in compact form. 100,000 operations take a few MB.
 //!
-//! The scene has columns instead of objects, times as differences, and each word once. Of a longer
-//! history only the part around the marked rows is drawn in full; counts cover the whole history.
+//! Data is stored in columns, with delta-encoded times and interned strings. For very long histories, only the rows
+//! around the highlighted ones are included, plus operation counts for the whole history.
 
 use std::collections::BTreeMap;
 
@@ -14,44 +13,44 @@ use mettle_checker::history::{History, Op, OpKind, Outcome};
 use mettle_checker::words::long_keys;
 use mettle_checker::words::row::Row;
 
-/// A history of up to so many rows is drawn in full.
+/// Maximum number of rows for which the entire history is drawn.
 pub const ALL_ROWS: usize = 250_000;
-/// Of a longer history so many rows around the marked ones are drawn.
+/// Number of rows drawn around the highlighted ones, for histories longer than [`ALL_ROWS`].
 pub const NEAR_ROWS: usize = 100_000;
-/// The number of intervals for which operations of a longer history are counted.
-const STRETCHES: u64 = 800;
+/// Number of time buckets in the overview of a history longer than [`ALL_ROWS`].
+const BUCKETS: u64 = 800;
 
-/// The data of a page. Times count from `base`.
+/// The timeline's data. Times are relative to `base`.
 #[derive(Debug, Default, Serialize)]
 pub struct Scene {
-    /// The start of the scene.
+    /// Start time of the timeline.
     pub base: u64,
-    /// The length of the scene.
+    /// Duration of the timeline.
     pub end: u64,
-    /// Whether times are numbers of events, not nanoseconds.
+    /// Whether times are event sequence numbers instead of nanoseconds.
     pub counted: bool,
-    /// The interval whose rows are drawn; None for the whole history.
+    /// The time range whose rows are included; `None` if all rows are.
     pub part: Option<(u64, u64)>,
-    /// The number of rows of the whole history.
+    /// The number of rows in the entire history.
     pub rows: usize,
-    /// For each interval: operations answered, failed and unknown.
+    /// Counts of ok, failed and unknown operations per time bucket. Present only if some rows are omitted.
     pub overview: Option<[Vec<u32>; 3]>,
-    /// The greatest length at which an indeterminate operation is drawn.
+    /// Maximum duration with which an operation of unknown outcome is drawn.
     pub deadline: u64,
     /// The number of members.
     pub members: u64,
-    /// The first revision with an unknown change.
+    /// The first revision whose changes are unknown, if any.
     pub hole: Option<i64>,
     lanes: Vec<Lane>,
     records: Columns,
 }
 
-/// The rows in the order of their calls.
+/// The rows in columnar form, in call order.
 #[derive(Debug, Default, Serialize)]
 struct Columns {
-    /// The name and the group of each kind, by its number in `op`.
+    /// The label and category index of each operation type, indexed by the values in `op`.
     ops: Vec<(&'static str, usize)>,
-    /// The names of the groups.
+    /// The names of the operation categories.
     kinds: [&'static str; OpKind::NAMES.len()],
     words: Vec<String>,
     id: Vec<i64>,
@@ -65,28 +64,28 @@ struct Columns {
     ask: Vec<u32>,
     say: Vec<u32>,
     rev: Vec<i64>,
-    /// 1 for the operation that made the revision.
+    /// 1 if the operation created its revision, otherwise 0.
     made: Vec<u8>,
     events: Vec<usize>,
-    /// The changes of a row: key, value before (-1 for none) and its revision, value after (-1 for
-    /// none), as numbers of words. A last entry with the key -1 counts the keys left out.
+    /// Each row's changed keys as `[key, old value, old revision, new value]`. Strings are indices into `words`, and
+    /// -1 means no value. A final entry with key -1 holds the number of omitted keys.
     diff: BTreeMap<usize, Vec<[i64; 4]>>,
-    /// The keys that a row's text shortens, in full, by the row's id.
+    /// The full form of keys that a row's text abbreviates, by row id.
     keys: BTreeMap<u64, Vec<String>>,
 }
 
-/// Further inputs of the scene.
+/// Options for building a [`Scene`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stage<'a> {
-    /// The time that a client waits for an answer; 0 if unknown.
+    /// The clients' request timeout, or 0 if unknown.
     pub deadline: u64,
-    /// The start of the scene; None for the first call.
+    /// Start time of the timeline; `None` to start at the first call.
     pub base: Option<u64>,
-    /// The end of the scene, if it is later than the last row.
+    /// End time of the timeline. It is extended to the last row if that is later.
     pub end: u64,
-    /// Whether times are numbers of events.
+    /// Whether times are event sequence numbers instead of nanoseconds.
     pub counted: bool,
-    /// The ids of the rows to mark.
+    /// The ids of the rows to highlight.
     pub marked: &'a [u64],
     /// The changes made by the rows, if they are known.
     pub changes: Option<&'a Changes>,
@@ -101,7 +100,7 @@ impl Scene {
         let end = stage.end.max(last.unwrap_or(base)).saturating_sub(base).max(1);
         let took = rows.iter().filter_map(|row| Some(row.returned? - row.call)).max();
         let deadline = if stage.deadline > 0 { stage.deadline } else { took.unwrap_or(0).max(1) };
-        // Members have numbers from 1; large numbers are names of another kind.
+        // Member numbers start at 1. Large values are member ids, which get no member rows.
         let members = rows.iter().map(|row| row.member).max().filter(|most| *most <= 64);
         let mut scene = Scene {
             base,
@@ -125,7 +124,7 @@ impl Scene {
         scene
     }
 
-    /// Adds the long keys of the drawn records, which the details show in full.
+    /// Adds the full form of long keys in the drawn records, for the detail panel.
     #[must_use]
     pub fn with_keys(mut self, history: &History) -> Self {
         let ids = self.records.id.iter().scan(0, |id, step| {
@@ -140,13 +139,13 @@ impl Scene {
         self
     }
 
-    /// The number of rows that are drawn.
+    /// Returns the number of rows that are drawn.
     pub fn drawn(&self) -> usize {
         self.records.id.len()
     }
 }
 
-/// The rows around the marked ones, or the first rows, and the interval that they cover.
+/// Returns the rows around the highlighted ones (or the first rows if there are none), and their time range.
 fn near(rows: Vec<Row>, base: u64, marked: &[u64]) -> (Vec<Row>, (u64, u64)) {
     let places: Vec<usize> = rows
         .iter()
@@ -154,7 +153,7 @@ fn near(rows: Vec<Row>, base: u64, marked: &[u64]) -> (Vec<Row>, (u64, u64)) {
         .filter(|(_, row)| marked.contains(&row.id))
         .map(|(place, _)| place)
         .collect();
-    // The culprit stands at the end of the evidence.
+    // Centre on the last evidence record, which is the one that violates the guarantee.
     let middle = places.last().copied().unwrap_or(0);
     let from = middle.saturating_sub(NEAR_ROWS / 2).min(rows.len() - NEAR_ROWS);
     let to = from + NEAR_ROWS;
@@ -167,9 +166,9 @@ fn near(rows: Vec<Row>, base: u64, marked: &[u64]) -> (Vec<Row>, (u64, u64)) {
 }
 
 fn overview(rows: &[Row], base: u64, end: u64) -> [Vec<u32>; 3] {
-    let mut counts = [(); 3].map(|()| vec![0; STRETCHES as usize]);
+    let mut counts = [(); 3].map(|()| vec![0; BUCKETS as usize]);
     for row in rows.iter().filter(|row| !row.op.is_watch()) {
-        let share = u128::from(row.call - base) * u128::from(STRETCHES) / (u128::from(end) + 1);
+        let share = u128::from(row.call - base) * u128::from(BUCKETS) / (u128::from(end) + 1);
         counts[usize::from(outcome(row.outcome))][share as usize] += 1;
     }
     counts
@@ -233,7 +232,7 @@ impl Columns {
     }
 }
 
-/// One changed key with its words as numbers.
+/// Encodes one changed key, interning its strings with `word`.
 fn entry<'a>(changed: &'a Changed, word: &mut impl FnMut(&'a str) -> u32) -> [i64; 4] {
     let (was, at) = match &changed.before {
         Some((value, revision)) => (i64::from(word(value)), *revision),

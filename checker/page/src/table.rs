@@ -1,4 +1,4 @@
-//! A table of a few rows for a terminal, in the order of time, with a time bar for each.
+//! Formats history rows as a terminal table, in time order, with a time bar for each row.
 
 use std::fmt::Write as _;
 
@@ -6,19 +6,19 @@ use mettle_checker::history::Op;
 use mettle_checker::words;
 use mettle_checker::words::row::Row;
 
-/// The most rows on one screen.
+/// Maximum number of rows shown.
 const MOST: usize = 16;
 /// The width of the time bar, in characters.
 const BAR: u64 = 20;
-/// The width of a request and of an answer, in characters.
+/// Width of the request column, in characters. `SAY` is that of the response column.
 const ASK: usize = 44;
 const SAY: usize = 60;
 
-/// The table, one line for each row, with a line feed at the end of each; `counted` means that
-/// times are numbers of events.
+/// Formats `rows` as a table with one newline-terminated line per row. `counted` means that times are event sequence
+/// numbers instead of nanoseconds.
 pub fn table(mut rows: Vec<Row>, counted: bool) -> String {
     rows.sort_by_key(|row| (row.call, row.id));
-    // The culprit stands at the end.
+    // Keep the last rows, because the violating operation comes last.
     let more = rows.len().saturating_sub(MOST);
     rows.drain(..more);
     let lines: Vec<[String; 6]> = rows.iter().map(|row| cells(row, &rows, counted)).collect();
@@ -30,7 +30,7 @@ pub fn table(mut rows: Vec<Row>, counted: bool) -> String {
     }
     let mut table = String::new();
     if more > 0 {
-        let _ = writeln!(table, "    {more} more, and then");
+        let _ = writeln!(table, "    ({more} earlier not shown)");
     }
     for [id, at, who, bar, ask, say] in &lines {
         let [a, b, c, _, d, _] = widths;
@@ -62,9 +62,9 @@ fn cells(row: &Row, all: &[Row], counted: bool) -> [String; 6] {
     ]
 }
 
-/// `  [==]   `: the interval of an operation among the others; `[==>` if it never returned.
+/// Draws the operation's interval relative to all rows: `..[==]..`, or `..[====>` if it never returned.
 fn bar(row: &Row, all: &[Row]) -> String {
-    // A create request may lie long before the other rows.
+    // Exclude watch creations from the scale, because they may be much earlier than the other rows.
     let near = || all.iter().filter(|row| row.op != Op::WatchCreate);
     let first = near().map(|row| row.call).min().unwrap_or(row.call);
     let last = near().map(|row| row.returned.unwrap_or(row.call)).max().unwrap_or(first);

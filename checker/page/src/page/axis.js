@@ -1,12 +1,12 @@
-// Two ways to lay records out: along time or along revisions, by client or by member.
+// Record layout: along a time or revision axis, grouped by client or by member.
 let axis = "time", grouping = "client";
 const clients = RUN.lanes.map((lane) => ({ ...lane, records: [] }));
 let lanes = clients;
 const extent = { time: [0, RUN.end], revision: [0, 1] };
 if (RUN.part) extent.time = [...RUN.part];
 
-/** Where each record lies among the revisions: a write of r before r, what saw r after it; what names none lies after
- *  the highest that had been answered when it was called. */
+/** Positions records on the revision axis: the write of revision r just before r, and reads of r just after it. A
+ *  record without a revision follows the highest revision returned before its call. */
 function placeByRevision() {
   const returns = records.filter((record) => record.rev !== null && record.ret !== null).sort((a, b) => a.ret - b.ret);
   let highest = 0, next = 0, low = Infinity, high = 0;
@@ -30,7 +30,7 @@ function placeByRevision() {
   extent.revision = [Math.min(low, high) - 0.5, high + 1];
 }
 
-/** Records of one member in as few rows as they need without overlap. */
+/** Groups records by member, and packs each group into as few non-overlapping rows as possible. */
 function byMember() {
   const groups = new Map();
   for (const record of [...records].sort((a, b) => a.from - b.from)) {
@@ -59,7 +59,7 @@ function arrange() {
   if (grouping === "client") {
     for (const lane of clients) lane.records = [];
     for (const record of records) clients[record.client].records.push(record);
-    // Who contradicts each other stands on top, side by side.
+    // Put lanes with evidence at the top, next to each other.
     const marked = (lane) => lane.records.some((record) => record.mark && record.op !== CREATE) ? 0 : 1;
     lanes = [...clients].sort((a, b) => marked(a) - marked(b));
   } else {
@@ -74,7 +74,7 @@ function arrange() {
 placeByRevision();
 arrange();
 
-/** Another axis or grouping, with the same records in view if there are any of note. */
+/** Switches the axis or grouping, keeping the selected record or the evidence in view. */
 function rearrange(nextAxis, nextGrouping) {
   const moved = nextAxis !== axis;
   axis = nextAxis;

@@ -1,4 +1,4 @@
-// Draws the lanes and the map of the whole run.
+// Draws the timeline and the overview of the whole run.
 const canvas = document.getElementById("lanes"), map = document.getElementById("map");
 const pen = canvas.getContext("2d"), mapPen = map.getContext("2d");
 const FONT = "12px system-ui, -apple-system, 'Segoe UI', Roboto, sans-serif";
@@ -22,7 +22,7 @@ function fit(target, context, width, height) {
   context.clearRect(0, 0, width, height);
 }
 const stripes = new Map();
-/** A diagonal hatch of one colour: what is hatched is down, or not known. */
+/** Returns a diagonal hatch pattern, which marks downtime and unknown outcomes. */
 function hatch(colour) {
   if (!stripes.has(colour)) {
     const tile = document.createElement("canvas");
@@ -41,7 +41,7 @@ function box(x, y, width, height, radius = 3) {
   pen.beginPath();
   pen.roundRect(x, y, Math.max(width, 0), height, Math.max(Math.min(radius, width / 2, height / 2), 0));
 }
-/** Words that are wider than `most` are drawn narrower. */
+/** Draws text, condensed if it is wider than `most` pixels. */
 function text(words, x, y, colour = ink.ink, align = "left", most = Infinity) {
   pen.fillStyle = colour;
   pen.textAlign = align;
@@ -86,7 +86,7 @@ function drawAxis() {
   const power = Math.max(axis === "revision" || RUN.counted ? 1 : 0, 10 ** Math.floor(Math.log10(wanted)));
   const step = [1, 2, 5, 10].map((times) => times * power).find((step) => step >= wanted) ?? power;
   pen.lineWidth = 1;
-  // Round in what is said, which need not begin at nought.
+  // Align ticks to round displayed times; the axis may not start at zero.
   const base = axis === "time" ? RUN.base % step : 0;
   for (let time = Math.ceil((view.from + base) / step) * step - base; time <= view.to; time += step) {
     const x = Math.round(toX(time)) + 0.5;
@@ -97,7 +97,7 @@ function drawAxis() {
   }
 }
 
-/** The converge phase has a ground of its own. */
+/** Shades the convergence phase, which follows the workload. */
 function drawPhases() {
   if (run.traffic_end_ns === null || run.traffic_end_ns >= RUN.end || axis !== "time") return;
   const x = toX(run.traffic_end_ns);
@@ -106,13 +106,13 @@ function drawPhases() {
   pen.fillStyle = ink.leader;
   pen.fillRect(x, rows.axis.h, view.width - x, rows.bottom - rows.axis.h);
   pen.globalAlpha = 1;
-  const left = Math.max(x, GUTTER), words = "converge: all healed";
+  const left = Math.max(x, GUTTER), words = "convergence phase";
   if (rows.phase && view.width - left > pen.measureText(words).width + 12) {
     label(words, left, view.width, rows.phase.y + rows.phase.h / 2, ink.leader);
   }
 }
 
-/** The colour of its family; quiet if the family is unknown. */
+/** Returns the colour of a fault's family, or grey if the family is unknown. */
 const inkOf = (fault) => ink[fault.family] ?? ink.quiet;
 
 function drawFault(fault) {
@@ -140,7 +140,7 @@ function drawFault(fault) {
   const room = right - from, need = pen.measureText(words).width + 12;
   if (room >= need) text(words, from + 6, row.y + row.h / 2, colour);
   else text(words, Math.max(right, GUTTER) + 5, row.y + row.h / 2, colour);
-  // Its shadow over all lanes shows what it did to them.
+  // Shade the lanes below the fault, to show which operations overlap it.
   pen.globalAlpha = 0.035 * strength;
   pen.fillStyle = colour;
   pen.fillRect(left, row.y + row.h, right - left, rows.bottom - row.y - row.h);
@@ -176,7 +176,7 @@ function drawMember(member, at) {
   }
 }
 
-/** How far a member's log is durable (filled) and known to be committed (line), on one scale for all members. */
+/** Draws a member's durable index (area) and commit index (line). All members share one scale. */
 function drawSteps(member, row) {
   if (!member.steps.length) return;
   const at = (steps, time) => steps.findLast((step) => step.at <= time) ?? { commit: 0, durable: 0 };
@@ -196,19 +196,19 @@ function drawSteps(member, row) {
   pen.strokeStyle = ink.ink;
   pen.beginPath(); draw("commit"); pen.stroke();
 }
-/** The first of some words that has room. */
+/** Returns the first label in `choices` that fits the given width. */
 const fitting = (choices, room) => choices.find((words) => pen.measureText(words).width + 12 <= room) ?? "";
 
-/** What a member took itself for: leaders and candidates in colour, followers in words alone. */
+/** Draws one period of a member's role: a coloured bar for leaders and candidates, only a label for followers. */
 function drawRole(now, row) {
   const left = Math.max(toX(now.at), GUTTER), right = toX(now.end), middle = row.y + row.h / 2;
   if (right < GUTTER || left > view.width) return;
   const { role, term, leader, life, overruled, end } = now;
-  const lived = life ? ` · life ${life}` : "";
+  const lived = life ? ` · boot ${life}` : "";
   const choices = [`${role} t${term}${lived}`, `t${term}${lived}`, `t${term}`];
   if (role === "follower") {
     if (leader) choices.unshift(`follows m${leader} t${term}${lived}`);
-    // Followers have no colour, so a line parts one term from the next.
+    // Followers have no bar, so separate their terms with a line.
     pen.fillStyle = ink.pause;
     if (left > GUTTER) pen.fillRect(left, row.y, 1, row.h);
     label(fitting(choices, right - left), left, right, middle, ink.quiet);
@@ -220,7 +220,7 @@ function drawRole(now, row) {
   box(left, row.y, Math.max(right - left, 3), row.h, 4); pen.fill();
   pen.globalAlpha = 1;
   if (overruled < end) {
-    // Another one leads a later term, and this member does not know.
+    // Hatch the period in which another member leads a later term and this one does not know it yet.
     const from = Math.max(toX(overruled), GUTTER);
     pen.fillStyle = ink.card; pen.fillRect(from, row.y, right - from, row.h);
     pen.fillStyle = hatch(ink.unknown); pen.fillRect(from, row.y, right - from, row.h);
@@ -231,7 +231,7 @@ function drawRole(now, row) {
   label(words, left, until, middle, leads ? ink["leader-ink"] : role === "candidate" ? ink["on-doubt"] : ink.ink);
 }
 
-/** The way of an operation: from its client to the member and back. */
+/** Draws an operation's path from its client to the member and back. */
 function thread(record) {
   const from = rows.lanes[record.lane], to = rows.members[record.member - 1];
   if (!to) return;
@@ -276,7 +276,7 @@ function drawLane(lane, row) {
   const base = row.y + row.h;
   pen.strokeStyle = ink.line;
   pen.beginPath(); pen.moveTo(GUTTER, base + 0.5); pen.lineTo(view.width, base + 0.5); pen.stroke();
-  // Closer than this they are counted, not drawn.
+  // Draw a histogram if records are too dense to tell apart.
   if (crowded) return drawDensity(lane, row);
   for (const record of lane.seen) drawRecord(record, row);
 }
@@ -303,7 +303,7 @@ function drawRecord(record, row) {
   }
   pen.globalAlpha = 1;
 }
-/** Columns of two pixels: how many operations, and any that did not end well on top. */
+/** Draws operation counts in two-pixel columns, with failed operations stacked on top. */
 function drawDensity(lane, row) {
   const width = 2, count = Math.ceil((view.width - GUTTER) / width);
   const ok = new Uint16Array(count), reads = new Uint16Array(count), fail = new Uint16Array(count), unknown = [];
@@ -350,7 +350,7 @@ function drawWatch(lane, row) {
   let drawn = -10;
   for (const record of lane.seen) {
     const x = toX(record.from), heavy = record.op === RESPONSE && record.events > 0;
-    // Plain responses closer than this would hide each other.
+    // Skip ordinary responses that would overlap the previous one.
     if (heavy && x - drawn < 1.2 && record.shown && record.out === 0 && !record.mark) continue;
     pen.globalAlpha = record.shown ? 1 : 0.1;
     if (heavy) drawn = x;
@@ -391,7 +391,7 @@ function drawNames() {
   });
 }
 
-/** How many records lie in each column of the map: counted again only when something changed. */
+/** Cached record counts for each column of the overview. */
 let bins = null;
 function countBins(columns) {
   if (RUN.overview && axis === "time") return RUN.overview;
@@ -441,7 +441,7 @@ function drawMap() {
     mapPen.moveTo(place(at) - 4, 0); mapPen.lineTo(place(at) + 4, 0); mapPen.lineTo(place(at), 6); mapPen.fill();
   }
   if (RUN.part && time) {
-    // What is not in this page can be counted, not looked at.
+    // Hatch the ranges for which the page has only counts, not records.
     mapPen.fillStyle = hatch(ink.line);
     const [from, to] = RUN.part.map(place);
     mapPen.fillRect(0, 0, from, height);
@@ -455,7 +455,7 @@ function drawMap() {
   mapPen.globalAlpha = 1;
   mapPen.strokeStyle = ink.quiet;
   mapPen.strokeRect(left + 0.5, 0.5, Math.max(right - left - 1, 2), whole - 1);
-  // Findings lie on top, so that they keep their colour outside the window.
+  // Draw findings last, so that they are not dimmed outside the visible range.
   for (const at of time ? found : []) {
     mapPen.fillStyle = inkOfFound(at);
     mapPen.fillRect(place(at) - 1, 0, 2, height);

@@ -1,8 +1,8 @@
-// Below the map: how long answers took, for each stretch of the run. A fault that is felt is seen here first.
+// The latency strip below the overview. Faults that affect clients show up here first.
 const STRIP = 30;
 const hasLatency = !RUN.counted && !RUN.overview && records.some((record) => record.kind !== 5 && record.ret > record.call);
 let latencies = null;
-/** For each column the median and the ninety-ninth of a hundred, if there were answers. */
+/** Returns the median and p99 latency for each column, or null for columns without responses. */
 function latencyColumns(columns) {
   const key = `${columns} ${filterCount}`;
   if (latencies?.key === key) return latencies;

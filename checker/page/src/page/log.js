@@ -1,7 +1,7 @@
-// The members' own log: filtered by words, member and level, and by what the lanes show.
+// The member log tab, with filters for text, member, level and the visible time range.
 const LOG_MOST = 600;
 let parsed = null;
-/** ` 30.963548 m1  log   INFO  node::event_loop elected`; what is no such line goes on with the line before. */
+/** Parses lines like ` 30.963548 m1  log   INFO  node::event_loop elected`. Other lines continue the previous one. */
 function logLines() {
   if (parsed) return parsed;
   parsed = [];
@@ -17,14 +17,14 @@ const logView = { text: "", who: "", warnings: false, stretch: false, list: null
 function showLog(panel) {
   const field = (node, event, name, value) => { node.addEventListener(event, () => { logView[name] = value(node); refreshLog(); }); return node; };
   const hosts = [...new Set(logLines().map((line) => line.who))].sort();
-  const who = make("select", { ariaLabel: "Member shown" }, make("option", { value: "", textContent: "all members" }),
+  const who = make("select", { ariaLabel: "Filter by member" }, make("option", { value: "", textContent: "all members" }),
     ...hosts.map((host) => make("option", { value: host, textContent: host })));
   const box = (name, words) => make("label", {}, field(make("input", { type: "checkbox" }), "change", name, (node) => node.checked), " " + words);
   logView.list = make("div", { className: "log mono" });
   logView.note = make("p", { className: "quiet" });
   panel.append(make("div", { className: "tools" },
-    field(make("input", { type: "search", placeholder: "words in the log", ariaLabel: "Filter the log" }), "input", "text", (node) => node.value.toLowerCase()),
-    field(who, "change", "who", (node) => node.value), box("warnings", "warnings and errors"), box("stretch", "only the stretch shown above")),
+    field(make("input", { type: "search", placeholder: "search the log", ariaLabel: "Filter the log" }), "input", "text", (node) => node.value.toLowerCase()),
+    field(who, "change", "who", (node) => node.value), box("warnings", "warnings and errors"), box("stretch", "visible time range only")),
   logView.list, logView.note);
   refreshLog();
 }
@@ -35,7 +35,7 @@ function refreshLog() {
     && (!stretch || axis !== "time" || line.at >= view.from && line.at <= view.to)
     && (!text || `${line.room} ${line.words}`.toLowerCase().includes(text)));
   logView.list.replaceChildren(...lines.slice(0, LOG_MOST).map((line) => {
-    const row = make("button", { type: "button", className: line.level.toLowerCase(), title: "Show this moment" },
+    const row = make("button", { type: "button", className: line.level.toLowerCase(), title: "Go to this time" },
       make("span", { textContent: clock(line.at, SECOND / 1e6) }), make("b", { textContent: line.who }), make("span", { textContent: line.level }),
       make("span", {}, make("i", { textContent: line.room }), " " + line.words));
     row.addEventListener("click", () => visit(line.at));
@@ -44,9 +44,9 @@ function refreshLog() {
     return row;
   }));
   const more = lines.length - LOG_MOST;
-  logView.note.textContent = !lines.length ? "No line of the log fits." : more > 0 ? `and ${count(more)} more: narrow the filter` : "";
+  logView.note.textContent = !lines.length ? "No matching log lines." : more > 0 ? `and ${count(more)} more: narrow the filter` : "";
 }
-/** The lanes moved: the log goes with them if it is to. */
+/** Updates the URL after the view changes, and the log if it is limited to the visible time range. */
 function followView() {
   tellAddress();
   const shown = `${view.from} ${view.to} ${axis}`;

@@ -1,10 +1,10 @@
-// Puts the page together and listens.
+// Initializes the page and installs its event handlers.
 function toViolation() {
   if (!evidence.length) {
     if (RUN.violation !== null && axis === "time") show(RUN.violation - SECOND / 4, RUN.violation + SECOND / 4);
     return;
   }
-  // Who asked for a watch asked long ago: what broke lies at the end.
+  // Focus on the end of the evidence, where the violation is. A watch creation may be much earlier.
   const ends = evidence.map((record) => record.ret ?? record.call), last = Math.max(...ends);
   const whole = RUN.counted || axis !== "time" || last - Math.min(...evidence.map((record) => record.call)) < 10 * SECOND;
   const operations = evidence.filter((record) => record.op !== CREATE);
@@ -15,7 +15,7 @@ function toViolation() {
   focus(list);
 }
 
-/** The next moment at which something was found; the earliest first. */
+/** Index of the finding time shown last. `toNextFound` cycles through them, earliest first. */
 let foundPlace = -1;
 function toNextFound() {
   if (axis !== "time" || found.length < 2) return toViolation();
@@ -43,38 +43,38 @@ function legend() {
   entry("fail: did not happen", (context) => { context.strokeStyle = ink.fail; context.lineWidth = 1.3; context.strokeRect(2.5, 2.5, 21, 9); });
   const watched = records.some((record) => record.kind === 5);
   if (watched) entry("watch response with events", (context) => { context.fillStyle = ink.watch; for (const x of [6, 12, 18]) context.fillRect(x, 1, 2, 12); });
-  if (watched) entry("watch begins (▶), ends (✕)", (context) => {
+  if (watched) entry("watch start (▶) and end (✕)", (context) => {
     context.fillStyle = context.strokeStyle = ink.watch; context.beginPath(); context.moveTo(2, 2); context.lineTo(11, 7); context.lineTo(2, 12); context.fill();
     context.lineWidth = 1.8; context.beginPath(); context.moveTo(15, 3); context.lineTo(23, 11); context.moveTo(23, 3); context.lineTo(15, 11); context.stroke();
   });
-  if (watched) entry("progress or created", (context) => { context.strokeStyle = ink.watch; context.beginPath(); context.arc(13, 7, 3, 0, 7); context.stroke(); });
-  if (hasLatency) entry("in the map: how long answers took, median and 99 of 100", (context) => {
+  if (watched) entry("watch progress or create response", (context) => { context.strokeStyle = ink.watch; context.beginPath(); context.arc(13, 7, 3, 0, 7); context.stroke(); });
+  if (hasLatency) entry("overview: latency, median and p99", (context) => {
     context.fillStyle = ink.read; context.fillRect(4, 2, 4, 8); context.fillRect(11, 4, 4, 7); context.fillRect(18, 1, 4, 10);
     context.fillStyle = ink.ok; for (const x of [4, 11, 18]) context.fillRect(x, 10, 4, 2);
   });
   if (run.roles.length) entry("leader", fill(ink.leader));
   if (run.roles.length) entry("candidate", fill(ink.unknown));
-  if (run.progress.length) entry("log: durable, and committed (line)", (context) => {
+  if (run.progress.length) entry("Raft log: durable index (area), commit index (line)", (context) => {
     context.fillStyle = ink.read; context.fillRect(2, 6, 22, 7); context.strokeStyle = ink.ink; context.beginPath();
     context.moveTo(2, 9.5); context.lineTo(12, 9.5); context.lineTo(12, 4.5); context.lineTo(24, 4.5); context.stroke();
   });
-  if (members.some(({ was }) => was.some((now) => now.overruled < now.end))) entry("leader of an old term", (context) => {
+  if (members.some(({ was }) => was.some((now) => now.overruled < now.end))) entry("stale leader", (context) => {
     context.fillStyle = hatch(ink.unknown); context.fillRect(2, 2, 22, 10);
     context.strokeStyle = ink.unknown; context.strokeRect(2.5, 2.5, 21, 9);
   });
-  if (messages.length) entry("message between members, lost (✕)", (context) => {
+  if (messages.length) entry("Raft message (✕ if lost)", (context) => {
     context.strokeStyle = context.fillStyle = ink.leader; context.beginPath(); context.moveTo(3, 2); context.lineTo(19, 11); context.stroke();
     context.beginPath(); context.moveTo(22, 13); context.lineTo(15, 12.5); context.lineTo(18.5, 7); context.fill();
   });
-  if (faults.some((fault) => fault.instant)) entry("fault without length", (context) => {
+  if (faults.some((fault) => fault.instant)) entry("instantaneous fault", (context) => {
     context.fillStyle = ink.process; context.beginPath(); context.moveTo(13, 1); context.lineTo(19, 7); context.lineTo(13, 13); context.lineTo(7, 7); context.fill();
   });
   const stroke = (colour) => (context) => { context.fillStyle = colour; context.fillRect(12, 0, 3, 14); };
-  if (found.some(isInside)) entry("in the map: found inside the members", stroke(ink.inside));
-  if (!found.every(isInside)) entry("in the map: found from outside", stroke(ink.bad));
-  if (needed) entry("fault that is not needed", (context) => { context.globalAlpha = 0.28; fill(ink.process)(context); });
+  if (found.some(isInside)) entry("overview: violation in a member's internal state", stroke(ink.inside));
+  if (!found.every(isInside)) entry("overview: violation visible to clients", stroke(ink.bad));
+  if (needed) entry("fault not required for the failure", (context) => { context.globalAlpha = 0.28; fill(ink.process)(context); });
   if (faults.length) entry("down or paused", (context) => { context.fillStyle = hatch(ink.down); context.fillRect(2, 2, 22, 10); });
-  if (evidence.length) entry(RUN.verdict === "unknown" ? "in question" : "evidence", (context) => { context.strokeStyle = marking(); context.lineWidth = 2; context.strokeRect(3, 3, 20, 8); });
+  if (evidence.length) entry(RUN.verdict === "unknown" ? "inconclusive" : "evidence", (context) => { context.strokeStyle = marking(); context.lineWidth = 2; context.strokeRect(3, 3, 20, 8); });
 }
 
 function listen() {
@@ -138,7 +138,7 @@ function listen() {
   el("first").addEventListener("click", toNextFound);
   el("copy").addEventListener("click", () => copied(el("copy"), RUN.repro));
   document.addEventListener("keydown", (event) => {
-    // Where letters are typed or chosen with, they mean nothing else; a button keeps only Enter and Space.
+    // Ignore shortcuts while a search field or dropdown has focus.
     if (event.target.matches("select, input[type=search]") && event.key !== "Escape") return;
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const keys = { "+": () => zoom(0.5), "=": () => zoom(0.5), "-": () => zoom(2), 0: () => show(...extent[axis]),
@@ -165,7 +165,7 @@ fillTabs();
 filtered();
 if (wishes.includes("member")) rearrange(axis, el("group").value = "member");
 if (wishes.includes("revision")) rearrange(el("axis").value = "revision", grouping);
-// What broke is what the page was opened for; of an open question the whole is.
-// Members that do not agree at the end are looked at there.
+// By default, zoom to the violation, or to the convergence phase if the cluster did not converge. Show the whole
+// run for other verdicts.
 if (RUN.verdict === "no_convergence" && run.traffic_end_ns !== null && !wishes.includes("whole")) show(run.traffic_end_ns - SECOND, RUN.end);
 if (!followAddress() && (wishes.includes("violation") || (RUN.verdict === "broken" && !wishes.includes("whole")))) toViolation();

@@ -1,7 +1,7 @@
-// Marks what contradicts each other, the moment it showed, and what is held.
-/** What is in question is no contradiction. */
+// Highlights the evidence, the time of each finding, and the selected record.
+/** Returns the evidence colour, which differs for inconclusive results. */
 const marking = () => RUN.verdict === "unknown" ? ink.doubt : ink.bad;
-/** What was seen inside the members is orange; what clients saw is red. */
+/** Returns orange for findings in members' internal state, and red for findings that clients saw. */
 const inkOfFound = (at) => isInside(at) ? ink.inside : ink.bad;
 function drawEvidence() {
   pen.lineWidth = 1.6;
@@ -17,7 +17,7 @@ function drawEvidence() {
   drawHeld();
   drawBadges();
 }
-/** Badges of neighbours stand side by side. */
+/** Draws the numbered evidence badges, shifting them so that they do not overlap. */
 function drawBadges() {
   const ends = new Map();
   const order = [...evidence].sort((a, b) => a.from - b.from);
@@ -35,7 +35,7 @@ function drawBadges() {
     pen.font = FONT;
   }
 }
-/** A tooth at the axis for each moment at which something was found. */
+/** Draws a marker on the axis at the time of each finding. */
 function drawFound() {
   if (axis !== "time") return;
   for (const at of found) {
@@ -58,14 +58,14 @@ function drawViolation() {
   pen.setLineDash([]);
   flag(RUN.checker ?? "violation", x, ink.bad, ink["on-bad"]);
 }
-/** Words on a ground of their own, at the axis: behind a moment, or before it. */
+/** Draws a label with a coloured background on the axis, to the right or left of `x`. */
 function flag(words, x, ground, colour, isBefore = false) {
   const width = pen.measureText(words).width + 12, left = isBefore ? Math.max(x - width, GUTTER) : Math.min(x, view.width - width - 4);
   pen.fillStyle = ground;
   box(left, 1, width, 17, 4); pen.fill();
   text(words, left + 6, 10, colour);
 }
-/** The moment of the line of the log that is pointed at. */
+/** Draws a vertical line at the time of the hovered log line. */
 function drawMoment() {
   if (view.moment === null || axis !== "time") return;
   const x = toX(view.moment);
@@ -85,7 +85,7 @@ function drawHeld() {
   }
 }
 
-/** Between two that contradict each other: how long one had been over when the other began. */
+/** Draws the real-time gap between two conflicting operations, from one's return to the other's call. */
 function drawGap() {
   if (axis !== "time") return;
   if (RUN.verdict === "unknown") return;
@@ -105,7 +105,7 @@ function drawGap() {
   pen.beginPath();
   pen.moveTo(right - 6, y - 3.5); pen.lineTo(right, y); pen.lineTo(right - 6, y + 3.5); pen.stroke();
   const words = span(other.call - one.ret), width = pen.measureText(words).width + 10;
-  // In a narrow gap the words stand left of the badge of what came later.
+  // In a narrow gap, keep the label left of the later operation's badge.
   const badge = Math.abs(y - to.y - 1) < 19 ? right - 11 - width / 2 : right;
   const middle = Math.min(Math.max(Math.min((left + right) / 2, badge), GUTTER + width / 2 + 4), view.width - width / 2 - 4);
   pen.fillStyle = ink.card;

@@ -1,11 +1,11 @@
-// The messages of consensus between members: arrows from row to row, once they are few enough to be told apart.
+// Raft messages, drawn as arrows between member rows when few enough are in view.
 const MESSAGES_MOST = 240, WORDS_MOST = 26, LONGEST_VIEW = SECOND;
 const messages = run.messages.sent.map(([at, took, from, to, words]) => {
   const [, term, body] = /^t(\d+) (.*)$/.exec(run.messages.words[words]) ?? [null, "", run.messages.words[words]];
   return { at, end: took < 0 ? null : at + took, from, to, term, body, vote: body.includes("Vote") || body === "TimeoutNow" };
 });
 
-/** The messages in view: all, or only votes, or none if even these would hide each other. */
+/** Returns the messages to draw: all visible ones, only votes if those are too many, or else none. */
 function messagesInView() {
   if (axis !== "time" || !rows.members.length || view.to - view.from > LONGEST_VIEW) return [];
   const seen = [];
@@ -19,12 +19,12 @@ function messagesInView() {
   return seen.length <= MESSAGES_MOST ? seen : votes <= MESSAGES_MOST ? seen.filter((one) => one.vote) : [];
 }
 
-/** Rows of members stand further apart when there is something to see between them. */
+/** Returns whether member rows need extra spacing for message arrows. */
 const isSpread = () => messagesInView().length > 0;
 
 const inkOfMessage = ({ vote, body }) => vote ? ink.unknown : body.startsWith("Heartbeat") ? ink.fail : ink.leader;
 
-/** Where a message begins and ends on the canvas; a lost one ends on half of the way. */
+/** Returns the canvas coordinates of a message's arrow. A lost message gets a short stub. */
 function way({ at, end, from, to }) {
   const sender = rows.members[from - 1], receiver = rows.members[to - 1];
   if (!sender || !receiver) return null;
@@ -52,7 +52,7 @@ function drawMessages() {
       for (const side of [-0.42, 0.42]) pen.lineTo(toward - 7 * Math.cos(turn + side), foot - 7 * Math.sin(turn + side));
       pen.fill();
     }
-    // Words stand beside the beginning, below the steps of the log, where no others stand.
+    // Put the label near the arrow's start, clear of the log index graph and of other labels.
     const at = y + (foot > y ? 20 : -8), left = Math.max(x, GUTTER) + 6;
     if (named && left > (ends.get(at) ?? 0)) {
       const { width } = pen.measureText(one.body);
@@ -65,15 +65,15 @@ function drawMessages() {
   if (view.spread) drawWhatIsLeftOut();
 }
 
-/** Of a long run the page has only votes and what lies near to what was found. */
+/** Warns if messages in view were omitted. For long runs, the page has only votes and messages near findings. */
 function drawWhatIsLeftOut() {
   const isWhole = run.messages.whole.some(([from, to]) => from <= view.from && view.to <= to);
   if (isWhole || rows.members.length < 2) return;
   const row = rows.members[0];
-  text("not every message of this stretch is on the page", GUTTER + 6, row.y + row.h + 22, ink.quiet);
+  text("some messages in this time range are omitted", GUTTER + 6, row.y + row.h + 22, ink.quiet);
 }
 
-/** The message under a point, if there is one. */
+/** Returns the message at a canvas position, if any. */
 function messageAt(x, y) {
   let best = null, distance = 5;
   for (const one of messagesInView()) {
@@ -88,5 +88,5 @@ function messageAt(x, y) {
 }
 function describeMessage({ from, to, term, body, at, end }) {
   return [make("b", { textContent: `m${from} → m${to}` }), ` ${body}, term ${term}`,
-    make("div", { className: "dim", textContent: `sent at ${clock(at, SECOND / 1e6)}, ${end === null ? "never arrived" : `${span(end - at)} under way`}` })];
+    make("div", { className: "dim", textContent: `sent at ${clock(at, SECOND / 1e6)}, ${end === null ? "never arrived" : `${span(end - at)} in flight`}` })];
 }

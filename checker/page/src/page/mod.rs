@@ -1,7 +1,7 @@
-//! The page: one file that needs no network.
+//! Renders the timeline as a single HTML file that works offline.
 //!
-//! Rust prepares the data, and the assets beside this file draw it. Records are drawn on a canvas,
-//! so that a hundred thousand of them move smoothly. Times stay in nanoseconds throughout.
+//! Rust prepares the data, and the scripts in this directory draw it. They use a canvas, so that panning and zooming
+//! stay smooth with 100,000 records. All times are in nanoseconds.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -31,8 +31,7 @@ const SCRIPTS: [&str; 13] = [
     include_str!("main.js"),
 ];
 
-/// The data of a page. A run of the simulator fills all fields; a history alone has no faults and
-/// no run.
+/// The data of an HTML page. A simulator run fills all fields; a standalone history leaves `run` empty.
 #[derive(Debug, Default, Serialize)]
 pub struct Page<'a> {
     /// The headline.
@@ -45,35 +44,35 @@ pub struct Page<'a> {
     pub checker: Option<&'a str>,
     /// The command that reproduces the run.
     pub repro: String,
-    /// Figures: name, number, and a note in small print.
+    /// Summary statistics, each as (label, value, note in small print).
     pub figures: Vec<(String, String, String)>,
-    /// Operations answered, failed and unknown.
+    /// The number of operations with outcome ok, fail and unknown.
     pub operations: [u64; 3],
-    /// The findings, the decisive one first.
+    /// The findings, starting with the one that determines the verdict.
     pub findings: Vec<Finding<'a>>,
-    /// The time of the first violation, counted from the scene's base.
+    /// Time of the first violation, relative to [`Scene::base`].
     pub violation: Option<u64>,
     /// The revision of the violation.
     pub revision: Option<i64>,
     /// The faults, with their times.
     pub faults: Vec<Fault<'a>>,
-    /// Further data about the run, whose shape the scripts know. Empty for a history alone.
+    /// Additional data about a simulator run, in the shape that `model.js` expects. Empty for a standalone history.
     pub run: serde_json::Value,
-    /// The scene.
+    /// The timeline's records and lanes.
     #[serde(flatten)]
     pub scene: Scene,
 }
 
-/// One finding.
+/// A violation or inconclusive result reported by one check.
 #[derive(Debug, Serialize)]
 pub struct Finding<'a> {
     /// The verdict of the finding.
     pub verdict: &'a str,
-    /// The check behind the finding.
+    /// Name of the check that reported the finding.
     pub checker: &'a str,
-    /// The sentence of the finding.
+    /// The human-readable explanation.
     pub reason: &'a str,
-    /// The time of the finding, if it has one, counted from the scene's base.
+    /// Time of the finding, if known, relative to [`Scene::base`].
     pub at_ns: Option<u64>,
     /// The ids of the records that prove the finding.
     pub records: &'a [u64],
@@ -82,20 +81,20 @@ pub struct Finding<'a> {
 /// One period in which a fault was in effect.
 #[derive(Debug, Serialize)]
 pub struct Fault<'a> {
-    /// The fault's number.
+    /// The fault's id.
     pub id: u32,
     /// The fault's kind.
     pub name: &'a str,
     /// The family of the fault, which decides its colour: `network`, `process`, `disk` or `clock`,
     /// if known.
     pub family: Option<&'a str>,
-    /// The state of the targeted members meanwhile.
+    /// The state of the targeted members while the fault is active.
     pub meanwhile: Meanwhile,
     /// The targeted members.
     pub target: &'a str,
-    /// The start.
+    /// Start time, relative to [`Scene::base`].
     pub start: u64,
-    /// The end, if it lies before the end of the run.
+    /// End time, or `None` if the fault lasted until the end of the run.
     pub end: Option<u64>,
 }
 
@@ -103,19 +102,20 @@ pub struct Fault<'a> {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Meanwhile {
-    /// The member runs.
+    /// The member keeps running.
     Running,
-    /// The member stands still, and still believes that it leads if it did.
+    /// The member's process is paused. A paused leader still considers itself the leader.
     Frozen,
-    /// The member's process does not exist.
+    /// The member's process is not running.
     Down,
 }
 
 impl Page<'_> {
-    /// Renders the page as one file.
+    /// Renders the page as a self-contained HTML document.
     pub fn render(&self) -> String {
         let title = format!("{}: {}", self.verdict, self.title);
-        let (before, after) = FRAME.split_once("{{data}}").expect("a place for the data");
+        let (before, after) =
+            FRAME.split_once("{{data}}").expect("page.html has a data placeholder");
         let before = before.replace("{{plain}}", &self.plain());
         let page = before.replace("{{title}}", &xml(&title)).replace("{{style}}", STYLE);
         drop(before);
@@ -124,7 +124,7 @@ impl Page<'_> {
         page
     }
 
-    /// The findings for a reader without scripts.
+    /// Renders the findings as static HTML, for browsers without JavaScript.
     fn plain(&self) -> String {
         let told = |finding: &Finding<'_>| {
             format!("<p><b>{}</b> {}</p>\n", xml(finding.checker), xml(finding.reason))
@@ -133,7 +133,7 @@ impl Page<'_> {
     }
 }
 
-/// A page with another value in one of its places that are filled later: `why` and `shrunk`.
+/// Returns `page` with `value` stored in the data slot `place` (`why` or `shrunk`), or `None` if it has no such slot.
 pub fn filled(page: &str, place: &str, value: &impl Serialize) -> Option<String> {
     let start = format!("<script type=\"application/json\" id=\"{place}\">");
     let (before, rest) = page.split_once(&start)?;
@@ -141,13 +141,13 @@ pub fn filled(page: &str, place: &str, value: &impl Serialize) -> Option<String>
     Some(append(before.to_owned() + &start, value) + "</script>" + after)
 }
 
-/// Appends a value as JSON for a script element.
+/// Appends `value` as JSON that is safe inside a `<script>` element.
 fn append(page: String, value: &impl Serialize) -> String {
     let mut bytes = page.into_bytes();
     value
         .serialize(&mut Serializer::with_formatter(&mut bytes, InScript))
-        .expect("only string keys");
-    String::from_utf8(bytes).expect("JSON is text")
+        .expect("page data serializes to JSON");
+    String::from_utf8(bytes).expect("JSON is valid UTF-8")
 }
 
 /// Writes strings as [`printable`] text, and escapes `<`, which could end the script element early.
@@ -161,7 +161,7 @@ impl Formatter for InScript {
     ) -> io::Result<()> {
         match printable(text) {
             Cow::Borrowed(text) if !text.contains('<') => to.write_all(text.as_bytes()),
-            // A fragment has no backslash of its own.
+            // serde_json escapes the input's backslashes separately, so these all come from `printable`.
             text => to.write_all(text.replace('\\', "\\\\").replace('<', "\\u003c").as_bytes()),
         }
     }

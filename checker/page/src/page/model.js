@@ -1,11 +1,11 @@
-// What the page knows: records by lane, faults by track, who led and who was down when.
+// The page's data model: records, faults, and each member's roles and downtime.
 const RUN = JSON.parse(document.getElementById("run").textContent);
-/** What is known of a run besides its history: of a history alone nothing. */
+/** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
   messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, ...RUN.run };
-/** What commands learnt of the run after its page was written. */
+/** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
-/** The finding that is asked for: in the address, or of those commands. */
+/** The checker whose finding is shown first: from the URL, or else from `why` or `shrink`. */
 const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY?.checker ?? SHRUNK?.checker;
 {
   const place = RUN.findings.findIndex((finding) => finding.checker === wanted);
@@ -35,28 +35,28 @@ for (let at = 0, id = 0, call = 0; at < C.id.length; at += 1) {
 }
 const WORDS = C.words;
 delete RUN.records;
-/** What came back, with its revision; of an unknown write the revision that it was placed at. */
+/** Formats a record's response and revision. For an unknown write, that is the revision the checker inferred. */
 const say = (record) => record.rev === null ? record.told
-  : record.out === 2 ? `${record.told}; placed at revision ${record.rev}` : `revision ${record.rev}: ${record.told}`;
-/** What it changed: key, what was there before, what it became. Of keys left out only how many. */
+  : record.out === 2 ? `${record.told}; took effect at revision ${record.rev}` : `revision ${record.rev}: ${record.told}`;
+/** Returns the keys that a record changed, with old and new values. Omitted keys are only counted. */
 const changed = (record) => record.diff.map(([key, was, at, now]) => key < 0 ? { more: was } : {
-  key: WORDS[key], before: was < 0 ? "nothing" : `${WORDS[was]} @${at}`, after: now < 0 ? "deleted" : WORDS[now] });
+  key: WORDS[key], before: was < 0 ? "absent" : `${WORDS[was]} @${at}`, after: now < 0 ? "deleted" : WORDS[now] });
 const who = (record) => "c" + record.process + (record.member ? ` → m${record.member}` : "");
 const byId = new Map(records.map((record) => [record.id, record]));
 {
-  // An unknown operation is drawn as long as its client waited.
+  // Draw an operation of unknown outcome for as long as its client waited.
   const next = new Map();
   for (const record of [...records].reverse()) {
     if (record.ret === null) record.end = Math.min(next.get(record.client) ?? RUN.end, record.call + RUN.deadline);
     next.set(record.client, record.call);
   }
 }
-/** What shows the first finding: the decisive one first, and numbered in the order of time. */
+/** The evidence records of the first finding, most important first. Their badges are numbered in time order. */
 const evidence = [...new Set(RUN.findings[0]?.records ?? [])].map((id) => byId.get(id)).filter(Boolean);
 [...evidence].sort((a, b) => a.call - b.call).forEach((record, at) => { record.mark = at + 1; });
 
 const faults = RUN.faults.map((fault) => ({ ...fault, instant: fault.end === fault.start, end: fault.end ?? RUN.end,
-  words: fault.name.replaceAll("_", " ") + (fault.family || RUN.counted ? "" : " (of an unknown family)") }))
+  words: fault.name.replaceAll("_", " ") + (fault.family || RUN.counted ? "" : " (unknown fault type)") }))
   .sort((a, b) => a.start - b.start);
 const members = Array.from({ length: RUN.members }, (_, at) => ({ number: at + 1, was: [], steps: [], down: [], stops: [] }));
 const named = (target) => [...target.split(/[|>]/)[0].matchAll(/\bm(\d+)\b/g)].map((match) => Number(match[1]));
@@ -65,7 +65,7 @@ for (const fault of faults) {
   for (const number of named(fault.target)) members[number - 1]?.down.push(fault);
 }
 for (const { member, at_ns: at, reason } of run.stops) members[member - 1]?.stops.push({ at, reason });
-// What each member took itself for, until it changed its mind or went down. Two may lead at once.
+// Each member's own view of its role, until its next role change or crash. Two members may both claim to lead.
 for (const { at_ns: at, member, role, term, leader, life } of run.roles) {
   const newer = role === "leader" ? run.leaders.find((other) => other.term > term) : null;
   members[member - 1]?.was.push({ at, role, term, leader, life, end: RUN.end, overruled: newer?.at_ns ?? RUN.end });
@@ -75,25 +75,25 @@ for (const { was, down } of members) was.forEach((now, place) => {
   now.end = Math.min(now.end, was[place + 1]?.at ?? RUN.end, ...ends);
 });
 for (const [at, member, commit, durable] of run.progress) members[member - 1]?.steps.push({ at, commit, durable });
-/** Whether a checker looks inside the members. */
+/** Returns whether a checker inspects members' internal state, as opposed to the client history. */
 const isObserved = (checker) => checker.startsWith("observe.");
-/** Each checker with the moment at which it found something first. */
+/** Each checker with the time of its first finding. */
 const firstFound = [...new Map(RUN.findings.filter((finding) => finding.at_ns !== null)
   .map((finding) => [finding.checker, finding.at_ns]).reverse())];
-/** Those moments in the order of time. */
+/** The distinct times in `firstFound`, ascending. */
 const found = [...new Set(firstFound.map(([, at]) => at))].sort((a, b) => a - b);
-/** Whether all that was found at one of those moments was seen inside the members. */
+/** Returns whether all findings at this time come from members' internal state. */
 const isInside = (moment) => firstFound.every(([checker, at]) => at !== moment || isObserved(checker));
 
-/** A time with the digits that `step` calls for, cut off as in every sentence; in a log without times the number of
- *  the event. */
+/** Formats a time with the precision of `step`, truncated as in the checker's messages. For logs without times,
+ *  formats the event number. */
 function clock(ns, step = SECOND / 1000) {
   if (RUN.counted) return "event " + Math.round(ns + RUN.base);
   const digits = Math.max(0, Math.min(9, Math.ceil(-Math.log10(step / SECOND))));
   const most = 10 ** digits, parts = Math.floor((ns + RUN.base) / (SECOND / most) + 1e-6);
   return Math.floor(parts / most) + (digits ? "." + String(parts % most).padStart(digits, "0") : "") + " s";
 }
-/** In the words of every sentence. */
+/** Formats a duration the same way as the checker's messages. */
 function span(ns) {
   if (RUN.counted) return ns === 1 ? "1 event" : `${ns} events`;
   if (ns < 1e3) return `${ns} ns`;

@@ -1,4 +1,4 @@
-// The words around the lanes: head, findings, filters, tooltip, and the operation that is held.
+// The HTML around the timeline: header, findings, filters, tooltip and the selected operation's details.
 const el = (id) => document.getElementById(id);
 function make(tag, properties = {}, ...children) {
   const node = Object.assign(document.createElement(tag), properties);
@@ -14,7 +14,7 @@ function fillHead() {
   el("title").textContent = RUN.title;
   el("subtitle").textContent = RUN.subtitle;
   el("repro").textContent = RUN.repro;
-  // Where there is something to do next, the command stands there.
+  // Hide the repro command if the findings section already lists it.
   el("repro").parentElement.hidden = Boolean(run.commands.why && RUN.findings.length);
   const figure = (name, value, small = "", ...more) => el("figures").append(
     make("div", {}, make("dt", { textContent: name }),
@@ -27,11 +27,11 @@ function fillHead() {
   figure("operations", count(ok), ` ok · ${count(fail)} fail · ${count(unknown)} unknown`, split);
   for (const [name, value, small] of RUN.figures) figure(name, /^\d+$/.test(value) ? count(Number(value)) : value, small);
 }
-/** Copies a text, and says so on its button for a moment. */
+/** Copies text to the clipboard and briefly shows the result on the button. */
 function copied(button, text) {
   const words = button.textContent;
   const say = (said) => { button.textContent = said; setTimeout(() => { button.textContent = words; }, 1500); };
-  navigator.clipboard?.writeText(text).then(() => say("Copied"), () => say("Not copied"));
+  navigator.clipboard?.writeText(text).then(() => say("Copied"), () => say("Copy failed"));
 }
 
 function fillFindings() {
@@ -39,8 +39,8 @@ function fillFindings() {
   el("findings").hidden = false;
   const [first, ...further] = RUN.findings;
   el("found").append(findingCard(first, (record) => record.mark));
-  // The rest by who found it: often one cause, seen again and again. What clients saw stands before what was
-  // seen inside the members, and a doubt last.
+  // Group the other findings by checker, since they often share one cause. Client-visible findings come before
+  // internal ones, and inconclusive ones come last.
   const groups = new Map();
   for (const finding of further) groups.set(finding.checker, [...(groups.get(finding.checker) ?? []), finding]);
   const rank = ([checker, [{ verdict }]]) => verdict === "unknown" ? 3 : checker === first.checker ? 2 : Number(isObserved(checker));
@@ -49,7 +49,7 @@ function fillFindings() {
     const isSeen = isObserved(first.checker) && !isObserved(checker) && list[0].records.length > 0 && list[0].verdict === "broken";
     const summary = make("summary", {}, isSeen ? "Clients saw " : "", make("b", { textContent: checker + times }), " " + list[0].reason.split("\n")[0]);
     const group = make("details", { className: "finding further " + list[0].verdict }, summary);
-    const closer = make("button", { type: "button", className: "closer", textContent: "Mark its evidence in the lanes" });
+    const closer = make("button", { type: "button", className: "closer", textContent: "Highlight its evidence in the timeline" });
     closer.addEventListener("click", () => { location.hash = `finding=${checker}`; location.reload(); });
     if (list[0].records.length) group.append(closer);
     list.slice(0, 20).forEach((finding) => group.append(findingCard(finding, () => "·")));
@@ -60,7 +60,7 @@ function fillFindings() {
 function findingCard(finding, mark) {
   const at = finding.at_ns === null ? "" : ` at ${clock(finding.at_ns)}`;
   const name = finding.checker + at, head = make("h2", {}, finding.at_ns === null ? name
-    : make("button", { type: "button", textContent: name, title: "Show this moment" }));
+    : make("button", { type: "button", textContent: name, title: "Go to this time" }));
   if (finding === RUN.findings[0]) {
     const copy = make("button", { type: "button", className: "copy", textContent: "Copy as text" });
     copy.addEventListener("click", () => copied(copy, story()));
@@ -75,7 +75,7 @@ function findingCard(finding, mark) {
   const course = finding === RUN.findings[0] ? run.course : [];
   if (known.length || course.length) {
     const list = make("div", { className: "evidence" });
-    // How it came to be, in the order of time; what else shows it stands below.
+    // List the events leading to the finding in time order, then the remaining evidence.
     for (const moment of course) {
       const at = known.findIndex((record) => record.id === moment.record);
       list.append(at < 0 ? momentRow(moment) : evidenceRow(known[at], mark(known[at]), known));
@@ -88,9 +88,9 @@ function findingCard(finding, mark) {
   }
   return card;
 }
-/** A moment that is no operation: a fault, an election, a stop. */
+/** Builds a row for an event that is not an operation, such as a fault, election or stop. */
 function momentRow({ at_ns: at, words }) {
-  const row = make("button", { type: "button", title: "Show this moment" }, make("span"),
+  const row = make("button", { type: "button", title: "Go to this time" }, make("span"),
     make("span", { className: "when", textContent: clock(at, SECOND / 1e6) }),
     make("span", { className: "moment", textContent: words }));
   row.addEventListener("click", () => visit(at));
@@ -102,10 +102,10 @@ function evidenceRow(record, mark, all) {
     make("span", { className: "when", textContent: clock(record.call, SECOND / 1e6) }),
     make("span", { textContent: who(record) }),
     make("span", {}, make("b", { textContent: record.ask }), ` — ${OUTCOMES[record.out]}, ${say(record)}`));
-  // Where it lies, and what it changed, without a click.
+  // On hover or focus, highlight the record and show its tooltip.
   const point = () => {
     view.hover = record;
-    // Behind its own words, or below all rows: it hides none.
+    // Put the tooltip to the right of the row's text, or below the list, so that it covers no row.
     const words = document.createRange();
     words.selectNodeContents(row.lastChild);
     const at = row.getBoundingClientRect(), end = words.getBoundingClientRect().right;
@@ -121,7 +121,7 @@ function evidenceRow(record, mark, all) {
   row.addEventListener("click", () => {
     tip(null);
     hold(record);
-    // Who asked for a watch asked long ago.
+    // Do not zoom out to include watch creations, which may be much earlier.
     focus(all.filter((other) => other === record || (other.op !== CREATE
       && (axis === "revision" || RUN.counted || Math.abs(other.call - record.call) < 2 * SECOND))));
     canvas.scrollIntoView({ block: "nearest", behavior: "smooth" });
@@ -145,8 +145,8 @@ function fillTools() {
   KINDS.forEach((name, at) => kinds.has(at) && kinds.size > 1 && !RUN.counted && chip(el("kinds"), name, null, filter.kinds, at));
   OUTCOMES.forEach((name, at) => chip(el("outcomes"), name, name, filter.outcomes, at));
   el("first").hidden = RUN.violation === null && !evidence.length;
-  if (found.length > 1) el("first").title = `Key v: each of ${found.length} moments, in the order of time`;
-  if (RUN.verdict === "unknown") el("first").textContent = "In question";
+  if (found.length > 1) el("first").title = `Shortcut: v. Steps through ${found.length} findings in time order`;
+  if (RUN.verdict === "unknown") el("first").textContent = "Inconclusive operations";
   el("first").classList.toggle("doubt", RUN.verdict === "unknown");
 }
 let filterCount = 0;
@@ -157,7 +157,7 @@ function filtered() {
   redraw();
 }
 
-/** The keys that a write changed, one a line. */
+/** Renders the keys that a write changed, one per line. */
 function diff(record) {
   const list = changed(record);
   if (!list.length) return [];
@@ -167,12 +167,12 @@ function diff(record) {
       " → ", make("span", { className: "now", textContent: after })));
   const later = RUN.hole !== null && record.rev > RUN.hole;
   const doubt = later ? [make("div", { className: "dim", textContent:
-    `before: as far as known; nobody acknowledged revision ${RUN.hole}` })] : [];
+    `old values may be out of date: the write at revision ${RUN.hole} is unknown` })] : [];
   return [make("div", { className: "diff" }, make("div", { className: "dim", textContent: `changed in revision ${record.rev}` }),
     ...lines, ...doubt)];
 }
 function describe(record) {
-  const length = record.ret === null ? "never answered" : record.ret === record.call ? "" : span(record.ret - record.call);
+  const length = record.ret === null ? "no response" : record.ret === record.call ? "" : span(record.ret - record.call);
   return [make("b", { textContent: record.ask }),
     make("div", { textContent: `${OUTCOMES[record.out]} — ${say(record)}` }), ...diff(record),
     make("div", { className: "dim", textContent:
@@ -184,10 +184,10 @@ function describeMember({ member, time }) {
   const stop = member.stops.find((stop) => Math.abs(stop.at - time) < 6 / scale());
   const words = down ? `${down.words} from ${clock(down.start)} to ${clock(down.end)}`
     : now ? `${now.role}${now.role === "follower" && now.leader ? ` of m${now.leader}` : ""} in term ${now.term} since ${clock(now.at)}`
-      + (now.overruled < time ? ", and does not know that it leads no more" : "") : "";
-  // A member that is down is told with the life that it had last.
+      + (now.overruled < time ? ", unaware of a newer leader" : "") : "";
+  // For a member that is down, show its last boot count.
   const life = member.was.findLast((now) => now.at <= time)?.life;
-  const parts = [make("b", { textContent: `m${member.number}${life ? ` · life ${life}` : ""}` }), ` ${words}`];
+  const parts = [make("b", { textContent: `m${member.number}${life ? ` · boot ${life}` : ""}` }), ` ${words}`];
   const step = member.steps.findLast((step) => step.at <= time);
   if (step) parts.push(make("div", { className: "dim", textContent: `entries committed up to ${step.commit}, durable up to ${step.durable}` }));
   if (stop) parts.push(make("div", { textContent: "stopped: " + stop.reason }));
@@ -212,12 +212,12 @@ function tip(found, x, y) {
 function hold(record) {
   view.held = record;
   const detail = el("detail");
-  // Its buttons are made anew: who stood on one stands on it again, or on the lanes when there is none.
+  // The buttons are rebuilt, so restore focus to the same button, or to the timeline if the panel closes.
   const focused = detail.contains(document.activeElement) ? document.activeElement.title : null;
   detail.hidden = !record;
   if (focused && !record) canvas.focus({ preventScroll: true });
   if (record) {
-    const close = make("button", { textContent: "×", title: "Key Esc", ariaLabel: "Let go" });
+    const close = make("button", { textContent: "×", title: "Shortcut: Esc", ariaLabel: "Deselect" });
     close.addEventListener("click", () => hold(null));
     const list = make("dl");
     const add = (name, value) => value !== null && value !== "" && list.append(
@@ -226,15 +226,15 @@ function hold(record) {
     add("outcome", OUTCOMES[record.out] + (record.mark ? `, evidence ${record.mark}` : ""));
     add("client", "c" + record.process);
     const { processes } = clients[record.client], most = 8;
-    if (processes.length > 1) add("in its lane", processes.slice(0, most).map((one) => "c" + one).join(", ")
+    if (processes.length > 1) add("same lane", processes.slice(0, most).map((one) => "c" + one).join(", ")
       + (processes.length > most ? ` and ${processes.length - most} more` : ""));
     add("member", record.member ? "m" + record.member : "");
     add("called", clock(record.call, 1e-9 * SECOND));
-    add("answered", record.ret === null ? "never" : clock(record.ret, 1e-9 * SECOND));
+    add("returned", record.ret === null ? "never" : clock(record.ret, 1e-9 * SECOND));
     if (record.ret !== null && record.ret > record.call) add("took", span(record.ret - record.call));
-    add("revision", record.rev === null ? null : record.made ? `made ${record.rev}` : record.rev);
+    add("revision", record.rev === null ? null : record.made ? `${record.rev} (created by this operation)` : record.rev);
     const move = (step, words, key) => {
-      const button = make("button", { textContent: words, title: "Key " + key });
+      const button = make("button", { textContent: words, title: "Shortcut: " + key });
       button.addEventListener("click", () => neighbour(step));
       return button;
     };
@@ -250,7 +250,7 @@ function hold(record) {
 function neighbour(step) {
   const held = view.held;
   if (!held) {
-    // The first one in view, what is marked before the rest.
+    // Select the first record in view, preferring evidence.
     const seen = records.filter((record) => record.shown && record.to >= view.from && record.from <= view.to);
     const first = seen.find((record) => record.mark) ?? seen[0];
     if (first) hold(first);
@@ -261,7 +261,7 @@ function neighbour(step) {
   while (list[place] && !list[place].shown) place += step;
   if (list[place]) reach(list[place]);
 }
-/** The one closest to what is held, in the next lane up or down that shows any. */
+/** Selects the record closest to the selection in the next non-empty lane above or below. */
 function beside(step) {
   const held = view.held;
   if (!held) return neighbour(step);
@@ -271,7 +271,7 @@ function beside(step) {
     if (list.length) return reach(list.reduce((best, record) => away(record) < away(best) ? record : best));
   }
 }
-/** Holds a record and brings it into view. */
+/** Selects a record and scrolls it into view. */
 function reach(record) {
   hold(record);
   if (record.from < view.from || record.from > view.to) {

@@ -1,5 +1,5 @@
-// The address of the page says what is shown, so that a moment can be sent to somebody; and the finding as plain text.
-/** The words behind # that hold no value, such as `member` or `dark`. */
+// Sharing: keeps the current view in the URL fragment, and formats the first finding as plain text.
+/** The flags in the URL fragment, such as `member` or `dark`. */
 const wishes = location.hash.slice(1).split("&").filter((word) => word && !word.includes("="));
 const asked = new URLSearchParams(location.hash.slice(1));
 let told = null;
@@ -12,7 +12,7 @@ function tellAddress() {
     history.replaceState(null, "", "#" + words.filter(Boolean).join("&"));
   }, 400);
 }
-/** Shows what the address asks for, if it asks for anything. */
+/** Applies the time range and selection from the URL. Returns whether it had either. */
 function followAddress() {
   const [from, to] = (asked.get("t") ?? "").split("-").map((seconds) => Number(seconds) * SECOND - RUN.base);
   const record = byId.get(Number(asked.get("op") ?? NaN));
@@ -21,7 +21,7 @@ function followAddress() {
   return Boolean(record || to > from);
 }
 
-/** The first finding and how it came to be, for an issue or a message. */
+/** Formats the first finding and the events leading to it, for pasting into an issue or message. */
 function story() {
   const [first] = RUN.findings, line = (at, words) => `${clock(at, SECOND / 1e6).padStart(14)}  ${words}`;
   const evidence = first.records.map((id) => byId.get(id)).filter(Boolean);

@@ -1,4 +1,4 @@
-// The tabs below the lanes. What a tab shows is made when it is opened first.
+// The tabs below the timeline. Each tab's content is built when it is first opened.
 const tabs = [];
 function addTab(name, quantity, fill) {
   const panel = make("div", { className: "panel", role: "tabpanel", hidden: true });
@@ -32,16 +32,16 @@ function openTab(chosen) {
 
 function fillTabs() {
   const { guarantees, probes, log } = run;
-  const held = guarantees.length && addTab(RUN.verdict === "pass" ? "Guarantees that held" : "Guarantees", guarantees.length, showGuarantees);
-  const said = log && addTab("Members' log", logLines().length, showLog);
+  const held = guarantees.length && addTab(RUN.verdict === "pass" ? "Checks passed" : "Checks", guarantees.length, showGuarantees);
+  const said = log && addTab("Member logs", logLines().length, showLog);
   const reached = Object.entries(probes).sort();
-  if (reached.length) addTab("Rare paths reached", reached.length, (panel) => panel.append(make("div", { className: "columns" },
+  if (reached.length) addTab("Coverage probes hit", reached.length, (panel) => panel.append(make("div", { className: "columns" },
     ...reached.map(([name, times]) => make("p", {}, make("span", { textContent: name }), make("span", { textContent: count(times) }))))));
-  // A pass is worth what was looked at; whoever has a failure wants to know what the members said.
+  // Open the list of checks for a passing run, and the member logs otherwise.
   openTab((RUN.verdict === "pass" ? held : said) || null);
 }
 
-/** A name that may go on in the next line after a dot or an underscore. */
+/** Allows line breaks in a name after each dot or underscore. */
 const parts = (name) => name.split(/(?<=[._])/).flatMap((part) => [make("wbr"), part]);
 
 function showGuarantees(panel) {
@@ -49,6 +49,6 @@ function showGuarantees(panel) {
     make("td", { textContent: found ? "✕" : "✓" }), make("td", {}, ...parts(name)), make("td", { textContent: question }),
     make("td", { textContent: count(examined) }));
   panel.append(make("table", { className: "guarantees" },
-    make("thead", {}, make("tr", {}, ...["", "guarantee", "what it asks", "looked at"].map((head) => make("th", { textContent: head })))),
+    make("thead", {}, make("tr", {}, ...["", "check", "description", "cases checked"].map((head) => make("th", { textContent: head })))),
     make("tbody", {}, ...run.guarantees.map(line))));
 }

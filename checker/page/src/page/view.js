@@ -1,14 +1,14 @@
-// Which part of the run is on the canvas, and where its rows lie.
+// The viewport: the visible range, row layout and hit testing.
 const GUTTER = 74;
 const view = { from: extent.time[0], to: extent.time[1], width: 800, height: 0, hover: null, held: null, filtered: false,
   spread: false, message: null, moment: null };
 const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], lanes: [], bottom: 0 };
 
-/** Puts faults into as few tracks as they and their names need at this scale; answers how many. */
+/** Packs faults and their labels into as few tracks as the current zoom allows. Returns the number of tracks. */
 function pack() {
   const tracks = [];
   for (const fault of faults) {
-    // The name stands inside when it fits, else behind.
+    // The label goes inside the bar if it fits, and after it otherwise.
     const name = (fault.words.length + fault.target.length + 3) * 6.8 / scale();
     const until = fault.end - fault.start >= name ? fault.end : fault.end + name;
     let track = tracks.findIndex((end) => end <= fault.start);
@@ -19,7 +19,7 @@ function pack() {
   return tracks.length;
 }
 
-/** Rows get thinner where there are many. */
+/** Computes each row's position and height. Lanes get thinner as their number grows. */
 function layout() {
   view.width = canvas.clientWidth || view.width;
   let y = rows.axis.h + 4;
@@ -52,11 +52,11 @@ function show(from, to) {
   view.to = view.from + length;
   const spread = isSpread(), spreads = spread !== view.spread;
   view.spread = spread;
-  // Names need another share of the time, so faults may need other tracks.
+  // Zooming changes how much time a label covers, so repack the fault tracks.
   if (axis === "time" && (spreads || Math.abs(length - before) > before * 1e-6)) layout();
   redraw();
 }
-/** A moment with half a second around it. */
+/** Shows a half-second window around `at`. */
 function visit(at) {
   show(at - SECOND / 4, at + SECOND / 4);
   canvas.scrollIntoView({ block: "nearest" });
@@ -66,7 +66,7 @@ function zoom(factor, at = (view.from + view.to) / 2) {
 }
 const pan = (share) => show(view.from + (view.to - view.from) * share, view.to + (view.to - view.from) * share);
 
-/** Shows some records with room on both sides. */
+/** Zooms to the given records, with a margin on both sides. */
 function focus(list) {
   if (!list.length) return;
   const time = axis === "time";
@@ -77,7 +77,7 @@ function focus(list) {
   show(from - room, to + room);
 }
 
-/** Index of the first record of a lane that may be seen from `ns` on. */
+/** Returns the index of the lane's first record that may be visible at or after `ns`. */
 function firstFrom(lane, ns) {
   let low = 0, high = lane.records.length;
   const wanted = ns - lane.longest;
@@ -88,7 +88,7 @@ function firstFrom(lane, ns) {
   return low;
 }
 
-/** What lies under a point: a record, a fault, a message, or what a member did. */
+/** Returns the record, fault, message or member at a canvas position. */
 function under(x, y) {
   if (x < GUTTER) return null;
   const time = toTime(x), slack = 4 / scale();
@@ -112,7 +112,7 @@ function under(x, y) {
       if (!record.shown || record.to < time - slack) continue;
       const inside = record.from <= time && time <= record.to;
       const away = inside ? 0 : Math.min(Math.abs(record.from - time), Math.abs(record.to - time));
-      // Evidence is meant to be found; of several the shortest is the hardest to hit.
+      // Prefer evidence, then shorter records, which are harder to click.
       const rank = away + (record.to - record.from) * 1e-3 - (record.mark ? slack : 0);
       if (rank < distance) { best = record; distance = rank; }
     }

@@ -1,5 +1,5 @@
-// Since when the run was lost, and which faults it needs: what commands learnt after its page was written.
-/** The faults without which the run does not fail alike; null when nobody asked, or no single one decided. */
+// Shows the results of `why` and `shrink`: when the failure became inevitable, and which faults it requires.
+/** The ids of the faults required for the failure; null if not analysed, or if no single fault is required. */
 const needed = (() => {
   if (SHRUNK) return new Set(SHRUNK.faults);
   const decided = WHY ? WHY.faults.filter((fault) => fault.decided).map((fault) => fault.id) : [];
@@ -7,19 +7,19 @@ const needed = (() => {
 })();
 const strengthOf = (fault) => needed && !needed.has(fault.id) ? 0.28 : 1;
 
-/** What was learnt, and the commands that learn more. */
+/** Renders the analysis results and the suggested next commands. */
 function fillWhy() {
   const { commands } = run;
   if (!commands.why || !RUN.findings.length) return;
   const learnt = [...WHY ? toldWhy() : [], ...SHRUNK ? [toldShrunk()] : []];
   const aside = make("div", { className: "why" });
   if (learnt.length) aside.append(make("h2", { textContent: "Why" }), ...learnt);
-  // The commands go on from the finding that stands first here.
+  // The commands refer to the finding that is shown first.
   const { checker } = RUN.findings[0], about = ` --checker ${checker}`;
   const isSmall = !commands.shrink || (SHRUNK?.complete && SHRUNK.checker === checker);
-  const next = [["The same run again", commands.again], ["The smallest run that fails alike", !isSmall && commands.shrink + about],
-    ["Since when it was certain, and which faults decided it", WHY?.checker !== checker && commands.why + about],
-    ["Every member and client right before it", RUN.findings[0].at_ns !== null && `${commands.replay} --before-violation${about}`]];
+  const next = [["Reproduce this run", commands.again], ["Shrink to a minimal failing run", !isSmall && commands.shrink + about],
+    ["Find when the failure became inevitable, and which faults caused it", WHY?.checker !== checker && commands.why + about],
+    ["Show all members and clients just before the violation", RUN.findings[0].at_ns !== null && `${commands.replay} --before-violation${about}`]];
   aside.append(make("div", { className: "next" }, ...next.filter(([, command]) => command).flatMap(([words, command]) => {
     const copy = make("button", { type: "button", textContent: "Copy" });
     copy.addEventListener("click", () => copied(copy, command));
@@ -30,15 +30,15 @@ function fillWhy() {
 function toldWhy() {
   const { certain_ns: certain, shown_ns: seen, futures, before, faults, events, checker } = WHY;
   const decided = faults.filter((fault) => fault.decided);
-  const all = `${futures} of ${futures} other futures failed alike`;
-  const since = certain === null && !before ? `There was no time to say since when ${checker} was certain.`
-    : certain === null ? `${checker} was never certain before it showed: even then ${before.failing ?? "not all"} of ${futures} other futures failed alike.`
-    : !before ? `${checker} was certain from the beginning: ${futures} of ${futures} other runs without faults failed alike.`
-    : certain - before.at_ns > SECOND / 50 ? `${checker} was certain from an instant between ${clock(before.at_ns)} and ${clock(certain)}, when ${all}.`
-    : `${checker} was certain from ${clock(certain, SECOND / 1e6)}${seen === null ? "" : `, ${span(seen - certain)} before it showed`}: ${all}`
-      + `${before.failing === null ? "" : `, and ${span(certain - before.at_ns)} earlier ${before.failing} of ${futures}`}.`;
-  const by = decided.length ? ` Decided by ${decided.map((fault) => `${fault.name.replaceAll("_", " ")} of ${fault.target} at ${clock(fault.start_ns)}`).join(", ")}.`
-    : faults.length && !WHY.not_asked ? " No single fault decided it." : "";
+  const all = `${futures} of ${futures} reseeded continuations failed the same way`;
+  const since = certain === null && !before ? `The analysis timed out before finding when the ${checker} failure became inevitable.`
+    : certain === null ? `The ${checker} failure was not inevitable until it occurred: just before it, ${before.failing ?? "not all"} of ${futures} reseeded continuations failed the same way.`
+    : !before ? `The ${checker} failure was inevitable from the start: ${futures} of ${futures} reseeded runs without faults failed the same way.`
+    : certain - before.at_ns > SECOND / 50 ? `The ${checker} failure became inevitable between ${clock(before.at_ns)} and ${clock(certain)}, when ${all}.`
+    : `The ${checker} failure became inevitable at ${clock(certain, SECOND / 1e6)}${seen === null ? "" : `, ${span(seen - certain)} before it was detected`}: ${all}`
+      + `${before.failing === null ? "" : `, compared with ${before.failing} of ${futures} when starting ${span(certain - before.at_ns)} earlier`}.`;
+  const by = decided.length ? ` Caused by ${decided.map((fault) => `${fault.name.replaceAll("_", " ")} on ${fault.target} at ${clock(fault.start_ns)}`).join(", ")}.`
+    : faults.length && !WHY.not_asked ? " No single fault was decisive." : "";
   const told = make("p", {}, since + by);
   if (certain) {
     const show = make("button", { type: "button", textContent: "Show" });
@@ -46,17 +46,17 @@ function toldWhy() {
     told.append(" ", show);
   }
   const [past, future] = events;
-  return [told, make("details", {}, make("summary", { textContent: "What happened around that instant" }),
-    make("pre", { className: "mono", textContent: [...past, ...(certain === null ? [] : ["---------- certain from here on"]), ...future].join("\n") }))];
+  return [told, make("details", {}, make("summary", { textContent: "Events around that time" }),
+    make("pre", { className: "mono", textContent: [...past, ...(certain === null ? [] : ["---------- failure inevitable from here"]), ...future].join("\n") }))];
 }
 function toldShrunk() {
   const { left, before, complete, page, checker } = SHRUNK;
-  const told = make("p", {}, `The smallest run that fails alike has ${left}; this one has ${before}.${complete ? "" : " The search was stopped."} `);
-  if (page) told.append(make("a", { href: `${encodeURI(page)}#finding=${checker}`, textContent: "Open its page" }));
+  const told = make("p", {}, `The smallest run with the same failure has ${left}; this one has ${before}.${complete ? "" : " Shrinking stopped early."} `);
+  if (page) told.append(make("a", { href: `${encodeURI(page)}#finding=${checker}`, textContent: "Open its report" }));
   return told;
 }
 
-/** The moment from which on the failure was certain. */
+/** Marks the time at which the failure became inevitable. */
 function drawCertain() {
   if (!WHY?.certain_ns || axis !== "time") return;
   const x = toX(WHY.certain_ns);
@@ -65,5 +65,5 @@ function drawCertain() {
   pen.setLineDash([2, 3]);
   pen.beginPath(); pen.moveTo(x, rows.axis.h - 4); pen.lineTo(x, rows.bottom); pen.stroke();
   pen.setLineDash([]);
-  flag("certain from here", x, ink.doubt, ink["on-doubt"], true);
+  flag("failure inevitable", x, ink.doubt, ink["on-doubt"], true);
 }
