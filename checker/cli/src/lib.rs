@@ -1,8 +1,8 @@
-//! The program `mettle-check`: it reads histories of many formats, checks them, writes their pages, and exports
-//! reports of etcd's robustness tests.
+//! The library behind `mettle-check`: reads histories in several formats, checks them, renders HTML timelines, and
+//! exports to the report format of etcd's robustness tests.
 //!
-//! [`mettle_checker`] checks histories of etcd. [`log`] checks Jepsen-style logs against a sequential model, with
-//! [`mettle_search`]. The pages are [`mettle_page`].
+//! [`mettle_checker`] checks etcd histories. [`log`] checks Jepsen-style logs against a sequential model, using
+//! [`mettle_search`]. [`mettle_page`] renders the HTML.
 
 mod edn;
 pub mod export;

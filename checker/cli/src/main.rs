@@ -1,4 +1,4 @@
-//! `mettle-check FILE...`: judges recorded histories; see [`command`].
+//! `mettle-check FILE...`: checks recorded histories; see [`command`].
 
 mod command;
 

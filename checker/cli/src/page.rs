@@ -1,4 +1,4 @@
-//! Fills the page of a judgement: `mettle-check --html`.
+//! Builds the HTML page for `mettle-check --html`.
 
 use crate::import::{Input, Recording};
 use crate::log::Nemesis;
@@ -12,8 +12,8 @@ use mettle_checker::{Report, Verdict};
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 
-/// The page of a checked file; or the bytes needed, if the page and the history together exceed `memory_bytes`.
-/// `command` checks the file again.
+/// Renders the HTML page for a checked history, showing `command` as the way to repeat the check. If the page and the
+/// history together exceed `memory_bytes`, returns the number of bytes needed as the error.
 pub fn of_recording(
     file: &str,
     command: &str,
@@ -43,7 +43,7 @@ pub fn of_recording(
     Ok(made(&Subject { file, command, history, nemesis }, report, rows))
 }
 
-/// The same for an [`Input`].
+/// Like [`of_recording`], but for an [`Input`].
 pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Result<String, u64> {
     let rows = rows_within(each(input, &report.placed), input.len(), held(input), memory_bytes)?;
     let history = if let Input::KeySpace(history) = input { Some(history) } else { None };
@@ -55,7 +55,7 @@ pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Re
 struct Subject<'a> {
     file: &'a str,
     command: &'a str,
-    /// `None` for a log.
+    /// The etcd history; `None` for a Jepsen-style log.
     history: Option<&'a History>,
     nemesis: &'a [Nemesis],
 }
@@ -87,10 +87,10 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         }
     };
     number("revisions replayed", figures.revisions.unsigned_abs(), "");
-    number("unknown writes placed", figures.placed, "");
+    number("unknown writes that took effect", figures.placed, "");
     number("watchers", figures.watchers, "");
     number("watch events", figures.events, "");
-    number("steps", figures.steps, "");
+    number("checker steps", figures.steps, "");
     let end = nemesis.iter().map(|it| it.end.unwrap_or(it.start)).max().unwrap_or(0);
     let (marked, changes) = (evidence, Some(&changes));
     let mut scene =
@@ -100,8 +100,8 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
     }
     if let Some((from, to)) = scene.part {
         let all = scene.rows;
-        let small = format!(" of {all}: around what matters, {}", part(from, to, counted));
-        numbers.push(("records drawn".to_owned(), scene.drawn().to_string(), small));
+        let small = format!(" of {all}, covering {}", part(from, to, counted));
+        numbers.push(("records shown".to_owned(), scene.drawn().to_string(), small));
     }
     let title = file.rsplit('/').next().unwrap_or(file);
     let page = Page {
@@ -136,7 +136,7 @@ fn part(from: u64, to: u64, counted: bool) -> String {
     }
 }
 
-/// The word, checker, reason, evidence and revision of a verdict.
+/// Splits a verdict into its name, checker, reason, evidence and revision.
 fn parts(verdict: &Verdict) -> (&'static str, Option<&'static str>, &str, &[u64], Option<i64>) {
     match verdict {
         Verdict::Legal => ("legal", None, "", &[], None),
@@ -149,7 +149,7 @@ fn parts(verdict: &Verdict) -> (&'static str, Option<&'static str>, &str, &[u64]
     }
 }
 
-/// The time at which the last record of the evidence ended.
+/// Returns the time at which the last evidence record ended, relative to `base`.
 fn when(rows: &[Row], evidence: &[u64], base: u64) -> Option<u64> {
     let shown = rows.iter().filter(|row| evidence.contains(&row.id));
     shown.map(|row| row.returned.unwrap_or(row.call) - base).max()

@@ -1,5 +1,5 @@
-//! Counts the memory of a page from its rows before the page is begun; `tests/memory.rs` compares
-//! the count with a counting allocator.
+//! Estimates the memory needed to render an HTML page before rendering it. `tests/memory.rs` validates the estimate
+//! against a counting allocator.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +11,19 @@ use mettle_checker::history::{History, PlainOp, Record, Request};
 use mettle_checker::words::row::Row;
 use mettle_page::scene::{ALL_ROWS, NEAR_ROWS};
 
-/// The frame, style and scripts of an empty page, with the copies made while they are joined.
+/// Bytes for an empty page's HTML, CSS and scripts, including temporary copies.
 const FRAME: u64 = 336 << 10;
-/// For a drawn row: its columns, in lists that may be half empty, its places among the words, and
-/// its numbers in the text.
+/// Bytes per displayed row: its column entries (with spare capacity), string table entries and JSON output.
 const DRAWN: u64 = 560;
-/// For a process: its lane, and the search for its successor.
+/// Bytes per process, for lane assignment.
 const PROCESS: u64 = 320;
-/// For a shown key of a write: its words, in three places, and its numbers.
+/// Bytes per changed key that is displayed: three copies of its strings, plus their indices.
 const SHOWN: u64 = 760;
-/// For an operation of a log: its string.
+/// Bytes per operation of a Jepsen-style log, for its string value.
 const LOGGED: u64 = 96;
 
-/// The `count` rows of a history that holds `held` bytes; or the bytes needed, if the page and the history together
-/// exceed the limit.
+/// Collects the `count` rows of a history that occupies `held` bytes. If the page and the history together exceed
+/// `memory_bytes`, returns the number of bytes needed as the error.
 pub(crate) fn rows_within(
     all: impl Iterator<Item = Row>,
     count: usize,
@@ -33,25 +32,25 @@ pub(crate) fn rows_within(
 ) -> Result<Vec<Row>, u64> {
     let row_bytes = size_of::<Row>() as u64;
     let mut needed = FRAME + held;
-    // Sorting takes half as much again.
+    // Sorting needs 50% extra memory.
     needed += count as u64 * row_bytes * 3 / 2;
-    let room = |needed: u64| needed <= memory_bytes;
-    let mut rows = Vec::with_capacity(if room(needed) { count } else { 0 });
+    let fits = |needed: u64| needed <= memory_bytes;
+    let mut rows = Vec::with_capacity(if fits(needed) { count } else { 0 });
     let mut drawn = Drawn::default();
     for row in all {
         drawn.add(&row);
         needed += (row.ask.capacity() + row.say.capacity()) as u64;
-        if room(needed + drawn.bytes()) {
+        if fits(needed + drawn.bytes()) {
             rows.push(row);
         } else {
             rows = Vec::new();
         }
     }
     needed += drawn.bytes();
-    if room(needed) { Ok(rows) } else { Err(needed) }
+    if fits(needed) { Ok(rows) } else { Err(needed) }
 }
 
-/// The bytes of the rows that are drawn: all rows, or the longest ones.
+/// Estimates the memory for displayed rows. If only some are displayed, it assumes the longest ones.
 #[derive(Default)]
 struct Drawn {
     count: u64,
@@ -80,8 +79,7 @@ impl Drawn {
     }
 }
 
-/// The bytes of a text among the words and in a page that may be half empty; some characters are
-/// escaped.
+/// Estimates the bytes for `text`: once in the string table, and twice its escaped size for the growing output buffer.
 fn written(text: &str) -> u64 {
     let byte = |byte: u8| match byte {
         b'"' | b'\\' => 2,
@@ -91,13 +89,13 @@ fn written(text: &str) -> u64 {
     text.len() as u64 + 2 * text.bytes().map(byte).sum::<u64>()
 }
 
-/// The bytes of a log with these rows: the rows, and an operation for each.
+/// Estimates the memory of a Jepsen-style log: its rows, plus one operation per row.
 pub(crate) fn held_by_log(rows: &[Row]) -> u64 {
     let each = |row: &Row| (size_of::<Row>() + row.ask.capacity() + row.say.capacity()) as u64;
     rows.iter().map(|row| each(row) + 3 * LOGGED).sum()
 }
 
-/// The bytes of an input.
+/// Estimates the memory of `input`, in bytes.
 pub(crate) fn held(input: &Input) -> u64 {
     let own = match input {
         Input::KeySpace(history) => return held_by_history(history),
@@ -111,7 +109,7 @@ pub(crate) fn held(input: &Input) -> u64 {
     own as u64 + LOGGED * input.len() as u64
 }
 
-/// The bytes of a history, and of the replay that shows changes.
+/// Estimates the memory of a history, plus that of the replay which computes each write's changes.
 pub(crate) fn held_by_history(history: &History) -> u64 {
     let records = &history.records;
     let spare = (records.capacity() - records.len()) * size_of::<Record>();
@@ -130,7 +128,7 @@ fn replayed(record: &Record) -> u64 {
     request + CHANGE * keys + SHOWN * keys.min(MOST_KEYS as u64 + 1)
 }
 
-/// The most keys that a request may change; for a deletion the keys shown.
+/// Returns the maximum number of changed keys for `request`, capping range deletes at the number displayed.
 fn keys(request: &Request) -> u64 {
     if matches!(request, Request::LeaseRevoke(_)) {
         return MOST_KEYS as u64;

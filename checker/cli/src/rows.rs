@@ -1,4 +1,4 @@
-//! The rows of a history of any format.
+//! Converts a history of any format to display rows.
 
 use crate::import::{Input, Logged, Recording};
 use mettle_checker::history::{History, Op, Outcome};
@@ -6,13 +6,13 @@ use mettle_checker::words::row::{Row, each_of, of_record, took};
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
 
-/// The rows of a history, in no particular order; `placed` gives the revisions of placed
-/// indeterminate writes, by id.
+/// Returns the rows of a history, in no particular order. `placed` lists the (revision, record id) of each write with
+/// an unknown outcome that took effect.
 pub fn rows(input: &Input, placed: &[(i64, u64)]) -> Vec<Row> {
     each(input, placed).collect()
 }
 
-/// The rows, one by one.
+/// Like [`rows`], but returns an iterator.
 pub(crate) fn each<'a>(
     input: &'a Input,
     placed: &[(i64, u64)],
@@ -29,7 +29,7 @@ pub(crate) fn each<'a>(
     }
 }
 
-/// The rows with the given ids.
+/// Returns the rows of `input` with the given ids.
 pub fn rows_of(input: &Input, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
     match input {
         Input::KeySpace(history) => records(history, placed, ids),
@@ -48,7 +48,7 @@ pub fn rows_of(input: &Input, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
     }
 }
 
-/// The rows of a recording with the given ids.
+/// Returns the rows of `recording` with the given ids.
 pub fn evidence(recording: &Recording, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
     match recording {
         Recording::Etcd { history, .. } => records(history, placed, ids),
@@ -111,7 +111,7 @@ fn logged_row<T>(logged: &Logged<T>, op: Op, ask: String, say: String) -> Row {
         outcome: if known { Outcome::Ok } else { Outcome::Unknown },
         ran_out: false,
         ask,
-        say: if known { say } else { "no answer".to_owned() },
+        say: if known { say } else { "no response".to_owned() },
         revision: None,
         made: false,
         events: 0,

@@ -1,4 +1,4 @@
-//! The arguments of the command line.
+//! Command-line arguments of `mettle-check`.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,15 +10,15 @@ use mettle_check::log::{Fail, Initial, Model, Settings};
 use mettle_checker::history::Limits;
 use mettle_checker::{ClusterSettings, Options};
 
-use super::export::Form;
+use super::export::ExportFormat;
 
-/// The word that selects the format by content.
+/// The `--format` value that detects the format from the file's content.
 const AUTO: &str = "auto";
 
-/// Judges recorded histories of an etcd: are the answers those of one key-value store?
+/// Checks recorded etcd histories for linearizability and etcd's other guarantees.
 ///
-/// Exit codes: 0 legal, 1 a guarantee is broken, 3 unknown, 4 usage or input error; of several
-/// files the worst: 1, then 4, then 3.
+/// Exit codes: 0 legal, 1 a guarantee is violated, 3 inconclusive ("unknown"), 4 usage or input error. With several
+/// files, the most severe result applies: 1, then 4, then 3.
 #[derive(Parser)]
 #[command(name = "mettle-check")]
 pub(crate) struct Args {
@@ -26,7 +26,7 @@ pub(crate) struct Args {
     /// tests, or Jepsen's store/. All histories below a directory are checked in turn
     #[arg(required = true, value_name = "HISTORY")]
     pub(crate) files: Vec<PathBuf>,
-    /// The format, where the content does not show it
+    /// The input format, if it cannot be detected from the content
     #[arg(long, value_parser = formats(), default_value = AUTO)]
     format: String,
     /// For Jepsen-style logs: the model [default: cas-register, or kv for gets and puts]
@@ -38,16 +38,16 @@ pub(crate) struct Args {
     /// For registers: what :fail means for a :cas
     #[arg(long, value_enum, value_name = "MEANING", default_value_t)]
     fail: Fail,
-    /// Print one JSON object for each file, each on one line
+    /// Print the result for each history as one line of JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write a JUnit report: a testcase for each history and check
+    /// Write a JUnit XML report with one test case per history and check
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
-    /// Write a page that shows the history and what contradicts what; opens from disk
+    /// Write a self-contained HTML timeline of the history and any violation
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// Judge nothing: write the history in another form to a file, or for etcd to a folder
+    /// Convert the history to another format instead of checking it; for etcd, PATH is a directory
     #[arg(
         long,
         num_args = 2,
@@ -55,18 +55,18 @@ pub(crate) struct Args {
         conflicts_with_all = ["json", "junit", "html"]
     )]
     export: Option<Vec<OsString>>,
-    /// Judge a recording while it is written: a file that grows, or `-`. Ends at the first broken
-    /// guarantee, at a line {"end":true}, at the end of a pipe, or when interrupted
+    /// Check a history while it is being written, from a growing file or `-`. Stops at the first violation, at a line
+    /// {"end":true}, at the end of a pipe, or on an interrupt
     #[arg(long, conflicts_with_all = ["junit", "html", "export"])]
     pub(crate) follow: bool,
-    /// With --follow: end at the end of the file as it is
+    /// With --follow: stop at the current end of the file instead of waiting for more
     #[arg(long, requires = "follow")]
     pub(crate) until_end: bool,
-    /// Give up a search after so many steps and answer "unknown"
+    /// Maximum number of search steps; beyond that the verdict is "unknown"
     #[arg(long, default_value_t = Options::default().steps)]
     steps: u64,
-    /// Megabytes for reading and judging one history and for its page, counted; what would take
-    /// more is not read (exit 4), answered "unknown", or (the page) not written
+    /// Memory budget per history, in megabytes. If it is exceeded, reading fails (exit 4), checking reports "unknown",
+    /// or the HTML page is not written
     #[arg(
         long,
         value_name = "MB",
@@ -74,30 +74,30 @@ pub(crate) struct Args {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     memory: u64,
-    /// How many ms sooner than promised a lease may end
+    /// How much earlier than its TTL a lease may expire, in milliseconds
     #[arg(long, default_value_t = Options::default().lease_tolerance_ns / 1_000_000)]
     lease_tolerance_ms: u64,
-    /// The most operations of a transaction, as the recorded cluster was told
+    /// The recorded cluster's --max-txn-ops setting
     #[arg(long, default_value_t = ClusterSettings::default().max_txn_ops)]
     max_txn_ops: usize,
-    /// The most bytes of a write, as the recorded cluster was told
+    /// The recorded cluster's --max-request-bytes setting
     #[arg(long, default_value_t = ClusterSettings::default().max_request_bytes)]
     max_request_bytes: u64,
-    /// Refusals that the recorded cluster may give: it has auth, a quota, or a corrupt member
+    /// Errors to accept as legitimate, because the recorded cluster has auth, a quota, or a corrupt member
     #[arg(long, value_delimiter = ',', value_name = "REFUSAL")]
     believe: Vec<Believe>,
-    /// Members were replaced: an address answers under another id from then on
+    /// Members were replaced during the recording, so the member id behind an address may change
     #[arg(long)]
     replaced: bool,
-    /// Every grant of a lease is recorded: a lease without one does not exist
+    /// The history contains every lease grant, so a lease without a recorded grant does not exist
     #[arg(long)]
     every_grant: bool,
-    /// The election timeout of the recorded cluster: a new leader gives each lease so much on top
+    /// The recorded cluster's election timeout, by which a new leader extends every lease
     #[arg(long, default_value_t = ClusterSettings::default().election_timeout_ms)]
     election_timeout_ms: u64,
 }
 
-/// A setting of the cluster that explains refusals.
+/// A cluster condition that makes certain errors legitimate.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Believe {
     Auth,
@@ -106,29 +106,30 @@ enum Believe {
 }
 
 impl Args {
-    /// The format asked for; None to select it by content.
+    /// Returns the requested format, or `None` to detect it from the content.
     pub(crate) fn format(&self) -> Option<Format> {
         Format::named(&self.format)
     }
 
-    /// How Jepsen-style logs are read.
+    /// Returns the settings for reading Jepsen-style logs.
     pub(crate) fn settings(&self) -> Settings {
         Settings { model: self.model, initial: self.initial.clone(), fail: self.fail }
     }
 
-    /// The form and the path of an export, if nothing is to be judged.
-    pub(crate) fn export(&self) -> Result<Option<(Form, &Path)>, String> {
+    /// Returns the output format and path, if `--export` was given.
+    pub(crate) fn export(&self) -> Result<Option<(ExportFormat, &Path)>, String> {
         let Some([form, path]) = self.export.as_deref() else { return Ok(None) };
         if self.files.len() > 1 {
-            return Err("--export takes one history".to_owned());
+            return Err("--export accepts only one history".to_owned());
         }
         let word = form.to_string_lossy();
-        let form = Form::named(&word)
-            .ok_or_else(|| format!("--export knows v1, binary and etcd, not {word:?}"))?;
+        let form = ExportFormat::named(&word).ok_or_else(|| {
+            format!("unknown --export format {word:?}: expected v1, binary or etcd")
+        })?;
         Ok(Some((form, Path::new(path))))
     }
 
-    /// How much work a judgement may cost, and what is known of the cluster.
+    /// Returns the checker's resource limits and the recorded cluster's settings.
     pub(crate) fn options(&self) -> Options {
         let lease_tolerance_ns = self.lease_tolerance_ms.saturating_mul(1_000_000);
         let memory_bytes = self.memory.saturating_mul(1 << 20);
@@ -146,17 +147,17 @@ impl Args {
         Options { steps: self.steps, lease_tolerance_ns, memory_bytes, cluster }
     }
 
-    /// The message for a page that was not written because it needs more memory.
+    /// Returns the warning for an HTML page that was skipped because it exceeds the memory budget.
     pub(crate) fn no_page(&self, path: &Path, needed: u64) -> String {
         let (needed, allowed) = (needed.div_ceil(1 << 20), self.memory);
         format!(
-            "{}: not written: making the page takes {needed} MB, and {allowed} are allowed; the \
-             verdict stands, and --memory {needed} writes the page too",
+            "{}: not written: the page needs {needed} MB, but the limit is {allowed} MB; the \
+             verdict is unaffected; use --memory {needed} to write the page",
             path.display()
         )
     }
 
-    /// The limits on reading.
+    /// Returns the size limits for reading a history.
     pub(crate) fn limits(&self) -> Limits {
         let memory_bytes = self.options().memory_bytes;
         let most = Limits::default();
@@ -164,9 +165,9 @@ impl Args {
     }
 }
 
-/// The words for `--format`: `auto`, and the name of each format.
+/// Returns the parser for `--format`, which accepts `auto` and each format's name.
 fn formats() -> PossibleValuesParser {
-    let auto = PossibleValue::new(AUTO).help("By the content");
+    let auto = PossibleValue::new(AUTO).help("Detect the format from the content");
     let format = |about: About| PossibleValue::new(about.name).help(about.help);
     std::iter::once(auto)
         .chain(Format::all().map(|one| format(one.about())))

@@ -1,4 +1,4 @@
-//! `--export FORM PATH`: writes a history in another form.
+//! `--export FORMAT PATH`: converts a history to another format.
 
 use std::fs::File;
 use std::io::{self, BufWriter};
@@ -8,42 +8,42 @@ use mettle_check::export;
 use mettle_check::import::Recording;
 use mettle_checker::history::{History, ReadError};
 
-/// The forms of an export.
+/// An export format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum ExportFormat {
     V1,
     Binary,
     Etcd,
 }
 
-impl Form {
+impl ExportFormat {
     pub(crate) fn named(word: &str) -> Option<Self> {
         match word {
-            "v1" => Some(Form::V1),
-            "binary" => Some(Form::Binary),
-            "etcd" => Some(Form::Etcd),
+            "v1" => Some(ExportFormat::V1),
+            "binary" => Some(ExportFormat::Binary),
+            "etcd" => Some(ExportFormat::Etcd),
             _ => None,
         }
     }
 }
 
-/// The history of an input, if the input is a history of etcd's key space.
+/// Returns the etcd history in `input`, or an error if it is a Jepsen-style log.
 pub(crate) fn history(file: &Path, input: Recording) -> Result<History, ReadError> {
     match input {
         Recording::Etcd { history, .. } => Ok(history),
         _ => Err(ReadError {
             file: file.display().to_string(),
             line: None,
-            cause: "is no history of etcd's key space".to_owned(),
-            remedy: "only such ones can be exported".to_owned(),
+            cause: "is a Jepsen-style log, not an etcd history".to_owned(),
+            remedy: "only etcd histories can be exported".to_owned(),
         }),
     }
 }
 
-/// Writes the history, and prints how many records the form cannot carry.
+/// Writes the history to `to`, and returns the counts of records that the format cannot represent.
 pub(crate) fn export(
     history: &History,
-    form: Form,
+    form: ExportFormat,
     to: &Path,
 ) -> Result<export::LeftOut, export::ExportError> {
     let lines = |write: fn(&History, BufWriter<File>) -> io::Result<BufWriter<File>>| {
@@ -53,8 +53,8 @@ pub(crate) fn export(
             .map_err(|error| export::ExportError::File(to.display().to_string(), error))
     };
     match form {
-        Form::V1 => lines(History::write_to),
-        Form::Binary => lines(History::write_binary_to),
-        Form::Etcd => export::etcd(history, to),
+        ExportFormat::V1 => lines(History::write_to),
+        ExportFormat::Binary => lines(History::write_binary_to),
+        ExportFormat::Etcd => export::etcd(history, to),
     }
 }

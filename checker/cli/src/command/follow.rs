@@ -1,4 +1,4 @@
-//! Follows a recording while it is written, and judges each line as early as possible.
+//! `--follow`: checks a history while it is being written, and reports violations as early as possible.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -17,46 +17,46 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
 use super::args::Args;
-use super::judged::{Exit, Judged};
+use super::judged::{Checked, Exit};
 use super::progress::Progress;
-use super::{complain, say};
+use super::{print_error, print_result};
 
-/// The pause at the end of a file before the next read.
+/// Poll interval at the end of a growing file.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The number of records between judgements; a small number reports a violation soon.
+/// Number of records between checks. A smaller window reports violations sooner.
 const WINDOW: usize = 1_024;
 
-/// Follows the file of the command line until there is a verdict.
+/// Follows the file named on the command line until there is a verdict.
 pub(crate) fn follow(args: &Args) -> Exit {
     let usage = if args.files.len() > 1 {
-        Some("--follow takes one recording")
+        Some("--follow accepts only one history")
     } else if args.format().is_some_and(|format| format.name() != "v1") {
-        Some("--follow takes a recording in our own format, v1")
+        Some("--follow supports only the v1 format")
     } else {
         None
     };
     if let Some(usage) = usage {
-        complain(&format!("{usage}; see --help"));
+        print_error(&format!("{usage}; see --help"));
         return Exit::BadInput;
     }
     let path = &args.files[0];
     let file = path.display().to_string();
     let outcome = followed(path, args).map(|Followed { history, report, unjudged }| {
         if unjudged > 0 {
-            complain(&format!(
-                "{file}: {unjudged} answers were about revisions or leases of which nothing is kept any \
-                 more, and were not judged"
+            print_error(&format!(
+                "{file}: {unjudged} responses were not checked, because they refer to revisions or leases \
+                 that the checker had already discarded"
             ));
         }
         (Recording::Etcd { history, skipped: 0 }, report)
     });
-    let judged = Judged { file, outcome };
-    say(args, &judged);
+    let judged = Checked { file, outcome };
+    print_result(args, &judged);
     judged.exit()
 }
 
 struct Followed {
-    /// The records that the verdict names.
+    /// The records that the verdict cites as evidence.
     history: History,
     report: Report,
     unjudged: u64,
@@ -72,7 +72,10 @@ fn followed(path: &Path, args: &Args) -> Result<Followed, ReadError> {
         remedy: remedy.to_owned(),
     };
     interrupts(&stop).map_err(|error| {
-        bad(format!("interrupts cannot be caught: {error}"), "report this, with the system's name")
+        bad(
+            format!("cannot install signal handlers: {error}"),
+            "report this as a bug, and name your operating system",
+        )
     })?;
     let source = Source::open(path, args.until_end, Arc::clone(&stop))
         .map_err(|error| bad(format!("cannot be opened: {error}"), "check the path"))?;
@@ -110,7 +113,7 @@ fn followed(path: &Path, args: &Args) -> Result<Followed, ReadError> {
         }
         if said.records % 1_000 == 0 {
             progress.show(&format!(
-                "{} records, {} kept, judged up to revision {}",
+                "{} records read, {} in memory, checked up to revision {}",
                 said.records, said.kept, said.revision
             ));
         }
@@ -129,9 +132,9 @@ fn wrong(file: &str, found: &Contradiction, line: Option<u64>) -> ReadError {
     ReadError { file: file.to_owned(), line, cause, remedy: found.remedy.to_owned() }
 }
 
-/// The first interrupt ends the recording, the second one the program.
+/// Installs signal handlers: the first interrupt sets `stop`, and the second exits the process.
 fn interrupts(stop: &Arc<AtomicBool>) -> io::Result<()> {
-    // A signal that comes while its handlers are registered would be caught, and forgotten. It waits.
+    // Block the signals during registration; one that arrived in between would be caught and lost.
     let signals: SigSet = [Signal::SIGINT, Signal::SIGTERM].into_iter().collect();
     signals.thread_block()?;
     for signal in [SIGINT, SIGTERM] {
@@ -142,12 +145,12 @@ fn interrupts(stop: &Arc<AtomicBool>) -> io::Result<()> {
     Ok(())
 }
 
-/// The bytes of a recording. At the end of a file it waits for more.
+/// A reader that waits for more data at the end of a growing file, like `tail -f`.
 struct Source {
     bytes: Box<dyn Read>,
     grows: bool,
     stop: Arc<AtomicBool>,
-    /// A channel that never delivers: waiting for it is a pause.
+    /// A channel that never receives anything, used to sleep with `recv_timeout`.
     pause: (Sender<()>, Receiver<()>),
 }
 
@@ -159,7 +162,7 @@ impl Source {
             let file = File::open(path)?;
             let kind = file.metadata()?.file_type();
             if kind.is_dir() {
-                return Err(io::Error::other("a folder is not a recording"));
+                return Err(io::Error::other("--follow needs a file, not a directory"));
             }
             (Box::new(file), kind.is_file() && !until_end)
         };

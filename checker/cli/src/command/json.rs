@@ -1,11 +1,11 @@
-//! `--json`: one object a line, one line a file.
+//! `--json`: prints one line of JSON per history.
 
 use mettle_check::import::Recording;
 use mettle_checker::Report;
 use mettle_checker::build::Build;
 use serde::Serialize;
 
-use super::judged::Judged;
+use super::judged::Checked;
 
 #[derive(Serialize)]
 struct Line<'a> {
@@ -30,15 +30,15 @@ struct ErrorLine<'a> {
 
 #[derive(Serialize)]
 struct Bad<'a> {
-    /// The file inside the folder, if the argument is a folder.
+    /// The file that caused the error, which may be inside a directory named on the command line.
     file: &'a str,
     line: Option<u64>,
     cause: &'a str,
     remedy: &'a str,
 }
 
-/// `{"file":…,"verdict":"legal",…}`; for an unreadable file `"verdict":"error"`.
-pub(crate) fn line(judged: &Judged) -> String {
+/// Returns the JSON line `{"file":…,"verdict":"legal",…}`. The verdict is `"error"` for an unreadable file.
+pub(crate) fn line(judged: &Checked) -> String {
     let file = &judged.file[..];
     let build = Build::current();
     let json = match &judged.outcome {
@@ -63,7 +63,7 @@ pub(crate) fn line(judged: &Judged) -> String {
             serde_json::to_string(&ErrorLine { file, verdict: "error", error: bad, build })
         }
     };
-    let mut line = json.expect("plain values serialize");
+    let mut line = json.expect("a report serializes to JSON");
     line.push('\n');
     line
 }

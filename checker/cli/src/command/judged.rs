@@ -1,4 +1,4 @@
-//! Reads and judges one file, and maps the result to an exit code.
+//! Reads and checks one history, and maps the result to an exit code.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -11,14 +11,14 @@ use super::args::Args;
 use super::progress::Progress;
 
 /// The result for one file.
-pub(crate) struct Judged {
+pub(crate) struct Checked {
     /// The file as named on the command line.
     pub(crate) file: String,
     /// The history and its report, or the reason why the file cannot be read.
     pub(crate) outcome: Result<(Recording, Report), ReadError>,
 }
 
-/// The exit codes, the worst last.
+/// Exit statuses, in order of increasing severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exit {
     Legal,
@@ -28,7 +28,7 @@ pub(crate) enum Exit {
 }
 
 impl Exit {
-    /// The code for the process.
+    /// Returns the process exit code.
     pub(crate) fn code(self) -> ExitCode {
         ExitCode::from(match self {
             Exit::Legal => 0,
@@ -39,20 +39,20 @@ impl Exit {
     }
 }
 
-impl Judged {
-    /// Reads and judges a file.
+impl Checked {
+    /// Reads and checks the history at `path`.
     pub(crate) fn of(path: &Path, args: &Args, progress: &Progress<'_>) -> Self {
         progress.show("reading");
         let input = import::open(path, args.format(), args.limits(), &args.settings());
         let outcome = input.map(|input| {
-            progress.show(&format!("judging {} records", input.len()));
+            progress.show(&format!("checking {} records", input.len()));
             let report = mettle_check::check(&input, &args.options());
             (input, report)
         });
-        Judged { file: path.display().to_string(), outcome }
+        Checked { file: path.display().to_string(), outcome }
     }
 
-    /// The exit code for this result.
+    /// Returns the exit status for this result.
     pub(crate) fn exit(&self) -> Exit {
         match self.outcome.as_ref().map(|(_, report)| &report.verdict) {
             Err(_) => Exit::BadInput,

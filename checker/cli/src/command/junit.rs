@@ -1,7 +1,7 @@
-//! `--junit FILE`: what continuous integration reads. One testsuite; a testcase for each history and
-//! check. Broken is a failure; unknown and unreadable are errors, since neither is a pass.
+//! `--junit FILE`: writes a JUnit XML report for CI, with one test case per history and check.
 //!
-//! The document has no times: equal histories and builds give equal bytes.
+//! A violation is a failure. Inconclusive checks and unreadable files are errors, so that they do not count as passes.
+//! The report contains no times, so the same histories and build always produce the same bytes.
 
 use std::fmt::Write as _;
 
@@ -9,9 +9,9 @@ use mettle_checker::build::Build;
 use mettle_checker::words::xml;
 use mettle_checker::{Check, Verdict};
 
-use super::judged::Judged;
+use super::judged::Checked;
 
-/// Collects testcases.
+/// Collects test cases for the report.
 #[derive(Default)]
 pub(crate) struct Junit {
     cases: String,
@@ -21,8 +21,8 @@ pub(crate) struct Junit {
 }
 
 impl Junit {
-    /// Adds the testcases of one file.
-    pub(crate) fn add(&mut self, judged: &Judged) {
+    /// Adds the test cases for one history.
+    pub(crate) fn add(&mut self, judged: &Checked) {
         match &judged.outcome {
             Err(error) => {
                 self.errors += 1;
@@ -69,7 +69,7 @@ impl Junit {
         }
     }
 
-    /// The whole document.
+    /// Returns the XML document.
     pub(crate) fn document(&self) -> String {
         let Junit { cases, tests, failures, errors } = self;
         let build = xml(&Build::current().long());

@@ -1,6 +1,7 @@
-//! The command line: arguments ([`args`]), one file after another ([`judged`]), the output for each
-//! file ([`page`], [`json`]) and for all files ([`junit`]). Or one growing file ([`follow`]), or
-//! one file in another form ([`export`]).
+//! The `mettle-check` command line.
+//!
+//! It parses [`args`], checks each history ([`judged`]), prints each result ([`page`] or [`json`]) and optionally
+//! writes a summary ([`junit`]). The other modes check a growing file ([`follow`]) or convert a history ([`export`]).
 
 mod args;
 mod export;
@@ -23,8 +24,8 @@ use mettle_checker::build::Build;
 use mettle_checker::words::printable;
 
 use args::Args;
-use export::Form;
-use judged::{Exit, Judged};
+use export::ExportFormat;
+use judged::{Checked, Exit};
 use junit::Junit;
 use progress::Progress;
 
@@ -43,45 +44,51 @@ pub(crate) fn run() -> ExitCode {
         return follow::follow(&args).code();
     }
     match args.export() {
-        Ok(None) => judge_all(&args),
+        Ok(None) => check_all(&args),
         Ok(Some((form, to))) => export_one(&args, form, to),
         Err(usage) => {
-            complain(&format!("{usage}; see --help"));
+            print_error(&format!("{usage}; see --help"));
             Exit::BadInput
         }
     }
     .code()
 }
 
-fn export_one(args: &Args, form: Form, to: &Path) -> Exit {
+fn export_one(args: &Args, form: ExportFormat, to: &Path) -> Exit {
     let file = &args.files[0];
     let read = import::open(file, args.format(), args.limits(), &args.settings());
     let history = match read.and_then(|input| export::history(file, input)) {
         Ok(history) => history,
         Err(error) => {
-            complain(&error.to_string());
+            print_error(&error.to_string());
             return Exit::BadInput;
         }
     };
     match export::export(&history, form, to) {
         Ok(left) => {
             if !left.is_empty() {
-                complain(&format!("{}: left out: {left}", to.display()));
+                print_error(&format!(
+                    "{}: omitted because the format cannot represent them: {left}",
+                    to.display()
+                ));
             }
             Exit::Legal
         }
         Err(error) => {
-            complain(&error.to_string());
+            print_error(&error.to_string());
             Exit::BadInput
         }
     }
 }
 
-fn judge_all(args: &Args) -> Exit {
+fn check_all(args: &Args) -> Exit {
     let files: Vec<_> =
         args.files.iter().flat_map(|it| import::histories(it, args.format())).collect();
     if args.html.is_some() && files.len() > 1 {
-        complain(&format!("--html shows one history, and {} are named; see --help", files.len()));
+        print_error(&format!(
+            "--html accepts only one history, but {} were given; see --help",
+            files.len()
+        ));
         return Exit::BadInput;
     }
     let mut worst = Exit::Legal;
@@ -89,20 +96,20 @@ fn judge_all(args: &Args) -> Exit {
     for (place, path) in files.iter().enumerate() {
         let name = path.display().to_string();
         let progress = Progress::new(&name, place + 1, files.len());
-        let judged = Judged::of(path, args, &progress);
+        let judged = Checked::of(path, args, &progress);
         drop(progress);
-        say(args, &judged);
+        print_result(args, &judged);
         if let (Some(path), Ok((input, report))) = (&args.html, &judged.outcome) {
             let memory_bytes = args.options().memory_bytes;
             match mettle_check::page::of_recording(
                 &judged.file,
-                &typed(),
+                &command_line(),
                 input,
                 report,
                 memory_bytes,
             ) {
                 Ok(page) => worst = worst.max(written(path, std::fs::write(path, page))),
-                Err(needed) => complain(&args.no_page(path, needed)),
+                Err(needed) => print_error(&args.no_page(path, needed)),
             }
         }
         junit.add(&judged);
@@ -114,8 +121,8 @@ fn judge_all(args: &Args) -> Exit {
     worst
 }
 
-/// The command line of this process, as a shell takes it.
-fn typed() -> String {
+/// Returns this process's command line, quoted for a shell.
+fn command_line() -> String {
     let quoted = |word: String| {
         let is_plain = word.chars().all(|c| c.is_alphanumeric() || "/._-+=:,@%".contains(c));
         if is_plain && !word.is_empty() {
@@ -128,11 +135,10 @@ fn typed() -> String {
     std::iter::once("mettle-check".to_owned()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
-/// Prints the result for one file. A closed pipe is no error: the exit code carries the verdict
-/// too.
-fn say(args: &Args, judged: &Judged) {
+/// Prints the result for one history. Ignores a closed pipe, because the exit code also carries the verdict.
+fn print_result(args: &Args, judged: &Checked) {
     if let Err(error) = &judged.outcome {
-        complain(&error.to_string());
+        print_error(&error.to_string());
     }
     let is_coloured = AutoStream::choice(&io::stdout()) != ColorChoice::Never;
     let parts =
@@ -145,17 +151,17 @@ fn say(args: &Args, judged: &Judged) {
     let _ = out.flush();
 }
 
-/// The exit code after an output file was written or failed.
+/// Reports a failure to write an output file, and returns the resulting exit status.
 fn written(path: &Path, done: io::Result<()>) -> Exit {
     match done {
         Ok(()) => Exit::Legal,
         Err(error) => {
-            complain(&format!("{}: cannot be written: {error}; check the path", path.display()));
+            print_error(&format!("{}: cannot be written: {error}; check the path", path.display()));
             Exit::BadInput
         }
     }
 }
 
-fn complain(what: &str) {
+fn print_error(what: &str) {
     let _ = writeln!(io::stderr(), "mettle-check: {}", printable(what));
 }

@@ -1,5 +1,4 @@
-//! The output for a terminal: the verdict, its sentence, the records that contradict each other in
-//! the order of time, and the figures.
+//! Terminal output: the verdict, its explanation, the conflicting records in time order, and summary statistics.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -11,15 +10,15 @@ use mettle_checker::words::{folded, long_keys};
 use mettle_checker::{Figures, Report, Verdict};
 use mettle_page::table::table;
 
-use super::judged::Judged;
+use super::judged::Checked;
 
-/// The width of the sentence, in characters.
+/// Width at which the explanation is wrapped, in characters.
 const WIDTH: usize = 98;
 
-/// The most keys that are shown in full below the table.
+/// Maximum number of long keys printed in full below the table.
 const KEYS_MAX: usize = 8;
 
-/// The colour of a verdict's word.
+/// Returns the text style for a verdict.
 fn colour(verdict: &Verdict) -> Style {
     let colour = match verdict {
         Verdict::Legal => AnsiColor::Green,
@@ -29,8 +28,8 @@ fn colour(verdict: &Verdict) -> Style {
     colour.on_default().bold()
 }
 
-/// The output for one file, in parts with their styles; empty if the file cannot be read.
-pub(crate) fn page(judged: &Judged) -> Vec<(Style, String)> {
+/// Returns the output for one history as styled fragments, or nothing if the file could not be read.
+pub(crate) fn page(judged: &Checked) -> Vec<(Style, String)> {
     let Ok((recording, report)) = &judged.outcome else { return Vec::new() };
     vec![
         (Style::new(), format!("{}: ", judged.file)),
@@ -85,12 +84,12 @@ fn figures(recording: &Recording, report: &Report) -> String {
         return format!("{operations}{skipped}; model {}{nemesis}", log.model.name());
     }
     let revisions = match (revisions, &report.verdict) {
-        // A search finds an order without revisions.
+        // The linearizability search succeeded without using revisions.
         (0, Verdict::Legal) => String::new(),
-        (0, _) => "order not established; ".to_owned(),
+        (0, _) => "write order not established; ".to_owned(),
         (count, _) => format!("{count} revisions; "),
     };
     format!(
-        "{operations} ({placed} placed){skipped}; {revisions}{watchers} watchers, {events} events"
+        "{operations} ({placed} of them took effect){skipped}; {revisions}{watchers} watchers, {events} events"
     )
 }

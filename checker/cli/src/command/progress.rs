@@ -1,8 +1,8 @@
-//! The progress line on a terminal, which disappears at the end.
+//! A progress line on the terminal, which is erased when the check ends.
 
 use std::io::{IsTerminal as _, Write as _};
 
-/// The file that is being judged, among the others.
+/// The progress line for file `number` of `of`.
 pub(crate) struct Progress<'a> {
     file: &'a str,
     number: usize,
@@ -11,12 +11,12 @@ pub(crate) struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    /// Shows nothing if standard error is not a terminal.
+    /// Creates a progress line. It is shown only if standard error is a terminal.
     pub(crate) fn new(file: &'a str, number: usize, of: usize) -> Self {
         Progress { file, number, of, shown: std::io::stderr().is_terminal() }
     }
 
-    /// Shows the present activity.
+    /// Shows the current activity.
     pub(crate) fn show(&self, doing: &str) {
         if self.shown {
             let Progress { file, number, of, .. } = self;

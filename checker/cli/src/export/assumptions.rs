@@ -1,5 +1,5 @@
-//! Makes operations meet what etcd's validation assumes: each client's operations are strictly sequential at times
-//! above zero, and a read shows the empty store.
+//! Adjusts exported operations to the assumptions of etcd's validator: each client's operations are strictly
+//! sequential, all times are positive, and some read observes the empty store.
 //!
 //! # Source
 //! etcd `tests/robustness/validate/validate.go`, `checkValidationAssumptions`.
@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use crate::import::etcd::wire::{Input, Line, Output, Range, RangeOutput};
 
-/// The first call leaves this much time for the read of the empty store (ns).
+/// Earliest time of the first call, which leaves time for a read of the empty store (ns).
 const FIRST_CALL_NS: i64 = 3;
 
-/// Adapts the operations, and returns by how much their times moved (ns). `is_fresh` says that the store was empty.
+/// Adjusts `lines` and returns the shift applied to their times (ns). `is_fresh` means the store started empty.
 pub(super) fn meet(lines: &mut Vec<Line>, is_fresh: bool) -> i64 {
     lines.sort_by_key(|line| line.call);
     let later_ns = lines.first().map_or(0, |first| FIRST_CALL_NS.saturating_sub(first.call).max(0));
@@ -20,7 +20,7 @@ pub(super) fn meet(lines: &mut Vec<Line>, is_fresh: bool) -> i64 {
         unused_id = unused_id.wrapping_add(1);
         unused_id
     };
-    // For each process: its present client id, and its last return.
+    // Per process: its current client id and its last return time.
     let mut clients: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
     for line in lines.iter_mut() {
         line.call = line.call.saturating_add(later_ns);

@@ -1,4 +1,4 @@
-//! Writes operations as etcd's robustness tests write them.
+//! Writes operations in the report format of etcd's robustness tests.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,13 +19,13 @@ use mettle_checker::history::{
 };
 use mettle_checker::words;
 
-/// The number of clients over which processes are spread.
+/// Number of client directories across which processes are distributed.
 const CLIENTS: u64 = 10;
 
 /// Replaces the range end `\0`, which etcd's model takes literally.
 const LAST_KEY: &str = "\u{10ffff}\u{10ffff}";
 
-/// The revision in an answer without a revision of the store.
+/// The revision written for responses that carry no store revision.
 const NO_REVISION: i64 = -1;
 
 #[derive(Default)]
@@ -34,11 +34,11 @@ struct Client {
     watches: Vec<Watch>,
 }
 
-/// Writes a report into a new or empty folder, and returns what was left out.
-pub fn etcd(history: &History, folder: &Path) -> Result<LeftOut, ExportError> {
+/// Writes a robustness test report into a new or empty directory, and returns the counts of omitted records.
+pub fn etcd(history: &History, directory: &Path) -> Result<LeftOut, ExportError> {
     if history.origin.start_revision.is_some_and(|start| start > 1) {
         return Err(ExportError::History(
-            "the history begins with a store that holds keys, and a report of etcd's cannot",
+            "the history starts with a non-empty store, which etcd's report format cannot represent",
         ));
     }
     let mut left = LeftOut::default();
@@ -46,7 +46,7 @@ pub fn etcd(history: &History, folder: &Path) -> Result<LeftOut, ExportError> {
     let own = |process: u64| process % CLIENTS + 1;
     none_expires(history)?;
     let ends = history.records.iter().filter_map(|record| record.return_ns);
-    // Etcd's tests end an operation without a return one second after the last return.
+    // As in etcd's tests, an operation that never returned ends one second after the last return.
     let never = ends.max().unwrap_or(0).saturating_add(1_000_000_000);
     let mut lines = Vec::new();
     for record in history.records.iter().filter(|record| record.request.op().is_operation()) {
@@ -67,11 +67,11 @@ pub fn etcd(history: &History, folder: &Path) -> Result<LeftOut, ExportError> {
         watch.responses.iter_mut().flatten().for_each(|response| response.time += later_ns);
         clients.entry(own(process)).or_default().watches.push(watch);
     }
-    write(&clients, folder)?;
+    write(&clients, directory)?;
     Ok(left)
 }
 
-/// Refuses a history in which a lease may have expired: a report has no times to live.
+/// Rejects a history in which a lease may have expired, because the report format has no TTLs.
 fn none_expires(history: &History) -> Result<(), ExportError> {
     let times = history.records.iter().map(|record| record.return_ns.unwrap_or(record.call_ns));
     let last = times.max().unwrap_or(0);
@@ -87,22 +87,23 @@ fn none_expires(history: &History) -> Result<(), ExportError> {
             && record.call_ns.saturating_add(over) <= last
         {
             let what = words::request(&record.request);
-            let cause = "a lease that may have expired by the end";
+            let cause = "leases that may expire before the history ends";
             return Err(ExportError::Words { id: record.id, what, cause });
         }
     }
     Ok(())
 }
 
-fn write(clients: &BTreeMap<u64, Client>, folder: &Path) -> Result<(), ExportError> {
+fn write(clients: &BTreeMap<u64, Client>, directory: &Path) -> Result<(), ExportError> {
     let file = |path: &Path, error: io::Error| ExportError::File(path.display().to_string(), error);
-    let new = fs::create_dir_all(folder).and_then(|()| fs::read_dir(folder)?.next().transpose());
-    if new.map_err(|error| file(folder, error))?.is_some() {
-        let error = io::Error::other("the folder is not empty");
-        return Err(file(folder, error));
+    let new =
+        fs::create_dir_all(directory).and_then(|()| fs::read_dir(directory)?.next().transpose());
+    if new.map_err(|error| file(directory, error))?.is_some() {
+        let error = io::Error::other("the directory is not empty");
+        return Err(file(directory, error));
     }
     for (number, client) in clients {
-        let own = folder.join(format!("client-{number}"));
+        let own = directory.join(format!("client-{number}"));
         fs::create_dir_all(&own).map_err(|error| file(&own, error))?;
         let path = own.join("operations.json");
         objects(&path, &client.operations).map_err(|error| file(&path, error))?;
@@ -112,7 +113,7 @@ fn write(clients: &BTreeMap<u64, Client>, folder: &Path) -> Result<(), ExportErr
     Ok(())
 }
 
-/// Writes one object a line; an empty list gives no file, as with etcd.
+/// Writes one JSON object per line. Like etcd, creates no file for an empty list.
 fn objects<T: Serialize>(path: &Path, all: &[T]) -> io::Result<()> {
     if all.is_empty() {
         return Ok(());
@@ -125,7 +126,7 @@ fn objects<T: Serialize>(path: &Path, all: &[T]) -> io::Result<()> {
     out.flush()
 }
 
-/// Whether the operation may have changed a key, so that it cannot be left out.
+/// Returns whether the operation may have changed a key, in which case it cannot be omitted.
 fn may_write(record: &Record) -> bool {
     if record.outcome == Outcome::Fail {
         return false;
@@ -140,7 +141,7 @@ fn may_write(record: &Record) -> bool {
     }
 }
 
-/// The line of an operation, or the reason why the format cannot carry it.
+/// Converts a record to a report line, or returns what the format cannot represent.
 fn line(record: &Record, never: u64) -> Result<Line, &'static str> {
     let output = match (record.outcome, &record.response) {
         (Outcome::Ok, Some(response)) => output(response)?,
@@ -159,7 +160,7 @@ fn line(record: &Record, never: u64) -> Result<Line, &'static str> {
             let model = error.message.trim_start_matches("etcdserver: ");
             Output { client_error: model.to_owned(), ..Output::default() }
         }
-        _ => return Err("definite errors"),
+        _ => return Err("operations that definitely failed"),
     };
     let returned = record.return_ns.unwrap_or(never) as i64;
     let client_id = record.process as i64;
@@ -194,9 +195,9 @@ fn input(record: &Record) -> Result<Input, &'static str> {
             Input { kind: "leaseRevoke".to_owned(), lease_revoke, ..Input::default() }
         }
         Request::LeaseKeepAlive(_) | Request::LeaseTimeToLive(_) | Request::LeaseLeases(_) => {
-            return Err("renewals of leases and questions about them");
+            return Err("lease keep-alives and lease queries");
         }
-        _ => return Err("requests that etcd's reports do not know"),
+        _ => return Err("requests of unsupported types"),
     })
 }
 
@@ -214,11 +215,11 @@ fn transaction(
     Ok(Input { kind: "txn".to_owned(), txn: Some(txn), ..Input::default() })
 }
 
-/// A condition of the format: equality of the revision or the version. The absence of a key can be
-/// asked for in several ways.
+/// Converts a compare. The format supports only equality of the mod revision or version; every form of "the key does
+/// not exist" maps to mod revision 0.
 fn condition(compare: &Compare) -> Result<Condition, &'static str> {
     if compare.result != CompareResult::Equal || !compare.range_end.is_empty() {
-        return Err("transactions with conditions other than equality on one key");
+        return Err("transactions with compares other than equality on a single key");
     }
     let key = text(&compare.key)?;
     let condition = Condition { key, ..Condition::default() };
@@ -228,7 +229,7 @@ fn condition(compare: &Compare) -> Result<Condition, &'static str> {
         Operand::Version(version @ 1..) => {
             Ok(Condition { expected_version: Some(version), ..condition })
         }
-        _ => Err("transactions with conditions on values, leases or revisions of creation"),
+        _ => Err("transactions that compare values, leases or create revisions"),
     }
 }
 
@@ -245,7 +246,7 @@ fn operation(op: &RequestOp) -> Result<Operation, &'static str> {
             ..Operation::default()
         },
         RequestOp::Range(range) if range.revision > 0 => {
-            return Err("transactions that read the past");
+            return Err("transactions with reads at a past revision");
         }
         RequestOp::Range(range) => {
             let Range { start, end, limit, keys_only, .. } = whole_range(range)?;
@@ -255,13 +256,13 @@ fn operation(op: &RequestOp) -> Result<Operation, &'static str> {
                 ..Operation::default()
             }
         }
-        RequestOp::Txn(_) => return Err("transactions inside transactions"),
+        RequestOp::Txn(_) => return Err("nested transactions"),
     })
 }
 
 fn put_of(put: &PutRequest) -> Result<Put, &'static str> {
     if put.ignore_value || put.ignore_lease {
-        return Err("puts that keep the value or the lease");
+        return Err("puts with ignore_value or ignore_lease");
     }
     Ok(Put {
         key: text(&put.key)?,
@@ -273,7 +274,7 @@ fn put_of(put: &PutRequest) -> Result<Put, &'static str> {
 
 fn delete_of(delete: &DeleteRangeRequest) -> Result<Delete, &'static str> {
     if !delete.range_end.is_empty() {
-        return Err("deletions of more than one key");
+        return Err("range deletes");
     }
     Ok(Delete { key: text(&delete.key)?, ..Delete::default() })
 }
@@ -290,12 +291,12 @@ fn whole_range(range: &RangeRequest) -> Result<Range, &'static str> {
         () if range.serializable => Err("serializable reads"),
         // etcd's model ignores `KeysOnly` for a single key.
         () if range.count_only || (range.keys_only && range.range_end.is_empty()) => {
-            Err("reads of counts only, or of one key without its value")
+            Err("count_only reads or single-key keys_only reads")
         }
         () if *sort_order == SortOrder::Descend || *sort_target != SortTarget::Key => {
             Err("sorted reads")
         }
-        () if bounds != [0; 4] => Err("reads with bounds of revisions"),
+        () if bounds != [0; 4] => Err("reads with revision filters"),
         () => Ok(Range {
             start: text(&range.key)?,
             end: if *range.range_end == [0] {
@@ -331,17 +332,17 @@ fn output(response: &Response) -> Result<Output, &'static str> {
         Response::Compact(_) => {
             Output { compact: Some(Nothing {}), revision: NO_REVISION, ..output }
         }
-        // etcd's model has the id in the request only.
+        // etcd's model stores the lease id only in the request.
         Response::LeaseGrant(_) => Output { lease_grant: Some(Lease::default()), ..output },
         Response::LeaseRevoke(_) => Output { lease_revoke: Some(Nothing {}), ..output },
         Response::LeaseKeepAlive(_) | Response::LeaseTimeToLive(_) | Response::LeaseLeases(_) => {
-            return Err("renewals of leases and questions about them");
+            return Err("lease keep-alives and lease queries");
         }
-        _ => return Err("answers that etcd's reports do not know"),
+        _ => return Err("responses of unsupported types"),
     })
 }
 
-/// The answer to a transaction of one operation.
+/// Wraps `found` as the response of a successful single-operation transaction.
 fn done(output: Output, found: Found) -> Output {
     let txn = TxnOutput { failure: false, results: Some(vec![found]) };
     Output { txn: Some(txn), ..output }
@@ -355,7 +356,7 @@ fn result(response: &ResponseOp) -> Result<Found, &'static str> {
         }
         ResponseOp::Put(_) => Found::default(),
         ResponseOp::DeleteRange(delete) => Found { deleted: delete.deleted, ..Found::default() },
-        ResponseOp::Txn(_) => return Err("transactions inside transactions"),
+        ResponseOp::Txn(_) => return Err("nested transactions"),
     })
 }
 

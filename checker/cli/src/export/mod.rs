@@ -1,15 +1,17 @@
-//! Exports histories to the report folder of etcd's robustness tests, so that etcd's own checker
-//! can judge them too.
+//! Exports histories in the report format of etcd's robustness tests, so that etcd's own checker can check them too.
 //!
-//! The format cannot carry every record. A record that it cannot express is **refused** if the
-//! operation may have changed a key, since the history would be another one without it. It is
-//! **left out** otherwise: reads with options (serializable, sorted, counts only, bounds of
-//! revisions), transactions of such reads, renewals of leases and questions about them, watchers
-//! with filters or of ranges that are no prefix, definite errors (except those of compactions),
-//! quiet periods. Some fields are lost: clusters, members and terms; create revisions, leases of
-//! keys, `more`, previous values of puts and deletions; times to live (a history in which a lease
-//! may have expired is refused); creation and cancellation of watchers. Values of 20 bytes or more,
-//! and values that are no text, become 32-bit hashes.
+//! The format cannot represent every record. If such a record may have changed a key, the export **fails**, because
+//! dropping it would change the history's meaning. The following records are **omitted**:
+//!
+//! - reads that are serializable, sorted, count-only or have revision filters, and transactions of such reads;
+//! - lease keep-alives and lease queries;
+//! - watchers with filters or with non-prefix ranges;
+//! - operations that definitely failed, except compactions;
+//! - quiescent periods.
+//!
+//! Some fields are lost: cluster ids, member ids and terms; create revisions, leases of keys, `more`, and previous
+//! values of puts and deletes; TTLs (the export fails if a lease may have expired); and watcher creation and
+//! cancellation. Values of 20 bytes or more, and values that are not UTF-8, become 32-bit hashes.
 
 mod assumptions;
 mod etcd;
@@ -22,7 +24,7 @@ pub use etcd::etcd;
 
 use mettle_checker::history::Blob;
 
-/// The number of records of each kind that were left out.
+/// The number of omitted records of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeftOut(BTreeMap<&'static str, u64>);
 
@@ -31,7 +33,7 @@ impl LeftOut {
         *self.0.entry(what).or_default() += 1;
     }
 
-    /// Whether no record was left out.
+    /// Returns whether no record was omitted.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -51,16 +53,16 @@ impl fmt::Display for LeftOut {
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// The format cannot express an operation that may have changed keys.
-    #[error("record {id} ({what}): {cause}, which the format cannot carry")]
+    #[error("record {id} ({what}): etcd's report format cannot represent {cause}")]
     Words {
         /// The record's id.
         id: u64,
-        /// The request as text.
+        /// A description of the request.
         what: String,
-        /// The part that cannot be expressed.
+        /// The unsupported feature.
         cause: &'static str,
     },
-    /// The whole history is not of the format's kind.
+    /// The format cannot represent the history as a whole.
     #[error("{0}")]
     History(&'static str),
     /// A file cannot be written.
@@ -68,8 +70,8 @@ pub enum ExportError {
     File(String, std::io::Error),
 }
 
-/// A key as text; a report cannot name other keys.
+/// Converts a key to a string. The report format supports only UTF-8 keys.
 fn text(blob: &Blob) -> Result<String, &'static str> {
-    let text = std::str::from_utf8(blob).map_err(|_| "keys that are no text")?;
+    let text = std::str::from_utf8(blob).map_err(|_| "operations on non-UTF-8 keys")?;
     Ok(text.to_owned())
 }

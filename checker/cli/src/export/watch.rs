@@ -1,13 +1,13 @@
-//! Writes watches as etcd's robustness tests write them: each watcher on its own, with the
-//! responses that its client library would deliver.
+//! Writes watches in the report format of etcd's robustness tests: one entry per watcher, with the responses that
+//! etcd's client library would deliver.
 
 use super::{LeftOut, text};
 use crate::import::etcd::convert::prefix_end;
-use crate::import::etcd::wire::{Kept, Value, Watch, WatchAnswer, WatchAsked, WatchEvent};
+use crate::import::etcd::wire::{PrevValue, Value, Watch, WatchEvent, WatchReply, WatchRequest};
 use mettle_checker::history::{Event, EventType, History, WatchCreateRequest, WatchResponse};
 use mettle_checker::streams::{Watcher, is_progress, streams};
 
-/// Watchers in the format's reach, with their processes.
+/// Converts the watchers that the format can represent, each with its process id, and counts the others in `left`.
 pub(super) fn watches(history: &History, left: &mut LeftOut) -> Vec<(u64, Watch)> {
     let mut all = Vec::new();
     for watcher in &streams(&history.records).watchers {
@@ -20,7 +20,7 @@ pub(super) fn watches(history: &History, left: &mut LeftOut) -> Vec<(u64, Watch)
 }
 
 fn watch(watcher: &Watcher<'_>) -> Result<Watch, &'static str> {
-    let mut responses: Vec<WatchAnswer> = Vec::new();
+    let mut responses: Vec<WatchReply> = Vec::new();
     let mut parts: Vec<WatchEvent> = Vec::new();
     for arrival in &watcher.arrivals {
         let WatchResponse { header, events, fragment, .. } = arrival.response;
@@ -32,7 +32,7 @@ fn watch(watcher: &Watcher<'_>) -> Result<Watch, &'static str> {
             continue;
         }
         let events = std::mem::take(&mut parts);
-        responses.push(WatchAnswer {
+        responses.push(WatchReply {
             events: (!events.is_empty()).then_some(events),
             is_progress_notify: progress,
             revision: header.revision,
@@ -43,7 +43,7 @@ fn watch(watcher: &Watcher<'_>) -> Result<Watch, &'static str> {
     Ok(Watch { request: asked(watcher)?, responses: Some(responses) })
 }
 
-fn asked(watcher: &Watcher<'_>) -> Result<WatchAsked, &'static str> {
+fn asked(watcher: &Watcher<'_>) -> Result<WatchRequest, &'static str> {
     let WatchCreateRequest { key, range_end, filters, .. } = watcher.request;
     if !filters.is_empty() {
         return Err("watchers with filters");
@@ -52,16 +52,16 @@ fn asked(watcher: &Watcher<'_>) -> Result<WatchAsked, &'static str> {
     let with_prefix = !range_end.is_empty();
     let key = if everything { String::new() } else { text(key)? };
     if with_prefix && !everything && prefix_end(key.as_bytes()) != *range_end {
-        return Err("watchers of ranges that are no prefix");
+        return Err("watchers on non-prefix ranges");
     }
-    Ok(WatchAsked {
+    Ok(WatchRequest {
         key,
-        // The first revision of the watcher, also for "from now on".
+        // The effective start revision, even if the request's start revision was 0.
         revision: watcher.start,
         with_prefix,
         with_progress_notify: watcher.request.progress_notify,
         with_prev_kv: watcher.request.prev_kv.then_some(true),
-        ..WatchAsked::default()
+        ..WatchRequest::default()
     })
 }
 
@@ -75,6 +75,6 @@ fn wire_event(event: &Event) -> Result<WatchEvent, &'static str> {
         value: if put { Value::of(&kv.value) } else { Value::default() },
         revision: kv.mod_revision,
         is_create: event.is_create.map_or(shown, |said| Some(said.0)),
-        prev_value: event.prev_kv.as_ref().map(Kept::of),
+        prev_value: event.prev_kv.as_ref().map(PrevValue::of),
     })
 }

@@ -1,4 +1,4 @@
-//! Our own format in its compact form: [`mettle_checker::history::binary`].
+//! Importer for Mettle's compact binary history format; see [`mettle_checker::history::binary`].
 
 use mettle_checker::history::ReadError;
 use mettle_checker::history::binary::MAGIC;
@@ -12,13 +12,13 @@ impl Importer for Binary {
     fn about(&self) -> About {
         About {
             name: "binary",
-            help: "The compact form of the same",
-            what: "the compact form of the same, below",
-            judged_as: "the same",
+            help: "The compact binary encoding of v1",
+            what: "the compact binary encoding of `v1`",
+            judged_as: "as `v1`",
         }
     }
 
-    fn shows(&self, head: &Head<'_>) -> bool {
+    fn detects(&self, head: &Head<'_>) -> bool {
         head.bytes.starts_with(&MAGIC)
     }
 

@@ -9,22 +9,22 @@ use mettle_checker::history::ReadError;
 use super::bad;
 use super::format::Format;
 
-/// How many levels below the named directory are searched.
+/// Maximum search depth below the given directory.
 const DEPTH_MAX: u32 = 5;
-/// How many directories are searched.
+/// Maximum number of directories to search.
 const DIRECTORIES_MAX: usize = 100_000;
 
 /// The directory of one test run.
 pub(super) struct Run {
     pub(super) directory: PathBuf,
-    /// Its history; `None` for a report of etcd, which has a file for each client.
+    /// The history file and its format; `None` for an etcd robustness report, which has files for each client.
     pub(super) file: Option<(PathBuf, Format)>,
 }
 
-/// The histories that a path names, in the order of their names: the path itself, unless it is a directory that holds
-/// several runs.
+/// Returns the histories at `path`, sorted by name. That is `path` itself, unless it is a directory that contains
+/// several test runs.
 pub fn histories(path: &Path, format: Option<Format>) -> Vec<PathBuf> {
-    // Reading the path reports any error.
+    // Errors are ignored here, and reported when the path is read.
     let runs = if path.is_dir() { runs(path, format).unwrap_or_default() } else { Vec::new() };
     if runs.len() < 2 {
         vec![path.to_owned()]
@@ -33,25 +33,25 @@ pub fn histories(path: &Path, format: Option<Format>) -> Vec<PathBuf> {
     }
 }
 
-/// At least one run.
+/// Finds the test runs in `directory`. Returns an error if there are none.
 pub(super) fn runs(directory: &Path, format: Option<Format>) -> Result<Vec<Run>, ReadError> {
     let name = directory.display().to_string();
     let mut search = Search { format, visited: BTreeSet::new(), runs: Vec::new() };
     search.visit(directory, DEPTH_MAX).map_err(|error| {
-        bad(&name, None, format!("cannot be searched: {error}"), "name a directory of test runs")
+        bad(&name, None, format!("cannot be searched: {error}"), "pass a directory of test runs")
     })?;
     if search.runs.is_empty() {
         let files = search.formats().flat_map(|format| format.0.files());
         let known: Vec<&str> = files.copied().chain(["client-* directories"]).collect();
-        let cause = format!("holds no history (looked for {})", known.join(", "));
-        return Err(bad(&name, None, cause, "name the history file"));
+        let cause = format!("contains no history (looked for {})", known.join(", "));
+        return Err(bad(&name, None, cause, "pass the path of the history file"));
     }
     Ok(search.runs)
 }
 
 struct Search {
     format: Option<Format>,
-    /// Canonical paths: Jepsen's `latest` and `current` are links to runs that are there under their own names too.
+    /// Canonical paths already searched. Avoids duplicates from Jepsen's `latest` and `current` symlinks.
     visited: BTreeSet<PathBuf>,
     runs: Vec<Run>,
 }
@@ -87,12 +87,12 @@ impl Search {
     }
 }
 
-/// Whether a directory is that of a client in a report of etcd's robustness tests.
+/// Returns whether `path` is a client directory of an etcd robustness report.
 pub(super) fn is_client(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("client-"))
 }
 
-/// In the order of their names.
+/// Returns the subdirectories of `directory`, sorted by name.
 pub(super) fn subdirectories(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let paths = std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
     let mut paths = paths.collect::<io::Result<Vec<PathBuf>>>()?;

@@ -1,4 +1,4 @@
-//! A format of histories: one [`Importer`], and one row of the table in the parent module.
+//! The [`Importer`] trait, which each history format implements, and format detection.
 
 use std::fmt;
 
@@ -8,31 +8,31 @@ use super::source::Stream;
 use super::{FORMATS, NO_HISTORY, Recording, bad};
 use crate::log::Settings;
 
-/// The description of a format for users.
+/// User-facing descriptions of a format.
 #[derive(Clone, Copy, Debug)]
 pub struct About {
-    /// The word for `--format`.
+    /// The value for `--format`.
     pub name: &'static str,
-    /// Its line in `--help`.
+    /// The description in `--help`.
     pub help: &'static str,
-    /// The description of the format in README.
+    /// The description in the format table of `docs/checker.md`.
     pub what: &'static str,
-    /// The model that judges the format's histories, for README.
+    /// The model that its histories are checked against, for the same table.
     pub judged_as: &'static str,
 }
 
-/// A format in which histories are recorded.
+/// Detects and reads one history format.
 pub(super) trait Importer: Sync {
-    /// The description for users.
+    /// Returns the user-facing descriptions.
     fn about(&self) -> About;
 
-    /// Whether the first bytes of a stream show this format.
-    fn shows(&self, head: &Head<'_>) -> bool;
+    /// Returns whether the start of a stream matches this format.
+    fn detects(&self, head: &Head<'_>) -> bool;
 
-    /// Reads a stream that shows this format or was named as this format.
+    /// Reads a stream in this format.
     fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError>;
 
-    /// The names that a history of this format has in the directory of a test run, the preferred name first.
+    /// Returns the file names that this format uses in a test run's directory, in order of preference.
     fn files(&self) -> &'static [&'static str] {
         &[]
     }
@@ -41,7 +41,7 @@ pub(super) trait Importer: Sync {
 /// The first bytes of a stream.
 pub(super) struct Head<'a> {
     pub(super) bytes: &'a [u8],
-    /// The part of the bytes that is text.
+    /// The longest valid UTF-8 prefix of `bytes`, without a byte order mark.
     pub(super) text: &'a str,
     /// The first line that is neither blank nor a comment; empty if there is none.
     pub(super) first: &'a str,
@@ -56,31 +56,31 @@ impl<'a> Head<'a> {
         Head { bytes, text, first }
     }
 
-    /// The rest of the first line, if the line begins an object.
+    /// Returns the rest of the first line, if that line starts with `{`.
     pub(super) fn object(&self) -> Option<&'a str> {
         self.first.strip_prefix('{').map(str::trim_start)
     }
 }
 
-/// A stream to read.
+/// An open input stream, with the limits and settings for reading it.
 pub(super) struct Opened<'a> {
-    /// The name for errors.
+    /// The input's name, for error messages.
     pub(super) name: &'a str,
     pub(super) stream: Stream,
     pub(super) limits: Limits,
     pub(super) settings: &'a Settings,
 }
 
-/// The memory charged for one byte of a format that is read whole, the byte included.
+/// Estimated bytes of memory needed per input byte, for formats that are loaded entirely into memory.
 const TEXT_WEIGHT: u64 = 24;
 
-/// The size limit of a format that is read whole.
+/// Returns the maximum input size in bytes for formats that are loaded entirely into memory.
 pub(super) fn text_limit(limits: Limits) -> u64 {
     limits.total_bytes.min(limits.memory_bytes / TEXT_WEIGHT)
 }
 
 impl Opened<'_> {
-    /// The whole stream without a byte order mark, with a line feed for every kind of line ending.
+    /// Reads the entire stream, stripping a byte order mark and converting all line endings to LF.
     pub(super) fn bytes(self) -> Result<Vec<u8>, ReadError> {
         let mut bytes = self.stream.bytes(self.name, text_limit(self.limits))?;
         if bytes.starts_with("\u{feff}".as_bytes()) {
@@ -98,44 +98,44 @@ impl Opened<'_> {
         Ok(bytes)
     }
 
-    /// The same as text.
+    /// Like [`Opened::bytes`], but also validates UTF-8.
     pub(super) fn text(self) -> Result<String, ReadError> {
         let name = self.name;
         String::from_utf8(self.bytes()?).map_err(|error| {
             let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
             let line = before.split(|byte| *byte == b'\n').count() as u64;
-            bad(name, Some(line), "is not a text", NO_HISTORY)
+            bad(name, Some(line), "is not valid UTF-8 text", NO_HISTORY)
         })
     }
 }
 
-/// One of the known formats.
+/// A supported history format.
 #[derive(Clone, Copy)]
 pub struct Format(pub(super) &'static dyn Importer);
 
 impl Format {
-    /// All formats, in the order in which they are tried on first bytes.
+    /// Returns all formats, in detection order.
     pub fn all() -> impl Iterator<Item = Format> {
         FORMATS.into_iter().map(Format)
     }
 
-    /// The format of a name.
+    /// Returns the format with this `--format` name.
     pub fn named(name: &str) -> Option<Format> {
         Format::all().find(|format| format.name() == name)
     }
 
-    /// The format that first bytes show.
-    pub(super) fn shown_by(head: &[u8]) -> Option<Format> {
+    /// Detects the format from the first bytes of a stream.
+    pub(super) fn detect(head: &[u8]) -> Option<Format> {
         let head = Head::new(head);
-        Format::all().find(|format| format.0.shows(&head))
+        Format::all().find(|format| format.0.detects(&head))
     }
 
-    /// The word for `--format`.
+    /// Returns the value for `--format`.
     pub fn name(self) -> &'static str {
         self.about().name
     }
 
-    /// The description for users.
+    /// Returns the user-facing descriptions.
     pub fn about(self) -> About {
         self.0.about()
     }

@@ -1,5 +1,5 @@
-//! Reads Jepsen's `jepsen.log` and `history.txt`. Both have a line `PROCESS :TYPE :F VALUE [ERROR]` for each
-//! operation; the log has the logger's name before it.
+//! Reads Jepsen's `jepsen.log` and `history.txt`. Both have one line `PROCESS :TYPE :F VALUE [ERROR]` per
+//! operation; in the log, the logger's name precedes it.
 //!
 //! # Source
 //! Jepsen's `op->str` and `prn-op`, in `jepsen.print` since 0.3.12 and in `jepsen.util` before.
@@ -23,11 +23,11 @@ impl Importer for Jepsen {
             name: "jepsen",
             help: "Jepsen's jepsen.log or history.txt",
             what: "Jepsen's `jepsen.log` of any version, and its `history.txt`",
-            judged_as: "the [model](#models) of `--model`",
+            judged_as: "the [model](#models) chosen by `--model`",
         }
     }
 
-    fn shows(&self, head: &Head<'_>) -> bool {
+    fn detects(&self, head: &Head<'_>) -> bool {
         let mut lines =
             head.bytes.split(|byte| b"\r\n".contains(byte)).map(String::from_utf8_lossy);
         is_operation(head.first) || lines.any(|line| logged(&line).is_some())
@@ -44,14 +44,14 @@ impl Importer for Jepsen {
     }
 }
 
-/// Whether a text begins with a process and a keyword.
+/// Returns whether `text` starts with a process id followed by a keyword.
 fn is_operation(text: &str) -> bool {
     let mut words = text.split_ascii_whitespace();
     let is_process = |word: &str| word == ":nemesis" || word.parse::<i64>().is_ok();
     words.next().is_some_and(is_process) && words.next().is_some_and(|word| word.starts_with(':'))
 }
 
-/// The operation in a line of a log.
+/// Extracts the operation from a log line, if it has one.
 fn logged(line: &str) -> Option<&str> {
     LOGGERS.iter().find_map(|logger| {
         let rest = line.split_once(logger)?.1.trim_start().strip_prefix([':', '-'])?;
@@ -69,14 +69,22 @@ fn events(file: &str, bytes: &[u8]) -> Result<Vec<Event>, ReadError> {
         let Some(operation) = operation else {
             if !events.is_empty() && line.contains("jepsen.core") && line.contains("Running test") {
                 let remedy = "check each test's own directory below store/";
-                return Err(bad(file, Some(number), "a second test begins here", remedy));
+                return Err(bad(
+                    file,
+                    Some(number),
+                    "the log contains a second test, which starts here",
+                    remedy,
+                ));
             }
             continue;
         };
         let is_text = matches!(line, Cow::Borrowed(_)) && !line.contains('\0');
-        let event =
-            if is_text { event(operation, number) } else { Err("is not a text".to_owned()) };
-        let remedy = "an operation is written PROCESS :TYPE :F VALUE";
+        let event = if is_text {
+            event(operation, number)
+        } else {
+            Err("is not valid UTF-8 text".to_owned())
+        };
+        let remedy = "expected an operation of the form PROCESS :TYPE :F VALUE";
         events.push(event.map_err(|cause| bad(file, Some(number), cause, remedy))?);
     }
     Ok(events)
@@ -86,13 +94,13 @@ fn event(text: &str, line: u64) -> Result<Event, String> {
     let (process, rest) = edn::first(text)?;
     let (kind, rest) = edn::first(rest)?;
     let kind = Kind::of(&kind)?;
-    let (name, rest) = edn::first(rest).map_err(|_| "the operation is missing")?;
+    let (name, rest) = edn::first(rest).map_err(|_| "the operation name (:F) is missing")?;
     let name = if let Edn::Keyword(word) = name { word } else { name.to_string().into() };
     let (value, error) = match edn::first(rest) {
         Ok(parsed) => parsed,
-        // The value of a nemesis is only shown, and may span lines.
+        // A nemesis value may span lines. It is only displayed, so ignore parse errors.
         Err(_) if matches!(process, Edn::Keyword(_)) => (Edn::Nil, ""),
-        Err(cause) => return Err(format!("the value is not understood: {cause}")),
+        Err(cause) => return Err(format!("cannot parse the value: {cause}")),
     };
     let error = Some(error.trim()).filter(|error| !error.is_empty());
     Ok(Event::new(line, process, kind, name, value).with_error(error))

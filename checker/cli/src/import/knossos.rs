@@ -14,13 +14,13 @@ impl Importer for Knossos {
         About {
             name: "knossos",
             help: "A history in EDN, such as Jepsen's history.edn",
-            what: "Jepsen's `history.edn` and Knossos' histories: maps or `[process type f value]`, in a \
-                   vector, a list or one after another",
-            judged_as: "the [model](#models) of `--model`",
+            what: "Jepsen's `history.edn` and Knossos histories: maps or `[process type f value]`, in a \
+                   vector, in a list or at the top level",
+            judged_as: "the [model](#models) chosen by `--model`",
         }
     }
 
-    fn shows(&self, head: &Head<'_>) -> bool {
+    fn detects(&self, head: &Head<'_>) -> bool {
         let operations = head.text.contains(":process") || head.text.contains(":invoke");
         head.first.starts_with(['{', '[', '(', '#']) && operations
     }
@@ -36,7 +36,7 @@ impl Importer for Knossos {
     }
 }
 
-/// The operations of a file: a sequence, or one vector or list.
+/// Parses the operations in `text`, which are either top-level forms or the elements of one vector or list.
 pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
     let mut parser = Parser::new(text);
     let mut events = Vec::new();
@@ -45,7 +45,7 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
         let skipped = parser.skip();
         let line = parser.line;
         let wrong = |cause: String| {
-            bad(file, Some(line), cause, "a history is maps of :process, :type, :f and :value")
+            bad(file, Some(line), cause, "expected maps with :process, :type, :f and :value")
         };
         skipped.map_err(&wrong)?;
         match parser.peek() {
@@ -53,7 +53,9 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
             None => return Ok(events),
             Some(open @ ('[' | '(')) if closes.is_none() && parser.holds_others() => {
                 if !events.is_empty() {
-                    return Err(wrong("a list behind other operations".to_owned()));
+                    return Err(wrong(
+                        "a list of operations follows earlier operations".to_owned(),
+                    ));
                 }
                 closes = Some(if open == '[' { ']' } else { ')' });
                 parser.next();
@@ -66,12 +68,14 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
                 let operation = parser.form().map_err(&wrong)?;
                 events.push(event(operation, line).map_err(|cause| wrong(cause.to_owned()))?);
             }
-            Some(other) => return Err(wrong(format!("{other:?} where a map belongs"))),
+            Some(other) => {
+                return Err(wrong(format!("unexpected {other:?} at the start of an operation")));
+            }
         }
     }
 }
 
-/// An operation is a map, or a vector of its process, type, function and value.
+/// Converts an operation, which is either a map or a vector `[process type f value]`.
 fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
     const NAMES: [&str; 6] = ["process", "type", "f", "value", "error", "key"];
     let mut fields: [Edn; 6] = Default::default();

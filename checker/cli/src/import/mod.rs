@@ -1,5 +1,5 @@
-//! Reads histories in every known format. A format is one file with one [`Importer`], and one row
-//! of [`FORMATS`]: how to recognise the format, how to read it, and its description for users.
+//! Reads histories in all supported formats. To add a format, implement [`Importer`] in a new module and list it in
+//! [`FORMATS`].
 
 mod binary;
 mod directory;
@@ -24,7 +24,7 @@ use mettle_checker::history::{History, ReadError};
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
 
-/// The formats, in the order in which they are tried on first bytes.
+/// All formats, in detection order.
 const FORMATS: [&dyn Importer; 6] = [
     &v1::V1,
     &binary::Binary,
@@ -34,15 +34,15 @@ const FORMATS: [&dyn Importer; 6] = [
     &knossos::Knossos,
 ];
 
-/// A history that was read, ready to be checked.
+/// A parsed history, ready to be checked.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Recording {
-    /// Operations and watches of etcd.
+    /// A history of etcd operations and watches.
     Etcd {
-        /// The records.
+        /// The history's records.
         history: History,
-        /// Operations of the file that have no record, since they do not concern keys.
+        /// Number of operations that were skipped because they do not involve keys.
         skipped: u64,
     },
     /// A Jepsen-style log.
@@ -52,13 +52,18 @@ pub enum Recording {
 impl Recording {
     fn of_events(file: &str, events: &[Event], settings: &Settings) -> Result<Self, ReadError> {
         if events.is_empty() {
-            return Err(bad(file, None, "holds no operation", "is it of another format?"));
+            return Err(bad(
+                file,
+                None,
+                "contains no operations",
+                "check that the format is correct (--format)",
+            ));
         }
         let log = Log::new(events, settings);
         log.map(Recording::Log).map_err(|it| bad(file, Some(it.line), it.cause, &it.remedy))
     }
 
-    /// The number of records or operations.
+    /// Returns the number of records or operations.
     pub fn len(&self) -> usize {
         match self {
             Recording::Etcd { history, .. } => history.records.len(),
@@ -66,12 +71,12 @@ impl Recording {
         }
     }
 
-    /// Whether there are no records or operations.
+    /// Returns whether there are no records or operations.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Entries of the file that are neither checked nor drawn.
+    /// Returns the number of entries in the file that are neither checked nor displayed.
     pub fn skipped(&self) -> u64 {
         match self {
             Recording::Etcd { skipped, .. } => *skipped,
@@ -90,15 +95,20 @@ impl Recording {
                 Ok(Input::Register(all.into_iter().map(|(_, logged)| logged).collect()))
             }
             Operations::Strings(all) => Ok(Input::Strings(all)),
-            _ => Err(bad(file, None, "does not fit an `Input`", "read it with `import::open`")),
+            _ => Err(bad(
+                file,
+                None,
+                "cannot be represented as an `Input`",
+                "read it with `import::open`",
+            )),
         }
     }
 }
 
-/// The operations of a history alone, for the simplest models. A [`Recording`] holds any history.
+/// The bare operations of a history, for the simplest models only. A [`Recording`] can hold any history.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Operations and watches of etcd.
+    /// A history of etcd operations and watches.
     KeySpace(History),
     /// Operations on one register.
     Register(Vec<Logged<RegisterOp>>),
@@ -109,7 +119,7 @@ pub enum Input {
 }
 
 impl Input {
-    /// The number of records or operations.
+    /// Returns the number of records or operations.
     pub fn len(&self) -> usize {
         match self {
             Input::KeySpace(history) => history.records.len(),
@@ -119,16 +129,16 @@ impl Input {
         }
     }
 
-    /// Whether there are no records or operations.
+    /// Returns whether there are no records or operations.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// The remedy for bytes in no known format.
-const NO_HISTORY: &str = "give it a recorded history; --help lists the formats (--format)";
+/// The advice shown for input that is in no supported format.
+const NO_HISTORY: &str = "pass a recorded history; --help lists the formats (--format)";
 
-/// An error about a file or one of its lines.
+/// Builds a read error for a file, optionally at a specific line.
 pub(crate) fn bad(
     file: &str,
     line: Option<u64>,

@@ -1,4 +1,4 @@
-//! porcupine's key-value histories: EDN whose operations have a `:key`.
+//! Reads porcupine's key-value histories: EDN in which each operation has a `:key`.
 
 use mettle_checker::history::ReadError;
 
@@ -18,8 +18,8 @@ impl Importer for Porcupine {
         }
     }
 
-    /// `knossos` recognises all EDN, and the operations select the model.
-    fn shows(&self, _: &Head<'_>) -> bool {
+    /// Never matches: the `knossos` importer detects all EDN and infers the model from the operations.
+    fn detects(&self, _: &Head<'_>) -> bool {
         false
     }
 

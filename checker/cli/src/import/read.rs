@@ -1,4 +1,4 @@
-//! Reads a path or a stream, in the format named or the one that its content shows.
+//! Reads a history from a path or stream, in a given or detected format.
 
 use std::io::Read;
 use std::path::Path;
@@ -12,9 +12,9 @@ use super::source::{Source, Stream};
 use super::{Input, NO_HISTORY, Recording, bad, etcd};
 use crate::log::Settings;
 
-/// Reads a history in the format named, or in the format that its content shows. The path `-` is standard input; a
-/// directory must hold one history. A history of etcd that contradicts itself (see
-/// [`assumptions`](mettle_checker::assumptions)) is refused.
+/// Reads a history in `format`, or detects the format if that is `None`. The path `-` is standard input, and a
+/// directory must contain exactly one history. Rejects an etcd history that is malformed according to
+/// [`assumptions`](mettle_checker::assumptions).
 pub fn open(
     path: &Path,
     format: Option<Format>,
@@ -30,13 +30,13 @@ pub fn open(
         [Run { directory, .. }] => etcd::read_directory(directory, limits),
         all => {
             let cause =
-                format!("holds {} reports, such as {}", all.len(), all[0].directory.display());
-            Err(bad(&name, None, cause, "name one of them"))
+                format!("contains {} reports, such as {}", all.len(), all[0].directory.display());
+            Err(bad(&name, None, cause, "pass one of them"))
         }
     }
 }
 
-/// Like [`open`], from any source of bytes; `name` is for errors.
+/// Like [`open`], but reads from any reader. `name` is used in error messages.
 pub fn open_from(
     name: &str,
     from: Box<dyn Read>,
@@ -52,7 +52,7 @@ pub fn read(path: &Path, format: Option<Format>, limits: Limits) -> Result<Input
     open(path, format, limits, &Settings::default())?.into_input(&path.display().to_string())
 }
 
-/// Like [`read`], from any source of bytes; `name` is for errors.
+/// Like [`read`], but reads from any reader. `name` is used in error messages.
 pub fn read_from(
     name: &str,
     from: Box<dyn Read>,
@@ -68,36 +68,31 @@ fn content(mut from: Opened<'_>, format: Option<Format>) -> Result<Recording, Re
     if head.starts_with(b"\xff\xfe") || head.starts_with(b"\xfe\xff") {
         return refuse("is UTF-16", "save it as UTF-8");
     }
-    if let Some(format) = format.or_else(|| Format::shown_by(head)) {
+    if let Some(format) = format.or_else(|| Format::detect(head)) {
         return format.0.read(from);
     }
     if is_compressed(head) {
-        return refuse("is not a text, but compressed", "unpack it, or pipe it in with -");
+        return refuse("is compressed", "decompress it first, or pipe the decompressed data to -");
     }
     if head.contains(&0) {
-        return refuse("is not a text", NO_HISTORY);
+        return refuse("is binary data in an unknown format", NO_HISTORY);
     }
     from.stream.widen(name, text_limit(from.limits))?;
-    match Format::shown_by(from.stream.head()) {
+    match Format::detect(from.stream.head()) {
         Some(format) => format.0.read(from),
         None if from.stream.head().trim_ascii().is_empty() => {
-            refuse("is empty", "record a history into it")
+            refuse("is empty", "check that the history was recorded")
         }
         None => {
             let known = Format::all().map(|it| format!("{} ({})", it.name(), it.about().help));
             let known = known.collect::<Vec<_>>().join(", ");
             let cause = format!("the format is not recognised; known formats are {known}");
-            Err(bad(
-                name,
-                None,
-                cause,
-                "name one with --format to see where the file departs from it",
-            ))
+            Err(bad(name, None, cause, "select one with --format to see where parsing fails"))
         }
     }
 }
 
-/// Reads our own format in either form.
+/// Reads Mettle's own history format, in JSON or binary encoding.
 pub(super) fn own(from: Opened<'_>) -> Result<Recording, ReadError> {
     let Opened { name, stream, limits, .. } = from;
     let (history, lines) = read_stream(name.to_owned(), stream.whole(), limits)?;
@@ -105,7 +100,7 @@ pub(super) fn own(from: Opened<'_>) -> Result<Recording, ReadError> {
     Ok(Recording::Etcd { history: consistent(name, history, line)?, skipped: 0 })
 }
 
-/// Refuses a recording that contradicts itself; the error names the line, and the file in a folder.
+/// Rejects a history that violates the checker's input assumptions. The error names the offending file and line.
 pub(super) fn consistent(
     name: &str,
     history: History,
@@ -129,7 +124,7 @@ pub(super) fn consistent(
     }
 }
 
-/// Whether the head is that of gzip, zstd, bzip2, xz or zip.
+/// Returns whether `head` starts with the magic bytes of gzip, zstd, bzip2, xz or zip.
 fn is_compressed(head: &[u8]) -> bool {
     const MARKS: [&[u8]; 5] =
         [b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ\0", b"PK\x03\x04"];

@@ -1,5 +1,5 @@
-//! The sources of histories: a folder, a file, standard input or a pipe. A stream is opened once,
-//! and its head can be inspected without losing bytes.
+//! Input sources: a directory, a file, standard input or a named pipe. A stream is opened only once, and its first
+//! bytes can be inspected without consuming them.
 
 use std::fs::File;
 use std::io::{self, BufReader, Chain, Cursor, Read};
@@ -10,18 +10,18 @@ use std::time::Duration;
 use super::bad;
 use mettle_checker::history::ReadError;
 
-/// The number of bytes that are inspected to find the format.
+/// Number of leading bytes inspected to detect the format.
 const HEAD_BYTES: usize = 64 << 10;
-/// The time to wait for a writer of a pipe.
+/// How long to wait for a writer to open a named pipe.
 const PIPE_WAIT: Duration = Duration::from_secs(5);
 
-/// The kind of a path.
+/// What an input path refers to.
 pub(super) enum Source {
-    Folder,
+    Directory,
     Stream(Stream),
 }
 
-/// A stream of bytes with its head.
+/// A byte stream whose first bytes are buffered for format detection.
 pub(super) struct Stream {
     head: Vec<u8>,
     rest: Box<dyn Read>,
@@ -29,7 +29,7 @@ pub(super) struct Stream {
     length: Option<u64>,
 }
 
-/// The whole stream, from its head on.
+/// A reader over the buffered head followed by the rest of the stream.
 pub(super) type Whole = BufReader<Chain<Cursor<Vec<u8>>, Box<dyn Read>>>;
 
 impl Source {
@@ -44,11 +44,11 @@ impl Source {
         };
         let metadata = std::fs::metadata(path).map_err(cannot)?;
         if metadata.is_dir() {
-            return Ok(Source::Folder);
+            return Ok(Source::Directory);
         }
         let file = if is_pipe(&metadata) {
             open_pipe(path).ok_or_else(|| {
-                let cause = format!("nobody writes into this pipe (waited {PIPE_WAIT:?})");
+                let cause = format!("no process opened this pipe for writing within {PIPE_WAIT:?}");
                 bad(&name, None, cause, "start the writer first")
             })?
         } else {
@@ -73,17 +73,17 @@ impl Stream {
         Ok(Stream { head, rest, length })
     }
 
-    /// The first bytes of the stream, or all bytes of a short one.
+    /// Returns the buffered first bytes, which are the entire stream if it is short.
     pub(super) fn head(&self) -> &[u8] {
         &self.head
     }
 
-    /// The whole stream.
+    /// Returns a reader over the entire stream.
     pub(super) fn whole(self) -> Whole {
         BufReader::with_capacity(1 << 20, Cursor::new(self.head).chain(self.rest))
     }
 
-    /// Extends the head to at most `most` bytes, for a format that shows only behind a long preamble.
+    /// Extends the head to at most `most` bytes, to detect a format that follows a long preamble.
     pub(super) fn widen(&mut self, name: &str, most: u64) -> Result<(), ReadError> {
         let more = most.saturating_sub(self.head.len() as u64);
         (&mut self.rest).take(more).read_to_end(&mut self.head).map(drop).map_err(|error| {
@@ -91,7 +91,7 @@ impl Stream {
         })
     }
 
-    /// Turns carriage returns into line feeds, if the lines of the head end in carriage returns alone.
+    /// Converts CR to LF if the head uses bare CR line endings.
     pub(super) fn with_line_feeds(self) -> Stream {
         if self.head.contains(&b'\n') || !self.head.contains(&b'\r') {
             return self;
@@ -100,11 +100,11 @@ impl Stream {
         Stream { head: Vec::new(), rest: Box::new(LineFeeds(self.whole())), length }
     }
 
-    /// The whole stream, if it has at most `most` bytes.
+    /// Reads the entire stream, or fails if it is longer than `most` bytes.
     pub(super) fn bytes(self, name: &str, most: u64) -> Result<Vec<u8>, ReadError> {
         let long = || {
             let remedy = "split the recording, or allow more memory (--memory)";
-            bad(name, None, format!("is longer than {most} bytes"), remedy)
+            bad(name, None, format!("exceeds the size limit of {most} bytes"), remedy)
         };
         if self.length.is_some_and(|length| length > most) {
             return Err(long());
@@ -141,9 +141,11 @@ fn is_pipe(_: &std::fs::Metadata) -> bool {
     false
 }
 
-#[expect(clippy::disallowed_methods, reason = "no judgement runs here: a file is being opened")]
-/// Opens a pipe in a thread of its own, since opening blocks until a writer comes; None if no
-/// writer came.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the thread only opens a file and cannot affect a verdict"
+)]
+/// Opens a named pipe on a separate thread, because opening blocks until there is a writer. Returns `None` on timeout.
 fn open_pipe(path: &Path) -> Option<io::Result<File>> {
     let (sender, opened) = mpsc::channel();
     let path = path.to_owned();

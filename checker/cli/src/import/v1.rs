@@ -1,4 +1,4 @@
-//! Our own format, newline-delimited JSON: [`mettle_checker::history`].
+//! Importer for Mettle's newline-delimited JSON history format; see [`mettle_checker::history`].
 
 use mettle_checker::history::ReadError;
 
@@ -11,14 +11,14 @@ impl Importer for V1 {
     fn about(&self) -> About {
         About {
             name: "v1",
-            help: "Newline-delimited JSON, as in checker/README.md",
-            what: "our own NDJSON, below, or a report directory of `cargo sim` (`history.ndjson`)",
+            help: "Newline-delimited JSON, as in docs/checker.md",
+            what: "Mettle's NDJSON format, or a report directory of `cargo sim` (`history.ndjson`)",
             judged_as: "etcd's key space and watches",
         }
     }
 
-    fn shows(&self, head: &Head<'_>) -> bool {
-        // A file that lacks its first line is recognised too, for the reader's error.
+    fn detects(&self, head: &Head<'_>) -> bool {
+        // Also match a file without its header line, so that the reader can report that specific error.
         let is_ours = |rest: &str| rest.contains("\"version\"") || rest.contains("\"call_ns\"");
         head.object().is_some_and(is_ours)
     }

@@ -1,8 +1,8 @@
-//! Converts the objects of a report into records.
+//! Converts the JSON objects of an etcd robustness report into history records.
 
 use std::collections::BTreeMap;
 
-use super::wire::{self, Condition, Found, Input, Line, Operation, Output, Stored, WatchAnswer};
+use super::wire::{self, Condition, Found, Input, Line, Operation, Output, Stored, WatchReply};
 use mettle_checker::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest,
     DeleteRangeResponse, EVERY_WATCHER, ErrorAnswer, Event, EventType, Field, Header, History,
@@ -12,16 +12,16 @@ use mettle_checker::history::{
     WatchCreateRequest, WatchResponse, outcome_of,
 };
 
-/// The time to live of leases in these tests, which reports do not contain.
+/// The lease TTL that etcd's robustness tests use (s). Reports do not record it.
 const LEASE_SECONDS: i64 = 7_200;
 
-/// The first process number of watches.
+/// Base of the process ids assigned to watches.
 const WATCHERS: u64 = 1_000_000_000;
 
 #[derive(Default)]
 pub(super) struct Report {
     records: Vec<Record>,
-    /// The process under which each client continues.
+    /// The current process id of each client.
     processes: BTreeMap<i64, u64>,
     fresh: u64,
     streams: u64,
@@ -29,12 +29,12 @@ pub(super) struct Report {
     versions: bool,
     /// Whether the report is recent enough to have `IsCreate`.
     marks_creation: bool,
-    /// Operations that do not concern keys.
+    /// Number of operations skipped because they do not involve keys.
     pub(super) skipped: u64,
 }
 
 impl Report {
-    /// The number of records so far.
+    /// Returns the number of records so far.
     pub(super) fn len(&self) -> usize {
         self.records.len()
     }
@@ -57,7 +57,7 @@ impl Report {
         History { origin, records: self.records }
     }
 
-    /// Adds an operation, unless it is not about keys.
+    /// Adds an operation, or skips it if it does not involve keys.
     pub(super) fn operation(&mut self, line: Line) -> Result<(), String> {
         self.note_age(&line);
         let Some(request) = request(&line.input)? else {
@@ -70,7 +70,8 @@ impl Report {
             *fresh += 1;
             *fresh
         });
-        let call = u64::try_from(line.call).map_err(|_| format!("Call is {}", line.call))?;
+        let call = u64::try_from(line.call)
+            .map_err(|_| format!("the Call time {} is negative", line.call))?;
         let record = Record::called(id, process, 0, call, request);
         let returned = u64::try_from(line.returned).unwrap_or(call).max(call);
         let output = &line.output;
@@ -90,7 +91,7 @@ impl Report {
         Ok(())
     }
 
-    /// Learns from the fields that an operation has which other fields its report must have.
+    /// Infers the report's format version from the optional fields of an operation.
     fn note_age(&mut self, Line { input, output, .. }: &Line) {
         let conditions = input.txn.iter().flat_map(|txn| txn.conditions.iter().flatten());
         self.marks_creation |= output.persisted_revision.is_some();
@@ -99,8 +100,8 @@ impl Report {
             || conditions.into_iter().any(|condition| condition.expected_version.is_some());
     }
 
-    /// Ends an operation with an unknown outcome: the client continues under a new process number.
-    /// A report has no codes: a known text has the code that etcd sends with it.
+    /// Records an unknown outcome and retires the client's process id. Reports have no status codes, so known error
+    /// texts get the code that etcd sends with them.
     fn lost(&mut self, client: i64, record: Record, mut error: ErrorAnswer) -> Record {
         self.processes.remove(&client);
         if let Some((code, _)) = REFUSALS.iter().find(|(_, text)| *text == error.message) {
@@ -109,7 +110,7 @@ impl Report {
         record.unknown(error)
     }
 
-    /// The answer, if the report holds a complete one.
+    /// Converts the response, or returns `None` if the report has no complete one.
     fn answer(&mut self, request: &Request, output: &Output) -> Option<Response> {
         if !output.error.is_empty() || output.persisted {
             return None;
@@ -127,7 +128,7 @@ impl Report {
                 let results = txn.results.as_deref().unwrap_or(&[]);
                 let mut responses: Vec<_> =
                     ops.iter().zip(results).map(|(op, found)| self.result(op, found)).collect();
-                // The judge notices a missing or surplus answer.
+                // Keep surplus results, so that the checker reports a mismatched number of responses.
                 responses.extend(results.iter().skip(ops.len()).map(|found| {
                     ResponseOp::Range(RangeResponse { count: found.count, ..Default::default() })
                 }));
@@ -143,7 +144,7 @@ impl Report {
                 Response::LeaseRevoke(LeaseRevokeResponse { header })
             }
             Request::LeaseGrant(_) | Request::LeaseRevoke(_) => return None,
-            // The member reads this revision after the compaction, so it is dropped.
+            // Drop the header: the member reads its revision only after the compaction.
             _ => {
                 output.compact.as_ref()?;
                 Response::Compact(CompactResponse { header: None })
@@ -170,8 +171,8 @@ impl Report {
         RangeResponse { kvs, count, ..RangeResponse::default() }
     }
 
-    /// Adds a watch with a stream of its own. The report has no times of the request and of the
-    /// creation; the first response gives the latest possible time.
+    /// Adds a watch on its own stream. Reports do not record when a watch was requested or created, so this uses the
+    /// time of its first response, the latest possible one.
     pub(super) fn watch(&mut self, watch: wire::Watch) {
         self.streams += 1;
         let stream = self.streams;
@@ -180,7 +181,7 @@ impl Report {
         let mut events = answers.iter().flat_map(|answer| answer.events.iter().flatten());
         self.marks_creation |=
             watch.request.with_prev_kv.is_some() || events.any(|event| event.is_create.is_some());
-        let time = |answer: &WatchAnswer| u64::try_from(answer.time).unwrap_or(0);
+        let time = |answer: &WatchReply| u64::try_from(answer.time).unwrap_or(0);
         let mut at = answers.first().map_or(0, time);
         let request = watch_request(stream, &watch.request);
         let first = answers.first().map_or(0, |answer| {
@@ -215,7 +216,7 @@ impl Report {
             self.versions |=
                 events.iter().any(|event| event.prev_kv.as_ref().is_some_and(|kv| kv.version > 0));
             let header = Header { revision: answer.revision, ..Header::default() };
-            // A report does not say whether a notice was for all watchers.
+            // Reports do not record whether a progress notification was a broadcast, so assume that it was.
             let watch_id = if events.is_empty() { EVERY_WATCHER } else { 0 };
             let response = WatchResponse { header, watch_id, events, ..WatchResponse::default() };
             let record = Record::watch_response(on(id, at), response);
@@ -224,8 +225,8 @@ impl Report {
     }
 }
 
-/// An error with its code. Reports have the text alone, without the prefix if the error comes from
-/// the model.
+/// Rebuilds the status code and full message of an error. Reports store only the text, and errors from etcd's model
+/// lack the `etcdserver:` prefix.
 fn named(text: &str) -> ErrorAnswer {
     let full = match text.strip_prefix("mvcc: ") {
         Some(rest) => format!("etcdserver: mvcc: {rest}"),
@@ -242,7 +243,7 @@ fn named(text: &str) -> ErrorAnswer {
     ErrorAnswer { code: code.to_owned(), message: full }
 }
 
-/// The request; None if it changes no key.
+/// Converts a request, or returns `None` for one that does not involve keys.
 fn request(input: &Input) -> Result<Option<Request>, String> {
     Ok(Some(match (&input.kind[..], &input.range, &input.txn, &input.compact) {
         ("range", Some(range), ..) => Request::Range(RangeRequest {
@@ -267,11 +268,11 @@ fn request(input: &Input) -> Result<Option<Request>, String> {
         }
         ("defragment", ..) => return Ok(None),
         ("range" | "txn" | "compact" | "leaseGrant" | "leaseRevoke", ..) => {
-            return Err(format!("an operation of type {:?} says not what", input.kind));
+            return Err(format!("the {:?} operation has no request body", input.kind));
         }
         (other, ..) => {
             return Err(format!(
-                "operation {other:?} is not judged: remove such operations and all they changed"
+                "operation type {other:?} is not supported: remove these operations and their effects from the report"
             ));
         }
     }))
@@ -288,7 +289,7 @@ fn event(event: &wire::WatchEvent) -> Event {
     Event { kind, kv, prev_kv, is_create: event.is_create.map(IsCreate) }
 }
 
-fn watch_request(stream: u64, asked: &wire::WatchAsked) -> WatchCreateRequest {
+fn watch_request(stream: u64, asked: &wire::WatchRequest) -> WatchCreateRequest {
     let (key, range_end) = match (asked.with_prefix, asked.key.is_empty()) {
         (true, true) => (Blob::from(&[0]), Blob::from(&[0])),
         (true, false) => (Blob::from(&asked.key[..]), prefix_end(asked.key.as_bytes())),
@@ -305,7 +306,7 @@ fn watch_request(stream: u64, asked: &wire::WatchAsked) -> WatchCreateRequest {
     }
 }
 
-/// The first key behind all keys with a prefix.
+/// Returns the range end that covers all keys with `prefix`.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Blob {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -358,6 +359,6 @@ fn operation(operation: &Operation) -> Result<RequestOp, String> {
             keys_only: operation.range.keys_only.unwrap_or_default(),
             ..RangeRequest::default()
         }),
-        other => return Err(format!("operation {other:?} in a transaction is not known here")),
+        other => return Err(format!("unknown operation type {other:?} in a transaction")),
     })
 }

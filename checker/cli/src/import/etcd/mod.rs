@@ -1,12 +1,11 @@
-//! Reads the report folder of etcd's robustness tests: the operations and watches of each client.
+//! Reads the report directory of etcd's robustness tests, which holds each client's operations and watches.
 //!
-//! `client-*/operations.json` holds a sequence of objects `{ClientId, Input, Call, Output,
-//! Return}`, and `client-*/watch.json` a sequence of `{Request, Responses}`. Fields that reports
-//! leave out (leases of keys, create revisions, whether a limit cut the answer, in older reports
-//! versions) are not judged. Reports keep long values as hashes in requests and answers, so hashes
+//! `client-*/operations.json` holds a sequence of `{ClientId, Input, Call, Output, Return}` objects, and
+//! `client-*/watch.json` a sequence of `{Request, Responses}` objects. Fields that reports omit are not checked: leases
+//! of keys, create revisions, `more`, and versions in older reports. Reports store long values as hashes, so the hashes
 //! are compared.
 //!
-//! Other files beside the clients (`server-*`, `history.html`, `traffic.json`) are skipped.
+//! Other entries (`server-*`, `history.html`, `traffic.json`) are ignored.
 
 pub(crate) mod convert;
 mod unknown;
@@ -26,7 +25,7 @@ use convert::Report;
 use mettle_checker::history::weight::{MOST_OBJECTS, too_many_objects};
 use mettle_checker::history::{Limits, ReadError};
 
-/// The memory charged for one byte of a report, itself included, until it is read.
+/// Estimated bytes of memory needed per byte of report text, including the text itself.
 const TEXT_WEIGHT: u64 = 8;
 
 /// The file and line of each record.
@@ -37,7 +36,7 @@ struct Places {
 }
 
 impl Places {
-    /// The file and line of one record.
+    /// Returns the file and line of the record at index `place`.
     fn of(&self, place: usize) -> Option<(String, u64)> {
         let (file, line) = self.places.get(place)?;
         Some((self.files[*file as usize].clone(), *line))
@@ -47,7 +46,7 @@ impl Places {
         self.files.push(name);
     }
 
-    /// Notes the records that came from one object.
+    /// Attributes all new records, up to a total of `records`, to `line` of the current file.
     fn note(&mut self, records: usize, line: u64) {
         self.places.resize(records, (self.files.len() as u32 - 1, line));
     }
@@ -62,25 +61,30 @@ impl Importer for Etcd {
             help: "A report directory of etcd's robustness tests",
             what: "a report directory of etcd's robustness tests (`client-*/operations.json`, `watch.json`), \
                    from 2023 to etcd 3.7",
-            judged_as: "the same; what such a report leaves out (the leases of keys in answers, times to \
-                        live, revisions of creation, `more`, in old ones versions) is not judged; \
-                        grants, revocations and puts with a lease are",
+            judged_as: "as `v1`, including lease grants, revokes and puts with a lease; fields that reports \
+                        omit are not checked (leases of keys in responses, TTLs, create revisions, \
+                        `more`, and versions in old reports)",
         }
     }
 
-    fn shows(&self, head: &Head<'_>) -> bool {
+    fn detects(&self, head: &Head<'_>) -> bool {
         let begins =
             |rest: &str| rest.starts_with("\"ClientId\"") || rest.starts_with("\"Request\"");
         head.object().is_some_and(begins)
     }
 
     fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
-        let cause = "is a file, at most one client's part of a report of etcd's";
-        Err(bad(from.name, None, cause, "name the directory that holds the client-* directories"))
+        let cause = "is a single file, but an etcd robustness report is a directory";
+        Err(bad(
+            from.name,
+            None,
+            cause,
+            "pass the directory that contains the client-* directories",
+        ))
     }
 }
 
-/// Reads the two files of one client of etcd's robustness tests.
+/// Parses one robustness test client's `operations.json` (`told`) and `watch.json` (`watched`).
 pub fn read_report(told: &[u8], watched: &[u8]) -> Result<Input, ReadError> {
     let (mut report, mut places) = (Report::default(), Places::default());
     operations(&mut report, &mut places, ("operations.json".as_ref(), told))?;
@@ -88,7 +92,7 @@ pub fn read_report(told: &[u8], watched: &[u8]) -> Result<Input, ReadError> {
     finish("the report", report, &places)?.into_input("the report")
 }
 
-/// Reads the directory that holds the clients' directories.
+/// Reads a report directory, which contains the `client-*` directories.
 pub(super) fn read_directory(directory: &Path, limits: Limits) -> Result<Recording, ReadError> {
     let name = directory.display().to_string();
     let below = subdirectories(directory).map_err(|error| {
@@ -103,8 +107,8 @@ pub(super) fn read_directory(directory: &Path, limits: Limits) -> Result<Recordi
         watches(&mut report, &mut places, (&path, &content(&path, &mut left)?))?;
     }
     if report.len() == 0 {
-        let cause = "has no operation in any of its clients";
-        return Err(bad(&name, None, cause, "is it the whole report?"));
+        let cause = "contains no operations in any client directory";
+        return Err(bad(&name, None, cause, "check that the report is complete"));
     }
     finish(&name, report, &places)
 }
@@ -143,11 +147,12 @@ fn watches(
     })
 }
 
-/// The content of a file; empty if the client has no such file.
+/// Reads a file and deducts its size from the budget `left`. A missing file counts as empty.
 fn content(path: &Path, left: &mut u64) -> Result<Vec<u8>, ReadError> {
     let name = path.display().to_string();
-    let cannot =
-        |error: std::io::Error| bad(&name, None, format!("cannot be read: {error}"), "check it");
+    let cannot = |error: std::io::Error| {
+        bad(&name, None, format!("cannot be read: {error}"), "check the file and its permissions")
+    };
     let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         file => file.map_err(cannot)?,
@@ -158,21 +163,26 @@ fn content(path: &Path, left: &mut u64) -> Result<Vec<u8>, ReadError> {
         file.take(*left + 1).read_to_end(&mut bytes).map_err(cannot)?;
     }
     if length > *left || bytes.len() as u64 > *left {
-        return Err(bad(&name, None, "is too long", "allow more memory (--memory)"));
+        return Err(bad(
+            &name,
+            None,
+            "is too large for the memory limit",
+            "allow more memory (--memory)",
+        ));
     }
     *left -= bytes.len() as u64;
     Ok(bytes)
 }
 
-/// Hands over the objects of a file one by one, each with its line and with a function that makes
-/// an error of a cause.
+/// Calls `with` for each JSON object in a file, passing the object, a constructor for errors at that location, and
+/// the line number.
 fn objects<T: DeserializeOwned>(
     (path, bytes): Content<'_>,
     mut with: impl FnMut(T, &dyn Fn(String) -> ReadError, u64) -> Result<(), ReadError>,
 ) -> Result<(), ReadError> {
     let name = path.display().to_string();
     if too_many_objects(bytes, MOST_OBJECTS) {
-        return Err(bad(&name, None, "holds too many objects", "split the recording"));
+        return Err(bad(&name, None, "contains too many JSON objects", "split the recording"));
     }
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     let mut stream = serde_json::Deserializer::from_slice(bytes).into_iter::<T>();
@@ -186,7 +196,7 @@ fn objects<T: DeserializeOwned>(
         counted = begins;
         let Some(object) = stream.next() else { return Ok(()) };
         let wrong = |cause: String| {
-            bad(&name, Some(line), cause, "objects of etcd's robustness report are expected")
+            bad(&name, Some(line), cause, "expected the JSON objects of an etcd robustness report")
         };
         let object = object.map_err(|error| {
             let mut wrong = wrong(error.to_string());

@@ -1,5 +1,5 @@
-//! Fields that a later etcd adds to a request. Go writes such a field into every request, so its zero value must be
-//! accepted. Any other value may change what the request means, so it is refused.
+//! Handles request fields added by newer etcd versions. Go writes them into every request, so zero values must be
+//! accepted. Any other value could change the request's meaning, so it is rejected.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-/// Takes the unknown fields of a struct, as a field with `#[serde(flatten)]`.
+/// Absorbs a struct's unknown fields via `#[serde(flatten)]`, and fails if any of them is non-zero.
 #[derive(Default)]
 pub(crate) struct Unknown;
 

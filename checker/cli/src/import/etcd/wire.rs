@@ -1,6 +1,7 @@
-//! The JSON of etcd's robustness tests, as their packages `report` and `model` write it: Go's field
-//! names, and `null` for an absent value. A field is missing if it is `omitempty` and zero, or if the report is older
-//! than the field. The fields that are `Option` here tell a report's age.
+//! The JSON types of etcd's robustness tests, as written by their Go packages `report` and `model`.
+//!
+//! Field names are Go's, and absent values are `null`. A field is missing if it is `omitempty` and zero, or if the
+//! report predates it. The fields marked "Present since" therefore reveal the report's format version.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ pub(crate) struct Line {
     pub(crate) input: Input,
     pub(crate) call: i64,
     pub(crate) output: Output,
-    /// For a failed write an invented time, or -1.
+    /// The return time. For a failed write it is synthetic, or -1.
     #[serde(rename = "Return")]
     pub(crate) returned: i64,
 }
@@ -61,7 +62,7 @@ pub(crate) struct Range {
     pub(crate) start: String,
     pub(crate) end: String,
     pub(crate) limit: i64,
-    /// Since 2026-05.
+    /// Present since 2026-05.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keys_only: Option<bool>,
     pub(crate) revision: i64,
@@ -69,14 +70,14 @@ pub(crate) struct Range {
     pub(crate) unknown: Unknown,
 }
 
-/// A range in a transaction has no revision.
+/// A range request inside a transaction, which has no revision field.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct InnerRange {
     pub(crate) start: String,
     pub(crate) end: String,
     pub(crate) limit: i64,
-    /// Since 2026-05.
+    /// Present since 2026-05.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keys_only: Option<bool>,
     #[serde(flatten)]
@@ -93,13 +94,13 @@ pub(crate) struct Txn {
     pub(crate) unknown: Unknown,
 }
 
-/// A version other than 0 counts; otherwise the revision counts, which may be 0.
+/// A compare. It checks the version if that is non-zero, and otherwise the mod revision, which may be 0.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Condition {
     pub(crate) key: String,
     pub(crate) expected_revision: i64,
-    /// Since 2025-01, together with the versions of keys.
+    /// Present since 2025-01, when reports also gained key versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) expected_version: Option<i64>,
     #[serde(flatten)]
@@ -151,7 +152,7 @@ pub(crate) struct Value {
     pub(crate) unknown: Unknown,
 }
 
-/// The length from which reports keep the hash of a value. (Values put by transactions are kept.)
+/// Length in bytes from which reports store a value as a hash. Puts in transactions keep the full value.
 const LONG: usize = 20;
 
 impl Value {
@@ -163,7 +164,7 @@ impl Value {
         Blob::from(format!("#{hash}"))
     }
 
-    /// The form of a value in a report.
+    /// Converts `blob` to its report form: short text, or a hash.
     pub(crate) fn of(blob: &Blob) -> Self {
         match std::str::from_utf8(blob) {
             Ok(text) if text.len() < LONG => Value { text: text.to_owned(), ..Value::default() },
@@ -172,7 +173,7 @@ impl Value {
     }
 }
 
-/// FNV-1a with 32 bits.
+/// Computes the 32-bit FNV-1a hash.
 fn hash(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
@@ -186,20 +187,20 @@ pub(crate) struct Output {
     pub(crate) lease_revoke: Option<Nothing>,
     pub(crate) defragment: Option<Nothing>,
     pub(crate) compact: Option<Nothing>,
-    /// A definite error.
+    /// The error of an operation that definitely failed.
     pub(crate) client_error: String,
-    /// -1 if it is not the store's revision when the request was applied.
+    /// The store's revision when the request was applied, or -1 if the response does not report that.
     pub(crate) revision: i64,
-    /// Added by tests that read the members' logs; older versions use another name.
+    /// Set by tests that found the request in the members' WALs. Older reports call it `PartialResponse`.
     #[serde(alias = "PartialResponse")]
     pub(crate) persisted: bool,
-    /// Since 2024-06.
+    /// Present since 2024-06.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) persisted_revision: Option<i64>,
-    /// Since 2026-01.
+    /// Present since 2026-01.
     #[serde(rename = "member-id", skip_serializing_if = "Option::is_none")]
     pub(crate) member_id: Option<String>,
-    /// The outcome is unknown.
+    /// The error of an operation with an unknown outcome.
     pub(crate) error: String,
 }
 
@@ -239,10 +240,10 @@ pub(crate) struct Stored {
     pub(crate) version: i64,
 }
 
-/// A value and its revision.
+/// The previous value of a key in a watch event, with its mod revision and version.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
-pub(crate) struct Kept {
+pub(crate) struct PrevValue {
     pub(crate) value: Value,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) mod_revision: i64,
@@ -267,7 +268,7 @@ impl Stored {
     }
 }
 
-impl Kept {
+impl PrevValue {
     pub(crate) fn kv(&self, key: Blob) -> KeyValue {
         KeyValue {
             key,
@@ -280,7 +281,7 @@ impl Kept {
 
     pub(crate) fn of(kv: &KeyValue) -> Self {
         let value = Value::of(&kv.value);
-        Kept { value, mod_revision: kv.mod_revision, version: kv.version }
+        PrevValue { value, mod_revision: kv.mod_revision, version: kv.version }
     }
 }
 
@@ -288,18 +289,18 @@ impl Kept {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Watch {
-    pub(crate) request: WatchAsked,
-    pub(crate) responses: Option<Vec<WatchAnswer>>,
+    pub(crate) request: WatchRequest,
+    pub(crate) responses: Option<Vec<WatchReply>>,
 }
 
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
-pub(crate) struct WatchAsked {
+pub(crate) struct WatchRequest {
     pub(crate) key: String,
     pub(crate) revision: i64,
     pub(crate) with_prefix: bool,
     pub(crate) with_progress_notify: bool,
-    /// Since 2024-02, together with `IsCreate`.
+    /// Present since 2024-02, when reports also gained `IsCreate`.
     #[serde(rename = "WithPrevKV", skip_serializing_if = "Option::is_none")]
     pub(crate) with_prev_kv: Option<bool>,
     #[serde(flatten)]
@@ -308,7 +309,7 @@ pub(crate) struct WatchAsked {
 
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
-pub(crate) struct WatchAnswer {
+pub(crate) struct WatchReply {
     pub(crate) events: Option<Vec<WatchEvent>>,
     pub(crate) is_progress_notify: bool,
     pub(crate) revision: i64,
@@ -327,10 +328,10 @@ pub(crate) struct WatchEvent {
     pub(crate) revision: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) is_create: Option<bool>,
-    pub(crate) prev_value: Option<Kept>,
+    pub(crate) prev_value: Option<PrevValue>,
 }
 
-/// Whether a field has its zero value; reports leave such fields out.
+/// Returns whether `value` is the zero value, which reports omit.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
