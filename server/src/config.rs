@@ -1,4 +1,4 @@
-//! What a member is told at start: names, addresses, timing, and the ids derived from them.
+//! A member's configuration: names, addresses, timing, and the ids derived from them.
 
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
@@ -8,117 +8,117 @@ use sha1::{Digest, Sha1};
 use crate::identity::Identity;
 use crate::limits::Limits;
 
-/// Everything a member needs to know; `mettled` fills it from etcd's flags.
+/// A member's configuration. `mettled` builds it from etcd's flags.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This member's name; one of `initial_cluster`.
+    /// This member's name; must appear in `initial_cluster`.
     pub name: String,
-    /// Where clients connect to.
+    /// Listen addresses for clients.
     pub listen_client: Vec<SocketAddr>,
-    /// Where clients connect to without gRPC. With any of these, `listen_client` is for gRPC alone.
+    /// Listen addresses for HTTP-only clients. If there are any, `listen_client` serves only gRPC.
     pub listen_client_http: Vec<SocketAddr>,
-    /// Where peers connect to.
+    /// Listen addresses for peers.
     pub listen_peer: Vec<SocketAddr>,
-    /// Where health and metrics are served beside the clients' addresses.
+    /// Additional listen addresses that serve only health checks and metrics.
     pub listen_metrics: Vec<SocketAddr>,
-    /// What clients are told to connect to.
+    /// The client URLs that this member advertises.
     pub advertise_client_urls: Vec<String>,
-    /// All members at the start, this member included.
+    /// The initial members, including this one.
     pub initial_cluster: Vec<InitialMember>,
-    /// The cluster runs already, and has added this member (`--initial-cluster-state existing`).
+    /// Whether this member was added to a running cluster (`--initial-cluster-state existing`).
     pub joins: bool,
-    /// Whoever else belongs to the cluster is gone: this member goes on alone (`--force-new-cluster`).
+    /// Whether to remove all other members and continue alone (`--force-new-cluster`).
     pub stands_alone: bool,
-    /// A change of members that a quorum might not survive is refused.
+    /// Whether to reject membership changes that could lose the quorum (`--strict-reconfig-check`).
     pub is_strict: bool,
-    /// Most learners.
+    /// Maximum number of learners.
     pub learners_max: u32,
-    /// A learner that has caught up votes from then on, without being promoted by hand.
+    /// Whether learners are promoted automatically once they have caught up.
     pub promotes_learners: bool,
-    /// Keeps clusters with the same URLs apart.
+    /// A token that distinguishes clusters with the same peer URLs.
     pub initial_cluster_token: String,
-    /// How often a leader speaks; the length of a tick.
+    /// The interval between a leader's heartbeats, which is also the length of a tick.
     pub heartbeat_interval: Duration,
-    /// Without a leader for so long, a member campaigns.
+    /// Time without a leader after which a member campaigns.
     pub election_timeout: Duration,
-    /// Entries applied before the log is cut.
+    /// Number of applied entries between two log truncations.
     pub snapshot_count: u64,
-    /// Entries kept below the cut for members that lag a little, as far as memory goes.
+    /// Number of entries kept after a truncation for lagging followers, subject to the log's memory limit.
     pub snapshot_catchup_entries: u64,
-    /// Size of the state above which writes are refused; 0 for none.
+    /// Store size in bytes above which writes are rejected; 0 for no limit.
     pub quota_backend_bytes: u64,
-    /// Largest request taken from a client.
+    /// Maximum size of a client request, in bytes.
     pub max_request_bytes: usize,
-    /// Most operations in one transaction.
+    /// Maximum number of operations in one transaction.
     pub max_txn_ops: usize,
-    /// How often a watcher that asked for it is told of progress.
+    /// Interval between progress notifications, for watchers that request them.
     pub watch_progress_interval: Duration,
-    /// A unary call that takes longer is logged.
+    /// Duration above which a unary call is logged as slow.
     pub slow_call: Duration,
-    /// What is kept of history by itself; everything when nothing is said.
+    /// The auto-compaction policy; `None` keeps all history.
     pub retention: Option<Retention>,
-    /// A segment of the log is closed at this size.
+    /// Size in bytes at which the WAL rolls over to a new segment.
     pub wal_segment_bytes: u64,
-    /// How much is taken, kept and done at a time.
+    /// Queue, batch and memory limits.
     pub limits: Limits,
 }
 
-/// How much history is kept.
+/// How much key history auto-compaction keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// That of so long.
+    /// The history of this period.
     Time(Duration),
-    /// So many revisions.
+    /// This number of revisions.
     Revisions(i64),
 }
 
-/// One member as the cluster was declared.
+/// One member of `--initial-cluster`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMember {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its peer URLs, as written.
+    /// The member's peer URLs, as written in the flag.
     pub peer_urls: Vec<String>,
-    /// Where the first of them is ([`peer_addr`]).
+    /// The address of the first peer URL ([`peer_addr`]).
     pub peer_addr: SocketAddr,
 }
 
-/// A configuration that cannot be run.
+/// An invalid configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// The member is not part of the cluster it is to start.
+    /// The member's name is not in the initial cluster.
     #[error("--name {name:?} is not in --initial-cluster ({members}): add it, or correct the name")]
     UnknownName {
-        /// The name given.
+        /// The value of `--name`.
         name: String,
-        /// The names known.
+        /// The names in `--initial-cluster`.
         members: String,
     },
     /// Two members share a name or an address.
     #[error("--initial-cluster names {what} twice: every member needs its own")]
     Twice {
-        /// What is shared.
+        /// The duplicate name or address.
         what: String,
     },
-    /// An election must outlast several heartbeats.
+    /// The election timeout is less than five heartbeat intervals.
     #[error(
         "--election-timeout {election:?} must be at least 5 times --heartbeat-interval {heartbeat:?}"
     )]
     Timing {
-        /// As given.
+        /// The configured election timeout.
         election: Duration,
-        /// As given.
+        /// The configured heartbeat interval.
         heartbeat: Duration,
     },
 }
 
 impl Config {
-    /// How many addresses share the connections of clients.
+    /// Returns the number of listen addresses that share the client connection limit.
     pub fn addresses_for_clients(&self) -> usize {
         self.listen_client.len() + self.listen_client_http.len() + self.listen_metrics.len()
     }
 
-    /// Checks what can be checked without touching the world.
+    /// Validates the initial cluster and the timing, without any I/O.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let names = |members: &[InitialMember]| {
             members.iter().map(|m| m.name.as_str()).collect::<Vec<_>>().join(", ")
@@ -142,7 +142,7 @@ impl Config {
         self.check_times()
     }
 
-    /// Checks what counts at each start; the rest does at the first one only.
+    /// Validates the timing, which applies at every start. The initial cluster matters only at the first.
     pub fn check_times(&self) -> Result<(), ConfigError> {
         if self.election_timeout < self.heartbeat_interval * 5 {
             return Err(ConfigError::Timing {
@@ -153,36 +153,36 @@ impl Config {
         Ok(())
     }
 
-    /// The peer URLs of this member, in order.
+    /// Returns this member's peer URLs, sorted.
     pub fn own_peer_urls(&self) -> Vec<String> {
         let mut urls = self.declared_urls().to_vec();
         urls.sort();
         urls
     }
 
-    /// The URL at which peers reach this member, if the flags name one: the first that is declared.
+    /// Returns this member's first peer URL, unless it is the default.
     pub fn own_peer_url(&self) -> Option<String> {
         self.declared_urls().first().filter(|url| *url != UNSAID).cloned()
     }
 
-    /// The peer URLs of this member as the flags list them.
+    /// Returns this member's peer URLs in the order of the flags.
     fn declared_urls(&self) -> &[String] {
         let own = self.initial_cluster.iter().find(|member| member.name == self.name);
         own.map_or(&[], |member| &member.peer_urls)
     }
 
-    /// The id of a member that is added at this moment (seconds since 1970).
+    /// Returns the id for a member that is added at `now_s`, in seconds since the Unix epoch.
     ///
     /// # Source
-    /// etcd `member.go`, `computeMemberID`: without a cluster's name, and with the time.
+    /// etcd `member.go`, `computeMemberID`, with an empty cluster name and a timestamp.
     pub fn new_member_id(peer_urls: &[String], now_s: u64) -> u64 {
         let mut urls = peer_urls.to_vec();
         urls.sort();
         first_8(Sha1::new().chain_update(urls.concat()).chain_update(now_s.to_string()))
     }
 
-    /// The id of a declared member: the first 8 bytes of the SHA-1 of its sorted peer URLs and the
-    /// cluster token.
+    /// Returns the id of an initial member: the first 8 bytes of the SHA-1 of its sorted peer URLs and the cluster
+    /// token.
     ///
     /// # Source
     /// etcd `server/etcdserver/api/membership/member.go`, `computeMemberID`.
@@ -190,14 +190,14 @@ impl Config {
         self.founder_id(&member.peer_urls)
     }
 
-    /// The id of a founder with these peer URLs. A slash at the end of a URL does not count.
+    /// Returns the id of an initial member with these peer URLs, ignoring trailing slashes.
     pub(crate) fn founder_id(&self, peer_urls: &[String]) -> u64 {
         let mut urls: Vec<_> = peer_urls.iter().map(|url| url.trim_end_matches('/')).collect();
         urls.sort_unstable();
         first_8(Sha1::new().chain_update(urls.concat()).chain_update(&self.initial_cluster_token))
     }
 
-    /// This cluster and this member.
+    /// Derives the cluster id and this member's id from the initial cluster.
     ///
     /// # Source
     /// etcd `membership/cluster.go`, `genID`: SHA-1 of the sorted member ids, big endian.
@@ -209,22 +209,22 @@ impl Config {
             .iter()
             .find(|m| m.name == self.name)
             .map(|m| self.member_id(m))
-            .expect("validate found this member");
+            .expect("`validate` checked that this member is listed");
         Ok(Identity { cluster_id: cluster_id(ids), member_id: own })
     }
 }
 
-/// The peer URL of a member whose flags name none.
+/// The default peer URL, used when the flags give none.
 pub const UNSAID: &str = "http://localhost:2380";
 
-/// The id of the cluster that began with these members.
+/// Returns the id of the cluster whose initial members have these ids.
 pub fn cluster_id(mut founders: Vec<u64>) -> u64 {
     founders.sort_unstable();
     let ids = founders.iter().map(|id| id.to_be_bytes());
     first_8(ids.fold(Sha1::new(), Digest::chain_update))
 }
 
-/// The address behind `http://HOST:PORT`, or the one that stands for a socket file; else what is wrong with the URL.
+/// Resolves `http://HOST:PORT` to an address, or a Unix socket URL to a placeholder address. An error is a message.
 pub fn resolve(url: &str) -> Result<SocketAddr, String> {
     if is_socket(url) {
         return peer_addr(url);
@@ -233,22 +233,22 @@ pub fn resolve(url: &str) -> Result<SocketAddr, String> {
     let mut found =
         found.map_err(|cause| format!("cannot be resolved ({cause}); expected HOST:PORT"))?;
     let first = found.next().ok_or_else(|| "resolves to no address".to_owned())?;
-    // Go listens on the IPv4 address of a name that has both.
+    // Prefer IPv4, as Go does when it listens on a name that has both kinds of address.
     Ok(if first.is_ipv4() { first } else { found.find(SocketAddr::is_ipv4).unwrap_or(first) })
 }
 
-/// Where a peer is reached: the address in its URL, or one that stands for the name in it. A name is looked up at
-/// each connection ([`Net::named`](crate::platform::Net::named)): another address may be behind it then, and
-/// none yet when the member starts.
+/// Returns the address in a peer URL, or a placeholder address if the URL has a host name. The name is resolved for
+/// each connection ([`Net::named`](crate::platform::Net::named)), because its address may change, or may not exist yet
+/// at startup.
 pub fn peer_addr(url: &str) -> Result<SocketAddr, String> {
     let place = place(url)?;
     if let Ok(addr) = place.parse() {
         return Ok(addr);
     }
     if is_socket(url) {
-        return Ok(stand_in(place, 1));
+        return Ok(placeholder_addr(place, 1));
     }
-    // A semicolon between two URLs would make one long name of them.
+    // Reject separators: two URLs joined by a semicolon would otherwise parse as one long host name.
     let is_name = |host: &str| {
         let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let has_colon = inner.is_none() && host.contains(':');
@@ -257,23 +257,23 @@ pub fn peer_addr(url: &str) -> Result<SocketAddr, String> {
     };
     let name = place.rsplit_once(':').filter(|(host, _)| is_name(host));
     let port = name.and_then(|(_, port)| port.parse().ok()).ok_or("expected HOST:PORT")?;
-    Ok(stand_in(&place.to_lowercase(), port))
+    Ok(placeholder_addr(&place.to_lowercase(), port))
 }
 
-/// The address that stands for a name. Nobody has one of this prefix (RFC 6666).
-fn stand_in(name: &str, port: u16) -> SocketAddr {
-    let stands = u128::from(first_8(Sha1::new().chain_update(name)));
-    SocketAddr::new(Ipv6Addr::from_bits(0x100 << 112 | stands).into(), port)
+/// Returns the placeholder address for a host name, in the discard-only IPv6 prefix (RFC 6666).
+fn placeholder_addr(name: &str, port: u16) -> SocketAddr {
+    let hash = u128::from(first_8(Sha1::new().chain_update(name)));
+    SocketAddr::new(Ipv6Addr::from_bits(0x100 << 112 | hash).into(), port)
 }
 
-/// Whether a URL names a socket file, as `unix://PATH` does; behind `unixs` it is encrypted.
+/// Returns whether `url` names a Unix socket: `unix://PATH`, or `unixs://PATH` for TLS.
 pub fn is_socket(url: &str) -> bool {
     url.trim().split_once("://").is_some_and(|(scheme, _)| matches!(scheme, "unix" | "unixs"))
 }
 
-/// `HOST:PORT` in a URL, or the whole URL of a socket file; else what is wrong with it.
+/// Returns the `HOST:PORT` part of `url`, or the whole URL for a Unix socket. An error is a message.
 pub fn place(url: &str) -> Result<&str, String> {
-    // URLs are logged, and clients choose the URLs of new members.
+    // Prevent log injection: URLs are logged, and clients choose the URLs of new members.
     if url.trim().contains(char::is_control) {
         return Err("contains a control character".to_owned());
     }
@@ -287,13 +287,13 @@ pub fn place(url: &str) -> Result<&str, String> {
     }
 }
 
-/// Whether a URL asks for encryption.
+/// Returns whether the scheme of `url` requires TLS.
 pub fn is_secure(url: &str) -> bool {
     let scheme = url.trim().split_once("://").map(|(scheme, _)| scheme.to_lowercase());
     scheme.is_some_and(|scheme| matches!(scheme.as_str(), "https" | "unixs"))
 }
 
-/// The host in `https://HOST:PORT`.
+/// Returns the host in `https://HOST:PORT`.
 pub fn host(url: &str) -> String {
     let after = url.split_once("://").map_or(url, |(_, after)| after).trim_end_matches('/');
     let host = after.rsplit_once(':').map_or(after, |(host, _)| host);

@@ -1,20 +1,20 @@
-//! Writes values with postcard, without waste of time or memory.
+//! postcard serialization helpers that avoid extra copies and over-allocation.
 
 use postcard::ser_flavors::Size;
 use serde::{Serialize, Serializer};
 
-/// So many zeros, for a checksum or a header, and then the value, in memory of just that size.
+/// Serializes `value` after `zeros` zero bytes, reserved for a checksum or header, into an exactly sized buffer.
 ///
-/// A buffer that grows copies a long value once more, and then takes twice its length. The bounds count lengths.
+/// A growing buffer would copy a large value again and take up to twice its length, which memory limits do not count.
 pub(crate) fn behind(zeros: usize, value: &impl Serialize) -> Vec<u8> {
-    let plain = "values of ours are plain bytes and numbers";
+    let plain = "serializing plain bytes and numbers cannot fail";
     let len: usize = postcard::serialize_with_flavor(value, Size::default()).expect(plain);
     let mut bytes = Vec::with_capacity(zeros + len);
     bytes.resize(zeros, 0);
     postcard::to_extend(value, bytes).expect(plain)
 }
 
-/// Writes a field with one copy. serde would write the same bytes one by one.
+/// Serializes a byte field with a single copy. By default serde writes the bytes one at a time.
 pub(crate) fn at_once<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }

@@ -1,42 +1,42 @@
-//! Who a file or a stream belongs to: the cluster, the member, and the member's life on its disk.
+//! Identifies the owner of a file or a peer stream: the cluster, the member, and the member's incarnation and boot.
 
 use serde::{Deserialize, Serialize};
 
-/// Stands at the head of every log segment, state file, snapshot and peer stream.
+/// The cluster and member ids, stored in the header of every WAL segment, state file, snapshot and peer stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The cluster.
+    /// The cluster id.
     pub cluster_id: u64,
-    /// The member.
+    /// The member id.
     pub member_id: u64,
 }
 
-/// Which disk a member has, and the how manyth process on it speaks.
+/// A member's incarnation and boot count, which identify its disk and the process running on that disk.
 ///
-/// The first start draws the incarnation; the log keeps it. A disk that was lost and made anew has
-/// another one, so nobody takes its owner for the member that promised something.
+/// The incarnation is chosen at random at the first start and stored in the WAL. A replaced disk gets a new one, so
+/// peers never mistake it for the disk that holds the member's earlier votes and acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Life {
-    /// Drawn at the first start, never 0.
+    /// A random number chosen at the first start; never 0.
     pub incarnation: u64,
-    /// Counts the starts of the member on this disk, from 1. The upper half says how often the cluster has
-    /// taken the member in anew: whatever an older disk still counts, the new one is later.
+    /// The low 32 bits count the starts on this disk, from 1. The high 32 bits count how often the member has rejoined
+    /// with a new disk, so any boot on a newer disk is greater than all boots on an older one.
     pub boot: u64,
 }
 
 impl Life {
-    /// The first life on a new disk, of a member that was known in this life.
+    /// Returns the first boot on a new disk, for a member that the cluster last knew as `self`.
     #[must_use]
     pub fn anew(self, incarnation: u64) -> Life {
         Life { incarnation, boot: (self.disks_lost() + 1) << 32 | 1 }
     }
 
-    /// How often the member was taken in anew.
+    /// Returns how often the member has rejoined with a new disk.
     pub fn disks_lost(self) -> u64 {
         self.boot >> 32
     }
 
-    /// Starts on this disk.
+    /// Returns the number of starts on this disk.
     pub fn starts(self) -> u64 {
         self.boot & 0xffff_ffff
     }

@@ -1,6 +1,6 @@
-//! The etcd-compatible server: the rooms of a member, and the seam to the world they run in.
+//! An etcd-compatible key-value server, written against a platform interface that is either real or simulated.
 
-/// The version of etcd whose API this server speaks, as text that other texts can hold.
+/// The etcd version whose API this server implements. A macro, so that it can be used in `concat!`.
 macro_rules! etcd_version {
     () => {
         "3.7.0"

@@ -1,135 +1,133 @@
-//! How much a member takes, keeps and does at a time: etcd's figures where etcd has them.
+//! Queue, batch and memory limits, with etcd's values where etcd has an equivalent.
 //!
-//! A real member has the usual figures, unless a flag says otherwise. The simulator draws small ones, so that a run
-//! of a minute meets a snapshot of many chunks, a compaction of many steps, a full outbox and a full inbox.
+//! A real member uses the defaults unless a flag overrides them. The simulator picks small random values, so that a
+//! one-minute run reaches multi-chunk snapshots, multi-step compactions, and full outboxes and inboxes.
 
 use std::time::Duration;
 
-/// Most bytes of the proposals of a member's clients that wait for their answers; more are refused at once.
+/// Maximum total size of a member's pending client proposals, in bytes. Further proposals are rejected immediately.
 pub const PROPOSALS_BYTES_MAX: usize = 64 << 20;
 
-/// Most bytes of an answer that a call with gzip keeps, to compress it; a longer answer is not compressed.
+/// Maximum size of a response that is buffered for gzip compression, in bytes. Larger ones are sent uncompressed.
 pub const GZIP_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of decompressed requests whose ends have not come. A few bytes on the wire can make a MiB.
+/// Maximum total size of partly decompressed requests, in bytes. A few bytes on the wire can inflate to a MiB.
 pub const INFLATED_BYTES_MAX: usize = 64 << 20;
 
-/// Most bytes of entries that the log keeps for other members. The receiver of a snapshot may have more kept.
+/// Maximum size of the log kept for lagging peers, in bytes. More may be kept for the receiver of a snapshot.
 pub const LOG_BYTES_MAX: usize = 128 << 20;
 
-/// Of a snapshot on its way, the sender keeps more than can be lost with a connection: so many bytes.
+/// Bytes of an outgoing snapshot that the sender keeps for resending; more than a broken connection can lose.
 pub const SNAPSHOT_KEPT_BYTES_MAX: usize = 4 << 20;
 
-/// Most bytes of changes of members that wait for their turn at the leader.
+/// Maximum total size of the membership changes queued at the leader, in bytes.
 pub const CHANGES_BYTES_MAX: usize = 1 << 20;
 
-/// While so many questions about leases are on their way to the leader, the next ones wait.
+/// Maximum number of lease requests in flight to the leader. Further requests wait.
 pub const RELAYED_MAX: usize = 4096;
 
-/// Most questions about leases in the lessor's queue.
+/// Capacity of the lessor's request queue.
 pub const LEASES_ASKED_MAX: usize = 4096;
 
-/// Most renewals of one stream that are answered together.
+/// Maximum number of keep-alive requests from one stream that are handled as a batch.
 pub const PILE_MAX: usize = 64;
 
-/// Most renewals of all streams that are answered together with an earlier one.
+/// Maximum number of batched keep-alive requests across all streams, not counting the first of each batch.
 pub const PILED_MAX: usize = LEASES_ASKED_MAX / 4;
 
-/// Most bytes of the checksums that are kept of the last compaction: enough for 349,000 changes.
+/// Maximum size of the record checksums kept from the last compaction for `HashKV`: enough for 349,000 changes.
 pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;
 
-/// Bytes of events after which one scan of history ends.
+/// Bytes of events after which one scan of the key history stops.
 pub const SCAN_BYTES_MAX: usize = 8 << 20;
 
-/// Most values in one JSON request, unless [`JSON_VALUES_PER_OP`] allows more. Each value costs memory and time.
+/// Maximum number of values in a JSON request, unless [`JSON_VALUES_PER_OP`] allows more. Each costs memory and CPU.
 pub const JSON_VALUES_MAX: usize = 100_000;
 
-/// JSON values that a request may have for each of `--max-txn-ops`: enough for a comparison and two full ranges.
+/// JSON values allowed per operation in `--max-txn-ops`: enough for a comparison and two full range requests.
 pub const JSON_VALUES_PER_OP: usize = 64;
 
-/// Most bytes that the gateway converts in a row on a thread of the runtime. Reader threads convert the rest.
+/// Maximum bytes that the JSON gateway converts inline on a runtime thread. Reader threads convert anything larger.
 pub const JSON_INLINE_BYTES_MAX: usize = 32 << 10;
 
-/// How long a stopping member waits for client calls in flight. The wait counts toward the 9 s limit of a stop.
+/// Time that a stopping member waits for client calls in flight. It counts toward the 9 s shutdown timeout.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Descriptors that clients do not get: log and state open files while the member runs, and it ends when they cannot.
+/// File descriptors withheld from clients. The WAL and the store open files at run time, and a failure is fatal.
 ///
 /// # Source
 /// etcd `embed/config.go`, `reservedInternalFDNum`.
 pub const RESERVED_DESCRIPTORS: u64 = 150;
 
-/// How much a member takes, keeps and does at a time.
+/// A member's configurable queue, batch and memory limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Most bytes of entries in one append.
+    /// Maximum bytes of entries in one append message.
     ///
     /// # Source
     /// etcd `maxSizePerMsg`.
     pub append_bytes: usize,
-    /// Most appends in flight to one follower.
+    /// Maximum number of appends in flight to one follower.
     ///
     /// # Source
     /// etcd `maxInflightMsgs`.
     pub inflight_appends: usize,
-    /// Events that wait for the event loop.
+    /// Capacity of the event loop's inbox, in events.
     pub inbox_events: usize,
-    /// Bytes of clients' proposals that wait for the event loop, and as many of a leader's entries.
+    /// Maximum bytes of client proposals in the inbox. The same limit applies separately to the leader's entries.
     pub inbox_bytes: usize,
-    /// Events that the event loop takes in one turn.
+    /// Maximum number of events that the event loop handles in one batch.
     pub turn_events: usize,
-    /// Proposals that wait for a leader.
+    /// Maximum number of proposals waiting for a leader.
     pub waiting_proposals: usize,
-    /// Linearizable reads that wait for a read index, or until the index is applied.
+    /// Maximum number of linearizable reads waiting for a read index, or for it to be applied.
     pub waiting_reads: usize,
-    /// Bytes of entries that are not applied yet, after which a leader takes no more proposals, and a
-    /// follower no more entries.
+    /// Bytes of unapplied entries above which a leader accepts no more proposals, and a follower no more entries.
     pub unapplied_bytes: usize,
-    /// Messages that wait for a peer, on each connection.
+    /// Maximum number of messages queued on each peer connection.
     pub outbox_messages: usize,
-    /// Bytes of messages that wait for a peer, on each connection; a single message may be larger.
+    /// Maximum bytes of messages queued on each peer connection. A single message may be larger.
     pub outbox_bytes: usize,
-    /// Connections of clients at once, on all addresses together. `mettled` takes no more than it has descriptors, but
-    /// for those that log and state need.
+    /// Maximum number of client connections across all addresses. `mettled` also caps it at the descriptor limit, minus
+    /// the descriptors reserved for storage.
     pub client_connections: usize,
-    /// Seconds in which a client opens its connection, and sends the next piece of a request that is no stream. With 0 it
-    /// may take for ever.
+    /// Timeout in seconds for a client to set up its connection, and to send each part of a unary request; 0 for none.
     pub slow_client_seconds: usize,
-    /// Streams that a client has at once on one connection, and requests of JSON at once on one address.
+    /// Maximum number of concurrent streams per client connection, and of concurrent JSON requests per address.
     pub client_streams: u32,
-    /// Bytes of the requests of reads that have no answer yet, those of all clients together. Each counts 1 KiB more.
+    /// Maximum total size of the read requests in flight, in bytes. Each request is charged an extra 1 KiB.
     pub reads_bytes: usize,
-    /// Bytes of answers to reads that clients have not taken yet, those of all clients together.
+    /// Maximum total size of the read responses that clients have not received yet, in bytes.
     pub answers_bytes: usize,
-    /// Percent of the processors' time that the reading of pages takes, while clients write.
+    /// Percentage of total CPU time that paginated range reads may use while clients are writing.
     pub pages_percent: usize,
-    /// Bytes set aside on the disk for the time when it is full.
+    /// Size of the ballast file, which is released when the disk fills up, in bytes.
     pub ballast_bytes: usize,
-    /// Entries that wait together are written as one batch of the log, up to so many bytes.
+    /// Maximum bytes of queued entries that are merged into one WAL batch.
     pub wal_batch_bytes: usize,
-    /// Bytes of the log that are gathered before they are written.
+    /// Size of the WAL's write buffer, in bytes.
     pub wal_buffer_bytes: usize,
-    /// Old segments of the log that are kept, so that new ones are written over them.
+    /// Number of old WAL segments kept for reuse.
     pub wal_spare_segments: usize,
-    /// Whether every sync of the log is read back from the medium before it counts.
+    /// Whether each WAL fsync is verified by reading the data back from the disk before it is acknowledged.
     pub wal_reads_back: bool,
-    /// The scrubber rests for so long between two passes over state and log.
+    /// Interval between two scrub passes over the store and the WAL.
     pub scrub_after: Duration,
-    /// The log waits for a member that is away for so long.
+    /// How long log entries are kept for an unreachable peer.
     pub absence_max: Duration,
-    /// Members are added and removed only where enough voters have been connected for so long.
+    /// How long enough voters must have been connected before a member may be added or removed.
     ///
     /// # Source
     /// etcd `HealthInterval`.
     pub healthy_after: Duration,
-    /// The leader notes this often what leases have left, if that is more than this time.
+    /// Interval between lease checkpoints. Only leases with more time remaining than this are checkpointed.
     ///
     /// # Source
     /// etcd `defaultLeaseCheckpointInterval`.
     pub note_after: Duration,
-    /// When members compare their states, though no entries come.
+    /// When members compare their state digests even without write load.
     pub checks: CorruptionChecks,
-    /// The state's own limits.
+    /// The store's limits.
     pub store: StoreLimits,
     /// The watch hub's limits.
     pub watch: WatchLimits,
@@ -170,45 +168,45 @@ impl Default for Limits {
     }
 }
 
-/// When members compare their states, though no entries come. By default they wait for entries.
+/// When members compare their state digests even without write load. By default they compare only under load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CorruptionChecks {
-    /// Once the member has caught up after its start.
+    /// Whether to check once after startup, when the member has caught up.
     pub at_start: bool,
-    /// So often, while the member leads.
+    /// Interval between the leader's periodic checks.
     pub every: Option<Duration>,
-    /// After compactions, for which a leader looks so often.
+    /// Interval at which the leader looks for a new compaction, and runs a check if it finds one.
     pub after_compaction: Option<Duration>,
 }
 
-/// How much the state does at a time.
+/// The store's batch and memory limits.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreLimits {
-    /// Most records that a compaction removes at a time; the index forgets about as many at a time. While
-    /// 100,000 wait to be removed, a step takes two more for each record written since the step before.
+    /// Maximum number of records that one compaction step removes; the index is pruned at a similar rate. While 100,000
+    /// await removal, a step removes two more for each record written since the previous step.
     ///
     /// # Source
     /// etcd `--experimental-compaction-batch-limit`.
     pub compaction_step_records: usize,
-    /// Most bytes of one chunk of a snapshot.
+    /// Maximum size of one snapshot chunk, in bytes.
     pub snapshot_chunk_bytes: usize,
-    /// Bytes of records kept in memory, so that what was written or read of late needs no file. Few, since a record
-    /// that the system has cached is read as good as at once.
+    /// Size of the cache of recently written or read records, in bytes. It is small because reading from the page cache
+    /// is almost as fast.
     pub values_bytes: usize,
-    /// Bytes of records that are applied and not given to the storage yet, after which nothing is applied until the
-    /// storage has taken them. It begins to take them at a sixteenth.
+    /// Bytes of applied records not yet written to the backend above which applying pauses. Writing starts at one
+    /// sixteenth of this.
     pub unstored_bytes: usize,
-    /// Bytes that redb keeps in memory of its file: few, since a start reads all of it, and few fit into the processor's
-    /// cache.
+    /// Size of redb's page cache, in bytes. It is small because startup reads the whole file, and a small cache fits in
+    /// the CPU cache.
     pub cache_bytes: usize,
-    /// Bytes of the records of a full segment.
+    /// Bytes of records at which a store segment is full.
     pub segment_bytes: usize,
-    /// A new state lies in redb, not in segments. A state that is there stays.
+    /// Whether a new store uses the redb backend instead of segments. An existing store keeps its backend.
     pub is_redb: bool,
 }
 
 impl StoreLimits {
-    /// Those of a real member.
+    /// The production defaults.
     pub const USUAL: StoreLimits = StoreLimits {
         compaction_step_records: 1000,
         snapshot_chunk_bytes: 256 << 10,
@@ -221,7 +219,7 @@ impl StoreLimits {
 }
 
 impl Default for StoreLimits {
-    /// Few records a step in tests, so that crashes fall between steps.
+    /// Uses tiny limits in unit tests, so that crashes fall between steps.
     fn default() -> StoreLimits {
         if cfg!(test) {
             StoreLimits {
@@ -237,25 +235,25 @@ impl Default for StoreLimits {
     }
 }
 
-/// How much the hub does and keeps at a time.
+/// The watch hub's batch and memory limits.
 #[derive(Clone, Copy, Debug)]
 pub struct WatchLimits {
-    /// A stream with so many responses waiting is given no more events.
+    /// Number of queued responses at which a stream gets no more events.
     pub outbox_responses: usize,
-    /// A stream with so many bytes waiting is given no more events.
+    /// Bytes of queued responses at which a stream gets no more events.
     pub outbox_bytes: usize,
-    /// With so many bytes waiting for all streams together, a stream is given one small response at a time, when its
-    /// client has taken the last.
+    /// Total bytes queued across all streams above which each stream gets only one small response at a time, after its
+    /// client has read the previous one.
     pub waiting_bytes: usize,
-    /// A response with more bytes of events is cut into fragments, for those who ask for it.
+    /// Bytes of events above which a response is fragmented, for watchers that enable fragmentation.
     pub fragment_bytes: usize,
-    /// Bytes of events after which history goes on in another response, and of keys after which a streamed range does.
+    /// Bytes after which a catch-up response or a streamed range continues in the next response.
     pub response_bytes: usize,
-    /// Most changes read for one watcher in one step.
+    /// Maximum number of changes read for one watcher in one catch-up step.
     pub scan_changes: usize,
-    /// Most watchers given a step in one [`Hub::turn`](crate::watch::Hub::turn).
+    /// Maximum number of unsynced watchers served in one [`Hub::turn`](crate::watch::Hub::turn).
     pub sync_watchers: usize,
-    /// Bytes of the last events that are kept for watchers which missed only these.
+    /// Size of the buffer of recent events, from which slightly lagging watchers catch up, in bytes.
     pub recent_bytes: usize,
 }
 

@@ -1,4 +1,4 @@
-//! `mettled`: the server as a program of the real world.
+//! `mettled`: the server binary.
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
@@ -6,15 +6,15 @@ fn main() -> std::process::ExitCode {
 }
 
 #[cfg(madsim)]
-#[allow(clippy::print_stderr, reason = "the one sentence this build has to say")]
+#[allow(clippy::print_stderr, reason = "this build only prints an error")]
 fn main() {
-    eprintln!("mettled is built for the simulator here: build it without --cfg madsim");
+    eprintln!("this mettled was built for the simulator: rebuild it without --cfg madsim");
     std::process::exit(4);
 }
 
 #[cfg(not(madsim))]
 mod real {
-    //! Flags, logs, runtime and signals.
+    //! The entry point outside the simulator: flags, logging, the runtime and signals.
 
     use std::ffi::OsString;
     use std::io::{IsTerminal, Write as _};
@@ -33,19 +33,19 @@ mod real {
     use mettle_server::server::Listening;
     use mettle_server::{discovery, format1, server, snapshot_command, wal_dir};
 
-    /// A put takes a fifth less of the processor than with glibc's.
+    /// With mimalloc a put uses a fifth less CPU than with glibc's allocator.
     #[global_allocator]
     static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-    /// Exit code for anything that stops the server but a signal: usage, input, or what it cannot trust.
+    /// Exit code for every failure: bad usage, bad input or untrustworthy data.
     const EXIT_FAILED: u8 = 4;
 
-    /// When the member has stopped, its tasks have so long to end; the last one closes the state's file. A reader that
-    /// still holds the state is not waited for.
+    /// Time allowed for the remaining tasks to exit after the member has stopped. The last one closes the state file; a
+    /// reader that holds the store for longer is abandoned.
     const CLOSING_MAX: Duration = Duration::from_secs(1);
 
-    /// A disk that damages all that it is given does not keep the processor busy.
-    const START_AGAIN_AFTER: Duration = Duration::from_secs(1);
+    /// Delay before the member restarts itself, so that a disk that corrupts every write does not cause a busy loop.
+    const RESTART_DELAY: Duration = Duration::from_secs(1);
 
     pub(super) fn main() -> ExitCode {
         memory::take_small_pages();
@@ -58,11 +58,11 @@ mod real {
 
     fn run() -> ExitCode {
         let mut args = texts(std::env::args_os().skip(1)).peekable();
-        if args.next_if(|word| word == "snapshot").is_some() {
-            return answer(snapshot_command::run(args.collect(), environment()));
+        if args.next_if(|arg| arg == "snapshot").is_some() {
+            return print_result(snapshot_command::run(args.collect(), environment()));
         }
-        if args.next_if(|word| word == "export").is_some() {
-            return answer(snapshot_command::export(args.collect(), environment()));
+        if args.next_if(|arg| arg == "export").is_some() {
+            return print_result(snapshot_command::export(args.collect(), environment()));
         }
         let Started { flags, warnings } = match flags::read(args, environment()) {
             Ok(started) => started,
@@ -76,23 +76,25 @@ mod real {
         begin(&flags).unwrap_or_else(|why| fail(&why))
     }
 
-    /// Runs the member until it ends. An error is a sentence for a person.
+    /// Runs the member until it exits. An error is a message for the operator.
     fn begin(flags: &Flags) -> Result<ExitCode, String> {
-        // Wrong flags leave nothing on the disk.
+        // Validate the flags before anything is written to disk.
         flags.config().map_err(|error| error.to_string())?;
         let data_dir = flags.data_dir();
         if adopt::prepare(flags)? {
             return Ok(take_over(flags));
         }
         if snapshot_command::was_interrupted(&data_dir) {
-            let why = "a restore into this directory was interrupted: restore once more";
+            let why = "a restore into this directory was interrupted: run the restore again";
             return Err(format!("{}: {why}", data_dir.display()));
         }
         let _log_lock = wal_dir::place(&data_dir, flags.wal_dir.as_deref())?;
         format1::convert(flags)?.inspect(|converted| tracing::warn!("{converted}"));
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
-        let listening =
-            Listening { tell: Arc::new(tell_systemd), patience: flags.wait_cluster_ready_timeout };
+        let listening = Listening {
+            tell: Arc::new(notify_systemd),
+            patience: flags.wait_cluster_ready_timeout,
+        };
         let Some(flags) = discovery::settle(flags, &stop, &listening)? else {
             return Ok(ExitCode::SUCCESS);
         };
@@ -101,7 +103,9 @@ mod real {
             config.limits.client_connections.min(descriptors::for_clients());
         let security = flags.security().map_err(|error| error.to_string())?;
         let syncs = if flags.unsafe_no_fsync {
-            tracing::warn!("--unsafe-no-fsync: a power cut will damage the data of this member");
+            tracing::warn!(
+                "--unsafe-no-fsync is set: a power loss will corrupt this member's data"
+            );
             Syncs::Skipped
         } else {
             Syncs::Real
@@ -111,20 +115,21 @@ mod real {
         for (addr, url) in flags.sockets() {
             platform.net.named(addr, url);
         }
-        // Nobody else may use the data directory until the state's file is closed.
+        // Hold the data directory lock until the state file is closed.
         let _lock = platform.disk.clone();
         let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(version, name = config.name, data_dir = %data_dir.display(), "starting");
-        // On a thread of the runtime: from there the event loop is woken without a switch of threads.
+        // Run on a worker thread, where other tasks can wake the event loop without a thread switch.
         let member = server::run_and_tell(config, platform, stop.clone().wait(), Some(listening));
-        let ended = runtime.block_on(runtime.spawn(member)).expect("a panic ends the process");
-        // What matters is durable. A state file that is closed in order is opened faster next time.
+        let ended =
+            runtime.block_on(runtime.spawn(member)).expect("the panic hook aborts the process");
+        // All data is already durable, but a cleanly closed state file opens faster next time.
         runtime.shutdown_timeout(CLOSING_MAX);
         match ended {
             Ok(()) => Ok(ExitCode::SUCCESS),
             Err(error @ Fatal::StartsAnew(_)) => Ok(start_again(&error, &stop)),
-            // As etcd ends: a supervisor that restarts what has failed lets it rest.
+            // Exit with status 0, as etcd does, so that a supervisor does not restart the removed member.
             Err(error @ Fatal::Removed { .. }) => {
                 fail(&error.to_string());
                 Ok(ExitCode::SUCCESS)
@@ -133,7 +138,7 @@ mod real {
         }
     }
 
-    /// Says what is wrong with the command line, or what it asks to know.
+    /// Prints a command-line error, or the requested help or version.
     fn refuse(why: StartError) -> ExitCode {
         match why {
             StartError::Usage(error) => {
@@ -152,20 +157,20 @@ mod real {
         }
     }
 
-    /// Begins with the data of an etcd, and starts again.
+    /// Converts an etcd data directory, then restarts the process.
     fn take_over(flags: &Flags) -> ExitCode {
         match adopt::adopt(flags) {
             Ok(taken) => {
                 tracing::warn!("{taken}");
-                anew()
+                re_exec()
             }
             Err(why) => fail(&why),
         }
     }
 
-    /// Says what a command has done, or why not.
-    #[expect(clippy::print_stdout, clippy::print_stderr, reason = "for whoever asked")]
-    fn answer(done: Result<String, String>) -> ExitCode {
+    /// Prints a subcommand's result or error, and returns the exit code.
+    #[expect(clippy::print_stdout, clippy::print_stderr, reason = "subcommand output")]
+    fn print_result(done: Result<String, String>) -> ExitCode {
         match done {
             Ok(done) => {
                 println!("{done}");
@@ -181,23 +186,23 @@ mod real {
     #[expect(clippy::disallowed_methods, reason = "the runtime is gone, and nothing else runs")]
     fn start_again(why: &Fatal, stop: &Stop) -> ExitCode {
         tracing::error!("{why}");
-        std::thread::sleep(START_AGAIN_AFTER);
+        std::thread::sleep(RESTART_DELAY);
         log::end();
-        if stop.is_asked() { ExitCode::SUCCESS } else { anew() }
+        if stop.is_asked() { ExitCode::SUCCESS } else { re_exec() }
     }
 
-    /// The same process runs the program anew, with nothing left of this run but the data directory.
-    fn anew() -> ExitCode {
+    /// Re-executes the binary in this process, so that only the data directory carries over.
+    fn re_exec() -> ExitCode {
         log::end();
         let error = match std::env::current_exe() {
             Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
             Err(error) => error,
         };
-        let _ = writeln!(std::io::stderr(), "mettled: cannot start again: {error}");
+        let _ = writeln!(std::io::stderr(), "mettled: cannot restart: {error}");
         ExitCode::from(EXIT_FAILED)
     }
 
-    /// What is no text is wrong wherever it stands, and is shown in the error.
+    /// Converts the arguments lossily. An argument that is not UTF-8 is never valid, and shows up in the later error.
     fn texts(args: impl Iterator<Item = OsString>) -> impl Iterator<Item = String> {
         args.map(|arg| arg.to_string_lossy().into_owned())
     }
@@ -208,7 +213,7 @@ mod real {
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
     }
 
-    /// Says why the member ends: to a person at a terminal, else to the log.
+    /// Reports a fatal error: as plain text on a terminal, otherwise in the log.
     fn fail(why: &str) -> ExitCode {
         if std::io::stderr().is_terminal() {
             let _ = writeln!(std::io::stderr(), "mettled: {why}");
@@ -218,10 +223,10 @@ mod real {
         ExitCode::from(EXIT_FAILED)
     }
 
-    /// A unit of type `notify` counts as started from here on.
-    fn tell_systemd() {
+    /// Notifies systemd of readiness, which marks a `Type=notify` unit as started.
+    fn notify_systemd() {
         if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
-            tracing::warn!(%error, "systemd is not told that the member serves");
+            tracing::warn!(%error, "failed to notify systemd of readiness");
         }
     }
 }

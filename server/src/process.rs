@@ -1,4 +1,4 @@
-//! The process that a member runs in: its log, the signals that it gets, its panics, descriptors, threads and memory.
+//! Process-level setup for `mettled`: logging, signals, panics, file descriptors, threads and memory.
 
 pub mod descriptors;
 pub mod file_size;

@@ -1,8 +1,8 @@
-//! Puts a member together and runs it until it is stopped or cannot go on.
+//! Assembles a member and runs it until it is stopped or fails.
 //!
-//! The data directory is locked and the ports are bound before anything is written. Then `startup` opens log and
-//! state, asks the peers where that is needed, and repairs. Only then are clients served. The peer port and the
-//! addresses for metrics respond from the first.
+//! The data directory is locked and the ports are bound before anything is written. Then `startup` opens the WAL and
+//! the store, queries the peers if necessary, and repairs any damage. Only then are clients served; the peer and
+//! metrics ports respond from the start.
 
 mod data_dir;
 mod decision;
@@ -38,24 +38,25 @@ use crate::node::metrics::Metrics;
 use crate::node::waiting::Reminder;
 use crate::node::{Entrance, Fatal, Tasks, met_file};
 use crate::peer::{Allowance, PeerService, Register};
+use crate::planted;
 use crate::platform::{Platform, timeout};
 use data_dir::{DataDir, End};
 use listeners::{Listeners, PeerPort, serve_peers};
 use opened::Opened;
 pub use restore::{Origin, restore, restore_as};
-use running::{Equipment, Running};
+use running::{Components, Running};
 pub use salvage::{Salvaged, salvage};
 use startup::Startup;
 pub use stopped::{Stopped, open_stopped};
 
-/// A member that is asked to stop ends within this, whatever its disk does.
+/// Time limit for a graceful shutdown, even if the disk hangs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Runs a member. Returns `Ok` after `stop` completes and everything is durable.
 ///
 /// # Errors
-/// [`Fatal`] when it cannot start, or must not go on. After [`Fatal::StartsAnew`] the process starts again, on
-/// the same data directory.
+/// [`Fatal`] if the member cannot start or must not continue. After [`Fatal::StartsAnew`] the caller should restart it
+/// on the same data directory.
 pub async fn run(
     config: Config,
     platform: Platform,
@@ -64,17 +65,17 @@ pub async fn run(
     run_and_tell(config, platform, stop, None).await
 }
 
-/// Who wants to know that the member serves.
+/// A readiness notification, such as for systemd.
 #[derive(Clone)]
 pub struct Listening {
-    /// Told once or more.
+    /// Called at least once when the member is ready.
     pub tell: Arc<dyn Fn() + Send + Sync>,
-    /// Told after this time at the latest: founders may be started one after the other, each only once a supervisor
-    /// has seen the last one start.
+    /// Time after which `tell` is called even if the member is not ready. A supervisor may start the initial members in
+    /// sequence, each only after the previous one has reported readiness.
     pub patience: Duration,
 }
 
-/// The same, and tells whoever wants to know that the member serves.
+/// Like [`run`], and notifies `listening` when the member is ready to serve.
 ///
 /// # Errors
 /// As [`run`].
@@ -86,7 +87,7 @@ pub async fn run_and_tell(
 ) -> Result<(), Fatal> {
     let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
     let clock = platform.clock.clone();
-    // Awaited a second time below, whether or not the stop has come by then.
+    // `maybe_done` lets the code below await this again, even if it has already completed.
     let mut stop = std::pin::pin!(maybe_done(async {
         stop.await;
         clock.now()
@@ -99,13 +100,16 @@ pub async fn run_and_tell(
     let reason = fatal.to_string();
     let overdue = async {
         stop.as_mut().await;
-        let asked_at = stop.take_output().expect("the stop has come");
+        let asked_at = stop.take_output().expect("the stop future has completed");
         clock.sleep_until(asked_at + STOP_TIMEOUT).await;
-        tracing::error!(reason, "no word of the damage is left: the disk hangs");
+        tracing::error!(
+            reason,
+            "timed out writing the corruption marker file: the disk is not responding"
+        );
     };
     tokio::select! {
         biased;
-        fatal = data_dir::leave_word(end, members, &disk) => Err(fatal),
+        fatal = data_dir::write_markers(end, members, &disk) => Err(fatal),
         () = overdue => Err(Fatal::NotStopped(STOP_TIMEOUT)),
     }
 }
@@ -123,10 +127,10 @@ async fn run_until(
             clock.sleep(patience).await;
             tell();
         };
-        tasks.spawn("late word of readiness", ok(late));
+        tasks.spawn("readiness timeout", ok(late));
     }
     let mut stop = std::pin::pin!(stop);
-    // Whatever the start waits for, a disk or other members: a member that is asked to stop ends.
+    // A stop request interrupts startup, even while it waits for the disk or for peers.
     let (member, inbox) = tokio::select! {
         biased;
         begun = begin(config, platform, tasks) => begun.map_err(End::Starting)?,
@@ -134,7 +138,7 @@ async fn run_until(
         () = &mut stop => return Ok(()),
     };
     if let Some(listening) = listening {
-        member.tell_when_it_serves(listening);
+        member.notify_when_ready(listening);
     }
     let Running { event_loop, handle, drain, .. } = member;
     let mut running = Box::pin(event_loop.run(inbox));
@@ -147,7 +151,7 @@ async fn run_until(
     tracing::info!("stopping");
     let shared = handle.shared();
     let stopped = async {
-        // The loop makes room in its inbox meanwhile.
+        // The event loop keeps running meanwhile, so the send below cannot block on a full inbox.
         let asked = async {
             // Calls in flight need consensus, so the event loop stops after the drain.
             drain.run(&*shared.platform.clock, DRAIN_TIMEOUT).await;
@@ -165,7 +169,7 @@ async fn run_until(
     ended.unwrap_or(Err(Fatal::NotStopped(STOP_TIMEOUT))).map_err(End::Running)
 }
 
-/// Starts a member, up to where it serves clients. Nothing that it waits for is owed to anybody yet.
+/// Starts a member, up to the point where it serves clients. Safe to cancel, since nothing is acknowledged yet.
 async fn begin(
     mut config: Config,
     mut platform: Platform,
@@ -175,7 +179,7 @@ async fn begin(
     platform.disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
     let listeners = Listeners::bind(&config, &platform, &tasks).await?;
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
-    let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast"))?);
+    let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast file"))?);
     platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));
     let port = Arc::new(PeerPort::new(platform.clock.clone()));
     serve_peers(listeners.peer, port.clone(), &platform, &tasks);
@@ -196,7 +200,7 @@ async fn begin(
     let members = known.members(&config, &platform, None).await?.to_vec();
     let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
-    let register = keep_register(&opened, &platform, identity, &members, &tasks).await;
+    let register = load_register(&opened, &platform, identity, &members, &tasks).await;
     let allowance = Allowance::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
@@ -213,7 +217,7 @@ async fn begin(
     let witnesses =
         members.iter().filter(|member| !member.is_learner && member.id != identity.member_id);
     let witnesses = witnesses.map(|member| member.id).collect();
-    let equipment = Equipment {
+    let components = Components {
         config,
         platform,
         ballast,
@@ -227,15 +231,15 @@ async fn begin(
         members,
         others,
     };
-    let member = Running::start(equipment, storage);
+    let member = Running::start(components, storage);
     member.introduce(witnesses);
     member.watch_callers(port.callers().clone());
     member.serve_clients(listeners.client, listeners.metrics);
     Ok((member, inbox))
 }
 
-/// What the disk knows of the peers. A task writes down each further peer.
-async fn keep_register(
+/// Loads the known peers from disk, and spawns the task that persists newly seen ones.
+async fn load_register(
     opened: &Opened,
     platform: &Platform,
     identity: Identity,
@@ -246,7 +250,7 @@ async fn keep_register(
     let register =
         Arc::new(opened.register(identity.member_id, met, members, platform.entropy.next_u64()));
     let writes = met_file::keep(platform.clone(), identity, register.clone());
-    tasks.spawn_lasting("writer of the peers met", ok(writes));
+    tasks.spawn_lasting("known-peers writer", ok(writes));
     register
 }
 
@@ -266,14 +270,17 @@ fn core_config(
     }
 }
 
-/// A task that cannot fail but by a panic.
+/// Wraps an infallible task so that it returns a `Result`.
 async fn ok(work: impl Future<Output = ()>) -> Result<(), Fatal> {
     work.await;
     Ok(())
 }
 
-/// What is in flight to a follower fills half of an outbox at most. After an append is dropped, the leader sends all again
-/// that the follower has not answered. If those too were more than the outbox takes, repeats would crowd out new entries.
+/// Limits the appends in flight to a follower to half of its outbox. After a dropped append, the leader resends
+/// everything unacknowledged; if that overflowed the outbox again, retransmissions would starve new entries.
 fn in_flight(wanted: usize, outbox: usize) -> usize {
-    if crate::planted!("S52") { wanted } else { wanted.min(outbox.div_ceil(2)) }
+    if planted!("S52") {
+        return wanted;
+    }
+    wanted.min(outbox.div_ceil(2))
 }

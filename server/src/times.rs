@@ -1,15 +1,15 @@
-//! How often something took how long, for histograms.
+//! A lock-free latency histogram for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Upper ends of the buckets (s): each twice the one before.
+/// Number of buckets. Each bucket's upper bound is twice the previous one.
 ///
 /// # Source
-/// etcd `server/storage/wal/metrics.go`: 14 buckets from a millisecond on.
+/// etcd `server/storage/wal/metrics.go`: 14 buckets, starting at 1 ms.
 const BUCKETS: usize = 14;
 
-/// How often something took how long.
+/// A histogram of durations.
 #[derive(Debug, Default)]
 pub struct Times {
     buckets: [AtomicU64; BUCKETS],
@@ -18,7 +18,7 @@ pub struct Times {
 }
 
 impl Times {
-    /// It took so long once more.
+    /// Records one duration.
     pub fn took(&self, time: Duration) {
         let bucket = (0..BUCKETS).find(|bucket| time <= Duration::from_millis(1 << bucket));
         if let Some(bucket) = bucket {
@@ -28,7 +28,7 @@ impl Times {
         self.micros.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// For each upper end (s), how often it took no longer.
+    /// Returns each bucket's upper bound in seconds, with its cumulative count.
     pub fn cumulated(&self) -> Vec<(f64, u64)> {
         let mut sum = 0;
         let counted = self.buckets.iter().enumerate().map(|(bucket, count)| {
@@ -38,7 +38,7 @@ impl Times {
         counted.collect()
     }
 
-    /// All of it together (s), and how often.
+    /// Returns the sum of all durations in seconds, and their count.
     pub fn sum_and_count(&self) -> (f64, u64) {
         let micros = Duration::from_micros(self.micros.load(Ordering::Relaxed));
         (micros.as_secs_f64(), self.count.load(Ordering::Relaxed))

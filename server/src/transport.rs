@@ -1,3 +1,3 @@
-//! gRPC over the platform's byte streams; it stands beside the platform, in its crate.
+//! Re-exports the gRPC transport, which runs over the platform's byte streams and is defined in the platform crate.
 
 pub use mettle_platform::transport::*;

@@ -153,7 +153,7 @@ async fn is_gone(disk: &dyn Disk, path: &str) -> bool {
 
 async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<(), Fatal> {
     let disk = &shared.platform.disk;
-    let mut paths = segment_paths(&**disk).await.map_err(Fatal::io("list the log"))?;
+    let mut paths = segment_paths(&**disk).await.map_err(Fatal::io("list the WAL segments"))?;
     paths.pop();
     for path in paths {
         let damage = match read_slowly(&**disk, &path).await {

@@ -1,11 +1,11 @@
-//! How many files and connections the process may have open.
+//! The process's file descriptor limit.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits::RESERVED_DESCRIPTORS;
 
-/// Takes as many descriptors as the process may have, as Go's programs do, and answers how many connections clients may
-/// have of them.
+/// Raises the soft descriptor limit to the hard limit, as Go programs do, and returns how many descriptors client
+/// connections may use.
 pub fn for_clients() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });

@@ -1,5 +1,5 @@
-//! The log on standard error. A thread of its own writes the lines: whoever reads them may be slow, or gone, and keeps
-//! nobody waiting. Lines beyond a bound are lost then.
+//! Logging to standard error. A dedicated thread writes the lines, so a slow or closed reader never blocks the server.
+//! Lines are dropped when the queue is full.
 
 use std::io::{self, IsTerminal as _};
 use std::sync::{Mutex, PoisonError, mpsc};
@@ -12,16 +12,16 @@ use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use super::log_line::LogLine;
 use crate::flags::{Flags, LogFormat, LogLevel};
 
-/// Lines that wait to be written.
+/// Capacity of the log queue, in lines.
 const LINES_MAX: usize = 8192;
 
-/// A reader that is slow gets the last lines within this time.
+/// Maximum time to wait at exit for the queued lines to be written.
 const END_WITHIN: Duration = Duration::from_secs(1);
 
-/// The thread that writes; nothing once all is written.
+/// The guard of the writer thread; `None` once logging has ended.
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
-/// Begins the log, as the flags ask for it.
+/// Initializes logging with the level and format in `flags`.
 pub fn begin(flags: &Flags) {
     let level = match flags.log_level {
         LogLevel::Debug => LevelFilter::DEBUG,
@@ -32,7 +32,7 @@ pub fn begin(flags: &Flags) {
     let builder = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX).lossy(true);
     let (lines, writer) = builder.thread_name("mettle-log").finish(io::stderr());
     *WRITER.lock().unwrap_or_else(PoisonError::into_inner) = Some(writer);
-    // A line that cannot be written is lost. To say so, where it cannot be said, would end the member.
+    // Ignore write errors: reporting one on the same broken stderr would panic and stop the member.
     let builder = tracing_subscriber::fmt()
         .log_internal_errors(false)
         .with_max_level(level)
@@ -43,28 +43,28 @@ pub fn begin(flags: &Flags) {
     }
 }
 
-/// Waits until what was logged is written, but no longer than [`END_WITHIN`]. Nothing is logged any more.
+/// Flushes the queued lines, waiting at most [`END_WITHIN`]. Later log lines are discarded.
 pub fn end() {
     let Some(writer) = WRITER.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
     let (ended, is_over) = mpsc::channel();
-    // Where nobody reads, the writer says so on standard output, and waits there for whoever does not read that either.
-    beside(move || {
+    // Drop the guard on another thread: if stderr is stuck it reports that on stdout, which may block too.
+    spawn_thread(move || {
         drop(writer);
         let _ = ended.send(());
     });
     let _ = is_over.recv_timeout(END_WITHIN);
 }
 
-/// Ends the process after a while, if it has not come to its end by then: what it has to say, nobody may read.
-#[expect(clippy::disallowed_methods, reason = "the process ends, whatever its runtime does")]
+/// Aborts the process after `time` unless it has exited by then, in case writing its last output blocks.
+#[expect(clippy::disallowed_methods, reason = "exiting must not depend on the async runtime")]
 pub fn end_process_within(time: Duration) {
-    beside(move || {
+    spawn_thread(move || {
         thread::sleep(time);
         std::process::abort();
     });
 }
 
-#[expect(clippy::disallowed_methods, reason = "the process ends, whatever its runtime does")]
-fn beside(work: impl FnOnce() + Send + 'static) {
+#[expect(clippy::disallowed_methods, reason = "exiting must not depend on the async runtime")]
+fn spawn_thread(work: impl FnOnce() + Send + 'static) {
     thread::spawn(work);
 }

@@ -1,7 +1,7 @@
-//! A line of the log as etcd writes it: a JSON object with level, time, place in the code, message, and the fields.
+//! Formats log lines as etcd does: a JSON object with the level, time, caller and message, followed by the fields.
 //!
 //! # Source
-//! zap's encoder as etcd 3.5 sets it up (`client/pkg/logutil/zap.go`): the names of the first four, and the time in UTC.
+//! zap's encoder as etcd 3.5 configures it (`client/pkg/logutil/zap.go`): the first four keys, and the time in UTC.
 
 use std::fmt::{self, Write as _};
 
@@ -14,7 +14,7 @@ use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// See the head of the file.
+/// A `tracing` event formatter for etcd's JSON log format.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogLine;
 
@@ -36,8 +36,8 @@ where
 }
 
 fn line(event: &Event<'_>, now: String) -> Result<String, fmt::Error> {
-    let mut said = Said::default();
-    event.record(&mut said);
+    let mut recorded = EventFields::default();
+    event.record(&mut recorded);
     let level = match *event.metadata().level() {
         Level::ERROR => "error",
         Level::WARN => "warn",
@@ -48,15 +48,15 @@ fn line(event: &Event<'_>, now: String) -> Result<String, fmt::Error> {
         ("level", level.into()),
         ("ts", now.into()),
         ("caller", caller(event.metadata()).into()),
-        ("msg", said.message.into()),
+        ("msg", recorded.message.into()),
     ];
     let mut json = Vec::new();
-    let all = head.into_iter().chain(said.fields);
+    let all = head.into_iter().chain(recorded.fields);
     serde_json::Serializer::new(&mut json).collect_map(all).map_err(|_| fmt::Error)?;
     String::from_utf8(json).map_err(|_| fmt::Error)
 }
 
-/// `node/applier.rs:42`: folder, file and line.
+/// Returns the event's source location as directory, file and line, such as `server/startup.rs:42`.
 fn caller(event: &Metadata<'_>) -> String {
     let (Some(file), Some(line)) = (event.file(), event.line()) else {
         return event.target().to_owned();
@@ -65,20 +65,20 @@ fn caller(event: &Metadata<'_>) -> String {
     format!("{}:{line}", &file[from..])
 }
 
-/// What an event says.
+/// The message and the fields of an event.
 #[derive(Default)]
-struct Said {
+struct EventFields {
     message: String,
     fields: Vec<(&'static str, Value)>,
 }
 
-impl Said {
+impl EventFields {
     fn take(&mut self, field: &Field, value: Value) {
         self.fields.push((field.name(), value));
     }
 }
 
-impl Visit for Said {
+impl Visit for EventFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         if field.name() == "message" {
             let _ = write!(self.message, "{value:?}");
@@ -141,7 +141,7 @@ mod tests {
             head.starts_with(r#"{"level":"warn","ts":"20"#) && head.ends_with(r#"Z","#),
             "{head}"
         );
-        let rest = rest.split_once('"').expect("the line's number").1;
+        let rest = rest.split_once('"').expect("a quote follows the line number").1;
         let told = r#","msg":"one sentence","member":7,"name":"a\"b","sure":true}"#;
         assert_eq!(rest.trim_end(), told);
     }

@@ -1,9 +1,9 @@
-//! How the process takes memory from the system.
+//! The process's memory settings.
 
-/// Asks for pages of the usual size only (docs/decisions/0033). The allocator would ask for pages of 2 MiB, of which the
-/// system clears and counts all, however little is used.
+/// Disables transparent huge pages. The allocator would otherwise request 2 MiB pages, which the kernel zeroes and
+/// counts as resident in full, however little of them is used.
 pub fn take_small_pages() {
-    // A system that refuses costs memory, and nothing else.
+    // A failure only costs memory, so ignore it.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }

@@ -1,25 +1,25 @@
-//! What a panic does to the process.
+//! The panic hook, which aborts the process.
 
 use std::time::Duration;
 
 use super::log;
 
-/// A panic is told within this time, or not at all.
+/// Time allowed for reporting a panic before the process aborts regardless.
 const END_ON_PANIC_WITHIN: Duration = Duration::from_secs(2);
 
-/// A panic ends the process: whatever the panicking task held, nobody shall go on without it.
+/// Installs a hook that aborts the process on a panic, so that the member never continues without one of its tasks.
 ///
-/// But for one of redb on a damaged page, which becomes an error of the state.
+/// The exception is a redb panic on a corrupt page, which becomes a store error.
 pub fn end_on_panic() {
-    let say = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if crate::mvcc::is_damage(panic) {
             tracing::error!("redb cannot read a page: {panic}");
             return;
         }
         log::end_process_within(END_ON_PANIC_WITHIN);
-        say(panic);
-        tracing::error!("a panic ends the member: {panic}");
+        default_hook(panic);
+        tracing::error!("aborting after a panic: {panic}");
         log::end();
         std::process::abort();
     }));

@@ -1,12 +1,12 @@
-//! The threads that answer clients and peers.
+//! The tokio runtime that serves clients and peers.
 
 use std::io;
 
 use tokio::runtime::{Builder, Runtime};
 
-/// Starts a thread for each core but one (docs/decisions/0034), or as many as `TOKIO_WORKER_THREADS` says.
+/// Starts a runtime with one worker per core except one, unless `TOKIO_WORKER_THREADS` sets the number.
 ///
-/// The last core is for the threads of the log, the state and the readers.
+/// The remaining core is left for the WAL, store and reader threads.
 pub fn start() -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {

@@ -1,5 +1,4 @@
-//! Whether somebody has asked the process to stop. A signal counts whatever the member does just then, also while it
-//! starts again.
+//! Listens for SIGTERM and SIGINT. A signal is remembered whenever it arrives, even while the member is restarting.
 
 use std::io;
 use std::thread;
@@ -8,33 +7,33 @@ use real_tokio::runtime::Builder;
 use real_tokio::signal::unix::{SignalKind, signal};
 use real_tokio::sync::watch;
 
-/// See the head of the file.
+/// A handle that reports whether the process has received a stop signal.
 #[derive(Clone, Debug)]
 pub struct Stop(watch::Receiver<bool>);
 
 impl Stop {
-    /// Listens from now on, in a thread of its own.
+    /// Starts listening for signals on a dedicated thread.
     ///
     /// # Errors
-    /// When a signal cannot be listened for.
+    /// When a signal handler cannot be installed.
     #[expect(
         clippy::disallowed_methods,
-        reason = "real signals, whatever the member's runtime does"
+        reason = "signal handling must not depend on the member's runtime"
     )]
     pub fn listen() -> io::Result<Stop> {
         let runtime = Builder::new_current_thread().enable_io().build()?;
         let inside = runtime.enter();
         let heard = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-        // Those that Go's programs pass over, and that end others: scripts send some of them to all. Once it is
-        // listened for, a signal does nothing by itself any more.
-        let passed_over =
+        // Ignore these signals, as Go programs do, because some scripts broadcast them. Registering a listener disables
+        // their default action, which is to kill the process.
+        let ignored =
             [SignalKind::user_defined1(), SignalKind::user_defined2(), SignalKind::alarm()];
-        let passed_over = passed_over.map(|kind| signal(kind).ok());
+        let ignored = ignored.map(|kind| signal(kind).ok());
         drop(inside);
         let (asked, is_asked) = watch::channel(false);
         thread::Builder::new().name("mettle-signals".to_owned()).spawn(move || {
             runtime.block_on(async move {
-                let ((mut term, mut int), _passed_over) = (heard, passed_over);
+                let ((mut term, mut int), _ignored) = (heard, ignored);
                 real_tokio::select! {
                     biased;
                     _ = term.recv() => {}
@@ -47,14 +46,14 @@ impl Stop {
         Ok(Stop(is_asked))
     }
 
-    /// Waits until somebody has asked.
+    /// Waits for a stop signal.
     pub async fn wait(mut self) {
         if self.0.wait_for(|is_asked| *is_asked).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
-    /// Whether somebody has asked.
+    /// Returns whether a stop signal has arrived.
     pub fn is_asked(&self) -> bool {
         *self.0.borrow()
     }
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_signal_counts_also_while_nobody_waits_for_it() {
+    async fn a_signal_is_remembered_without_a_waiter() {
         let stop = Stop::listen().unwrap();
         assert!(!stop.is_asked());
         let own = std::process::id().to_string();

@@ -1,6 +1,6 @@
-//! The files that carry a finding from one process to the next, and the data that a repair sets aside.
+//! Marker files that pass a detected problem on to the next boot, and the directory where repairs set old data aside.
 //!
-//! Markers are empty, so that they can be written on a full disk. Each start examines their reasons again.
+//! Marker files are empty, so that they can be created on a full disk. Each startup rechecks the reason for a marker.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -11,34 +11,34 @@ use crate::node::{Fatal, Loss, met_file};
 use crate::platform::{Disk, Open};
 use crate::{probe, wal};
 
-/// Holds one numbered directory for each time that data was set aside.
+/// Directory with one numbered subdirectory for each time that data was set aside.
 const SET_ASIDE: &str = "set-aside";
-/// With this many, a repair that would set more aside is refused.
+/// Maximum number of subdirectories in `SET_ASIDE`. A repair that needs another one fails.
 const SET_ASIDE_MAX: usize = 16;
 const COPY_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
-    /// The log could not be opened, or was missing. It counts again once it can be opened.
+    /// The WAL was missing or could not be opened. It is trusted again if a later attempt opens it.
     LogUnread,
-    /// The log is older than what the member promised.
+    /// The WAL is stale: it lacks votes or entries that the member has acknowledged.
     LogLost,
-    /// Beside [`Marker::LogLost`]: the log is not even a true copy of an earlier moment.
+    /// Accompanies [`Marker::LogLost`]: the WAL is not even a consistent copy from an earlier time.
     LogDamaged,
     StateLost,
-    /// The state is intact, and differs from that of a quorum.
+    /// The store is readable, but its digest differs from the quorum's.
     StateDiffers,
-    /// Peers of another history left the member no quorum.
+    /// So many peers have a diverged cluster history that the member cannot reach a quorum.
     Forked,
-    /// The member served alone while another cluster listed it.
+    /// The member ran as a single-member cluster while another cluster listed it.
     Superseded,
     Removed,
-    /// `--force-new-cluster` has acted, and no start without the flag has followed.
+    /// `--force-new-cluster` was applied, and the member has not been started without the flag since.
     Forced,
 }
 
 impl Marker {
-    /// Those that keep a member from starting. A marker that qualifies another is removed after it.
+    /// The markers that block a normal startup, in removal order: one that qualifies another comes after it.
     pub(super) const FINDINGS: [Marker; 8] = [
         Marker::StateLost,
         Marker::StateDiffers,
@@ -65,7 +65,7 @@ impl Marker {
     }
 }
 
-/// A data directory, and the names that were in it when it was read.
+/// A data directory, with a cached listing of its files.
 pub(super) struct DataDir {
     disk: Arc<dyn Disk>,
     names: Vec<String>,
@@ -85,7 +85,7 @@ impl DataDir {
         self.names.iter().any(|name| name == STATE_FILE)
     }
 
-    /// Writes the markers durably, one after the other.
+    /// Durably creates the marker files, in order.
     pub(super) async fn mark(&mut self, markers: &[Marker]) -> Result<(), Fatal> {
         for name in markers.iter().map(|marker| marker.file()) {
             let write = async { self.disk.open(name, Open::Truncate).await?.sync_data().await };
@@ -96,7 +96,7 @@ impl DataDir {
         Ok(())
     }
 
-    /// Removes those of the markers that are there, durably, one after the other.
+    /// Durably removes the marker files that exist, in order.
     pub(super) async fn clear(&mut self, markers: &[Marker]) -> Result<(), Fatal> {
         for &marker in markers {
             if self.has(marker) {
@@ -113,7 +113,7 @@ impl DataDir {
     }
 
     async fn log_paths(&self) -> Result<Vec<String>, Fatal> {
-        wal::own_paths(&*self.disk).await.map_err(Fatal::io("list the log"))
+        wal::own_paths(&*self.disk).await.map_err(Fatal::io("list the WAL segments"))
     }
 
     pub(super) async fn remove_log(&self) -> Result<(), Fatal> {
@@ -128,7 +128,7 @@ impl DataDir {
         self.sync("").await
     }
 
-    /// Removes what says who the member is, and all findings.
+    /// Removes the `members` file, the known-peers file, and all markers that block startup.
     pub(super) async fn forget_member(&mut self) -> Result<(), Fatal> {
         for name in [members_file::FILE, met_file::FILE] {
             remove_if_there(&self.disk, name).await?;
@@ -137,7 +137,7 @@ impl DataDir {
         self.clear(&Marker::FINDINGS).await
     }
 
-    /// Moves the state, and the log too if `with_log`, into a new directory. Nothing there is ever deleted.
+    /// Moves the state file, and the WAL if `with_log`, into a new `set-aside/` subdirectory, which is never deleted.
     pub(super) async fn set_aside(&self, with_log: bool) -> Result<(), Fatal> {
         let failed = || Fatal::io("set the member's data aside");
         self.disk.create_dir(SET_ASIDE).await.map_err(failed())?;
@@ -145,7 +145,7 @@ impl DataDir {
         let Some(number) = (1..=SET_ASIDE_MAX).find(|number| !taken.contains(&number.to_string()))
         else {
             let why = format!(
-                "{SET_ASIDE}/ has {SET_ASIDE_MAX} directories: move them out of the data directory"
+                "{SET_ASIDE}/ already has {SET_ASIDE_MAX} subdirectories: move them out of the data directory"
             );
             return Err(failed()(std::io::Error::other(why)));
         };
@@ -167,13 +167,13 @@ impl DataDir {
         probe!("data set aside");
         tracing::error!(
             directory,
-            "this member's data may hold writes that the cluster lacks, and is set aside. `mettled snapshot save \
-             --salvage` reads that directory"
+            "moved this member's data aside because it may hold writes that the cluster lacks. Use `mettled snapshot \
+             save --salvage` to read that directory"
         );
         Ok(())
     }
 
-    /// The log may be on a disk of its own. Its files are then copied into the directory `log`.
+    /// Renames a file. If the WAL is on another device, copies the file into the directory `log` and removes it.
     async fn move_file(&self, from: &str, to: &str, log: &str) -> std::io::Result<()> {
         match self.disk.rename(from, to).await {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -193,21 +193,21 @@ impl DataDir {
     }
 }
 
-/// Why a process ends.
+/// A fatal error, and the phase in which it occurred.
 pub(super) enum End {
-    /// It found this before it took part in consensus.
+    /// The error occurred before the member took part in Raft.
     Starting(Fatal),
     Running(Fatal),
 }
 
-/// Leaves the markers from which the next process repairs the member. `declared` is the number of voters in the flags.
-pub(super) async fn leave_word(end: End, declared: usize, disk: &Arc<dyn Disk>) -> Fatal {
+/// Writes the marker files that tell the next boot what to repair. `declared` is the number of voters in the flags.
+pub(super) async fn write_markers(end: End, declared: usize, disk: &Arc<dyn Disk>) -> Fatal {
     let is_starting = matches!(end, End::Starting(_));
     let (End::Starting(fatal) | End::Running(fatal)) = end;
     let markers: &[Marker] = match (&fatal, fatal.loss()) {
         (Fatal::Removed { .. }, _) if !is_starting => &[Marker::Removed],
         (Fatal::Forked, _) => &[Marker::Forked],
-        // The marker, if one is needed, is there already.
+        // The marker file, if one is needed, has already been written.
         (Fatal::Superseded { .. }, _) => &[],
         (Fatal::Disowned { .. }, _) => &[Marker::LogLost],
         (Fatal::Differs { .. }, _) => &[Marker::StateDiffers],
@@ -225,8 +225,8 @@ pub(super) async fn leave_word(end: End, declared: usize, disk: &Arc<dyn Disk>) 
         }
     };
     if let Err(error) = (DataDir { disk: disk.clone(), names: Vec::new() }).mark(markers).await {
-        // The next process finds out by itself.
-        tracing::warn!(%error, "no word of the damage is left in the data directory");
+        // The next boot will detect the problem again.
+        tracing::warn!(%error, "failed to write the corruption marker file");
     }
     if matches!(fatal, Fatal::Removed { .. }) { fatal } else { Fatal::StartsAnew(Box::new(fatal)) }
 }

@@ -1,4 +1,6 @@
-//! Decides whether a member starts, joins, repairs itself, waits or refuses. docs/operations.md has the same as a table.
+//! Decides at startup whether a member starts, joins, repairs itself, waits or fails.
+//!
+//! `docs/operations.md` has the same rules as a table.
 
 #[cfg(test)]
 mod tests;
@@ -12,71 +14,71 @@ use crate::node::bootstrap::{Verdict, judge};
 use crate::node::waiting::Wait;
 use crate::peer::{Condition, History, Position, Report, Standing};
 
-/// What the data directory holds.
+/// The condition of the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
-    /// No process has used it.
+    /// No process has used the directory.
     Empty,
     Intact,
-    /// A readable log that is older than what the member promised.
+    /// The WAL is readable, but lacks votes or entries that the member has acknowledged.
     OldCopy,
-    /// No log that can be trusted.
+    /// The WAL is missing or corrupt.
     Lost,
-    /// An intact log, and the last process found too many peers of another history.
+    /// The WAL is intact, but the previous process found too many peers with a diverged cluster history.
     Forked,
-    /// The last process served alone, and found a cluster that lists the member.
+    /// The previous process ran as a single-member cluster, and found another cluster that lists this member.
     Superseded,
-    /// The last process was told that the member is removed.
+    /// A peer told the previous process that this member was removed.
     Removed,
 }
 
-/// What the member knows without its peers.
+/// The member's local inputs to the startup decision.
 #[derive(Clone, Debug)]
 pub(super) struct Local {
     pub(super) stored: Stored,
     pub(super) id: NodeId,
     pub(super) incarnation: u64,
     pub(super) history: History,
-    /// From the data directory if it has them, or else from the flags.
+    /// The cluster's members, from the data directory if it has them, or else from the flags.
     pub(super) members: Vec<MemberRecord>,
     /// The store has a key or a lease, or the log has entries that may add one.
     pub(super) has_data: bool,
-    /// `--force-new-cluster` is given, and has not acted yet.
+    /// `--force-new-cluster` is set and has not been applied yet.
     pub(super) is_forced: bool,
 }
 
-/// A peer's response. A peer of an earlier release has no report.
+/// A peer's response to the startup query. Peers on earlier releases send no `Report`.
 pub(super) type Response = (Standing, Option<Report>);
 
-/// What the peers have said.
+/// The peers' inputs to the startup decision.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct PeerResponses {
     pub(super) responses: BTreeMap<NodeId, Response>,
-    /// A cluster that this member does not know has dialled it and lists it. True if that cluster has a leader.
+    /// `Some` if an unknown cluster has connected to this member and lists it; `true` if that cluster has a leader.
     pub(super) rival: Option<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// The peers must be asked first.
+    /// Query the peers first.
     Ask,
-    /// Takes part with the log as it is, which may be a new one.
+    /// Start with the existing WAL, which may be empty.
     Start,
-    /// Removes all other members, and starts.
+    /// Remove all other members, then start.
     Force,
-    /// Takes the identity that the rival cluster has for this member.
+    /// Adopt the identity under which another cluster lists this member.
     Join,
-    /// The directory is empty, and this peer knows an earlier one.
+    /// The data directory is empty, but this peer knows an earlier incarnation of the member.
     DiskLost(NodeId, Life),
-    /// Asks the cluster for a new incarnation and a state.
+    /// Rejoin the cluster with a new incarnation, and fetch a snapshot.
     Repair(Wait),
-    /// Takes part with the old copy, and supports only a candidate with the newest log of all voters.
+    /// Start with the old copy, but vote only for a candidate that has the newest log among all voters.
     Resume {
         floor: Position,
         term: Term,
     },
     Wait(Wait),
-    /// This peer says that the member was removed, or none says otherwise.
+    /// This peer reports that the member was removed, or no peer contradicts an earlier such report.
     Removed(NodeId),
     NotForced(&'static str),
 }
@@ -99,13 +101,13 @@ fn condition((_, report): &Response) -> Condition {
     report.as_ref().map_or(Condition::Serving, |report| report.condition)
 }
 
-/// Whether the peer takes part in consensus with an intact log.
+/// Returns whether the peer is taking part in Raft with an intact WAL.
 pub(super) fn is_running(response: &Response) -> bool {
     matches!(condition(response), Condition::Serving | Condition::Leaderless)
 }
 
-/// `heard` is `None` until the peers have been asked once.
-pub(super) fn decide(local: &Local, heard: Option<&Heard>) -> Decision {
+/// Returns the next startup action. `heard` is `None` until the peers have been queried once.
+pub(super) fn decide(local: &Local, heard: Option<&PeerResponses>) -> Decision {
     if local.stored == Stored::Intact && !local.is_forced && !local.is_alone() {
         return Decision::Start;
     }
@@ -178,8 +180,8 @@ fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
     }
 }
 
-/// See [`bootstrap`](crate::node::bootstrap). Learners are no witnesses, and neither are members under repair.
-fn first_start(local: &Local, heard: &Heard) -> Option<Decision> {
+/// Applies the [`bootstrap`](crate::node::bootstrap) rule. Learners and members under repair do not count toward it.
+fn first_start(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let is_other_voter = |id: &NodeId| *id != local.id && local.voters().any(|voter| voter == *id);
     let is_witness = |(id, it): &(&NodeId, &Response)| {
         let knows = it.0.is_removed || it.0.life.incarnation != 0;
@@ -194,13 +196,13 @@ fn first_start(local: &Local, heard: &Heard) -> Option<Decision> {
     }
 }
 
-fn force(local: &Local, heard: &Heard) -> Decision {
+fn force(local: &Local, heard: &PeerResponses) -> Decision {
     let running =
         local.voters().filter(|id| heard.responses.get(id).is_some_and(is_running)).count();
     if local.stored == Stored::Lost {
         Decision::NotForced(
-            "the log is missing or damaged. Force another member, or save this one's state with `mettled snapshot save \
-             --salvage` and restore that",
+            "the WAL is missing or damaged. Use the flag on another member, or save this member's data with `mettled \
+             snapshot save --salvage` and restore that",
         )
     } else if running >= local.quorum() || heard.rival == Some(true) {
         Decision::NotForced(
@@ -209,16 +211,16 @@ fn force(local: &Local, heard: &Heard) -> Decision {
         )
     } else if local.members.iter().all(|member| member.id != local.id) {
         Decision::NotForced(
-            "this member has not received the cluster's data yet. Force another member",
+            "this member has not received the cluster's data yet. Use the flag on another member",
         )
     } else {
         Decision::Force
     }
 }
 
-/// Without a quorum of intact members, no repair can happen. If every voter is present with a readable log, nothing newer
-/// than the newest of those logs is left, so the old copies may help to elect it.
-fn resume(local: &Local, heard: &Heard) -> Option<Decision> {
+/// Decides whether an old copy may resume, since a repair needs a quorum of intact members. If every voter responds
+/// with a readable WAL, no newer log exists than the newest of those, so old copies may help to elect its owner.
+fn resume(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let reports = || heard.responses.values().filter_map(|(_, report)| report.as_ref());
     let newest = reports()
         .filter(|it| it.history.last > local.history.last)

@@ -1,4 +1,4 @@
-//! Binds every address on which a member listens, and serves the peers and the probes.
+//! Binds all listen addresses, and serves the peer and metrics ports.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use crate::peer::Port;
 use crate::platform::{Listener, Platform};
 use crate::transport::{Settings, SlowClients, serve};
 
-/// A listener, and its one protocol if it does not serve both.
-pub(super) type ForClients = (Box<dyn Listener>, Option<Protocol>);
+/// A client listener, and its protocol if it serves only one of gRPC and HTTP.
+pub(super) type ClientListener = (Box<dyn Listener>, Option<Protocol>);
 
 pub(super) type PeerPort = Port<Entrance>;
 
 pub(super) struct Listeners {
-    pub(super) client: Vec<ForClients>,
-    /// These addresses are served already.
+    pub(super) client: Vec<ClientListener>,
+    /// The handlers of the metrics addresses, which are already being served.
     pub(super) metrics: Vec<Pages>,
     pub(super) peer: Vec<Box<dyn Listener>>,
 }
@@ -34,34 +34,34 @@ impl Listeners {
         platform: &Platform,
         tasks: &Tasks,
     ) -> Result<Listeners, Fatal> {
-        let usual = bind_all(platform, &config.listen_client, "client").await?;
+        let clients = bind_all(platform, &config.listen_client, "client").await?;
         let http = bind_all(platform, &config.listen_client_http, "client").await?;
         let only = (!http.is_empty()).then_some(Protocol::Grpc);
-        let mut client: Vec<_> = usual.into_iter().map(|listener| (listener, only)).collect();
+        let mut client: Vec<_> = clients.into_iter().map(|listener| (listener, only)).collect();
         client.extend(http.into_iter().map(|listener| (listener, Some(Protocol::Http))));
         let peer = bind_all(platform, &config.listen_peer, "peer").await?;
         let mut metrics = Vec::new();
         for listener in bind_all(platform, &config.listen_metrics, "metrics").await? {
             let (pages, clock) = (Pages::default(), platform.clock.clone());
             let served = serve(listener, pages.clone(), clock, client_settings(config));
-            tasks.spawn_lasting("listener for metrics", ok(served));
+            tasks.spawn_lasting("metrics listener", ok(served));
             metrics.push(pages);
         }
         Ok(Listeners { client, metrics, peer })
     }
 }
 
-/// How an address for clients or for metrics keeps its connections.
+/// Returns the connection settings for client and metrics addresses.
 pub(super) fn client_settings(config: &Config) -> Settings {
     let limits = &config.limits;
-    let patience = Duration::from_secs(limits.slow_client_seconds as u64);
-    let slow = SlowClients { patience, streams: api::STREAMS };
+    let timeout = Duration::from_secs(limits.slow_client_seconds as u64);
+    let slow = SlowClients { patience: timeout, streams: api::STREAMS };
     let addresses = config.addresses_for_clients();
     Settings {
-        // Each address has its share.
+        // The connection limit is split evenly among the addresses.
         max_connections: limits.client_connections / addresses.max(1),
         max_concurrent_streams: limits.client_streams,
-        slow_clients: (!patience.is_zero()).then_some(slow),
+        slow_clients: (!timeout.is_zero()).then_some(slow),
         ..Settings::client_api()
     }
 }
@@ -96,6 +96,6 @@ pub(super) fn serve_peers(
             .fallback(api::unserved);
         let routes = Routes::from(routes).prepare();
         let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
-        tasks.spawn_lasting("listener for peers", ok(served));
+        tasks.spawn_lasting("peer listener", ok(served));
     }
 }

@@ -1,4 +1,4 @@
-//! What lies on the disk, opened and checked: log and state, and whether they belong together.
+//! Opens the WAL and the store, and checks that they are consistent with each other.
 
 use std::sync::Arc;
 
@@ -22,24 +22,24 @@ use crate::platform::Platform;
 use crate::probe::{self, Fact};
 use crate::wal::{self, Recovered, Wal};
 
-/// Log and state as they were left.
+/// The WAL and the store as the previous process left them.
 pub(super) struct Opened {
     wal: Wal,
     pub(super) store: Store,
     pub(super) stored: Stored,
-    /// The life before this one.
+    /// The incarnation and boot count of the previous process.
     before: Life,
-    /// Set if the member resumes with an old copy: the newest log among all voters.
+    /// If the member resumes from an old copy, the newest log position among all voters. It votes for no older log.
     vote_floor: Option<Position>,
 }
 
-/// The same in use, with the core that was made from it.
+/// The WAL and the store of the new boot, with the Raft core built from them.
 pub(super) struct Storage {
     pub(super) wal: Wal,
     pub(super) store: Store,
     pub(super) core: Core,
     pub(super) beginning: Beginning,
-    /// The markers in the log.
+    /// The lineage markers in the log.
     pub(super) markers: Vec<Lineage>,
 }
 
@@ -54,21 +54,23 @@ impl Opened {
         let state = snapshot::open_state(platform, identity, config.limits.store);
         let has_log = wal::owner(&*platform.disk).await.is_ok_and(|owner| owner.is_some());
         let (log, store) = if has_log {
-            // Both take long, and neither needs the other.
+            // Both are slow and independent, so open them concurrently.
             join(log, state).await
         } else {
-            // A state whose log was never begun would belong to nobody.
+            // Create the WAL first: its header identifies the member that owns the data directory.
             (Ok(log.await?), state.await)
         };
         let (mut wal, recovered) = log?;
-        tell(&recovered);
+        report_recovered(&recovered);
         let store = store?;
         store.tell_standing();
         let before = recovered.life;
         let is_fresh = recovered.is_fresh();
         let applied = store.applied().index;
-        if is_fresh && applied > 0 && !planted!("S12") {
-            // Whatever a snapshot brought: this log promised nothing, and its member did.
+        let has_lost_log = is_fresh && applied > 0;
+        let has_lost_log = if planted!("S12") { false } else { has_lost_log };
+        if has_lost_log {
+            // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
             return Err(Fatal::LogBehindState { applied, last: 0 });
         }
         let start = recovered.snapshot.index;
@@ -76,7 +78,7 @@ impl Opened {
             if planted!("S31") {
                 known.learn(config, &store.cluster(), &recovered.entries)?;
             }
-            // Before the log is asked for members: without the state before it, it names some that are gone.
+            // Check this before reading the membership: across the gap, the WAL may list members that are gone.
             return Err(Fatal::StateBehindLog { applied, start });
         }
         check_life(&store, identity, before)?;
@@ -85,8 +87,8 @@ impl Opened {
         Ok(Opened { wal, store, stored, before, vote_floor: None })
     }
 
-    /// Begins a term of its own, with the change that removes the other members. Every entry counts as committed then,
-    /// since its client may have been told so.
+    /// Applies `--force-new-cluster`: starts a new term whose entries remove all other members. All existing entries
+    /// become committed, since their clients may have received an acknowledgment.
     pub(super) async fn force(&mut self, known: &mut Known, nonce: u64) -> Result<(), Fatal> {
         let (own, change) = known.stand_alone();
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
@@ -98,7 +100,7 @@ impl Opened {
             let membership = Box::new(Membership { voters: vec![own], ..Membership::default() });
             Entry { index: index + 1, term, payload: Payload::Membership { membership, command } }
         }));
-        // The log of an old copy may have received proposals of later processes.
+        // The WAL of an old copy may since have received proposals from later boots of this member.
         let ids = self
             .stored
             .entries
@@ -114,8 +116,8 @@ impl Opened {
         self.append(HardState { term, vote: own, commit }, entries).await
     }
 
-    /// Lets an old copy take part again, as if the cluster had given it a new incarnation. `term` is the highest term
-    /// of the peers, and `disks_lost` the highest count that they know for this member.
+    /// Lets a member with an old copy of its data take part again, as if the cluster had readmitted it. `term` is the
+    /// highest term among the peers, and `disks_lost` the highest rejoin count that they know for this member.
     pub(super) async fn resume(
         &mut self,
         floor: Position,
@@ -123,7 +125,7 @@ impl Opened {
         disks_lost: u64,
         own: NodeId,
     ) -> Result<(), Fatal> {
-        // One more, in case the member's own request for an incarnation is still on its way.
+        // Skip one count, in case the member's own rejoin request is still in flight.
         self.before.boot = (self.before.disks_lost().max(disks_lost) + 2) << 32;
         self.vote_floor = Some(floor);
         // The member may have voted in any of these terms.
@@ -139,12 +141,12 @@ impl Opened {
         Ok(self.wal.sync().await?)
     }
 
-    /// The incarnation and the start of the last process.
+    /// Returns the incarnation and boot count of the previous process.
     pub(super) fn life(&self) -> Life {
         self.before
     }
 
-    /// Whether the store has been written to, or the log has a write.
+    /// Returns whether the store or the WAL contains a client write.
     pub(super) fn has_data(&self) -> bool {
         let is_write =
             |command: &Bytes| Command::decode(command).is_ok_and(|command| command.body.is_write());
@@ -157,17 +159,17 @@ impl Opened {
         history(lineage, snapshot, entries, hard_state.commit.max(self.store.applied().index))
     }
 
-    /// Whether no process ever used this log.
+    /// Returns whether no process has used this WAL before.
     pub(super) fn is_fresh(&self) -> bool {
         self.before.incarnation == 0
     }
 
-    /// What the state knows of the cluster.
+    /// Returns the cluster metadata in the store.
     pub(super) fn cluster(&self) -> Arc<Cluster> {
         self.store.cluster()
     }
 
-    /// What is known of the peers from the state, and of those that were `met`.
+    /// Builds the peer registry from the store and from the known-peers file, whose contents are `met`.
     pub(super) fn register(
         &self,
         own: NodeId,
@@ -187,10 +189,12 @@ impl Opened {
         register.publish(cluster.lives());
         register.remove(&cluster.members.removed);
         register.set_empty(self.last_index() == 0);
-        // A founder, a member that joins, or a restored one. A vote, an entry and a published life come after the introduction.
+        // A member that has voted, appended entries or published itself has already registered with its peers.
         let has_promised = self.stored.hard_state.vote != 0 || !self.stored.entries.is_empty();
         let is_published = cluster.lives().any(|(member, _)| member == own);
-        register.acquaintances().set_newcomer(!has_promised && !is_published && !planted!("S48"));
+        let is_new = !has_promised && !is_published;
+        let is_new = if planted!("S48") { false } else { is_new };
+        register.acquaintances().set_newcomer(is_new);
         register
     }
 
@@ -199,7 +203,7 @@ impl Opened {
         self.stored.entries.last().map_or(start, |entry| entry.index)
     }
 
-    /// Begins the member's next life, durably, and makes the core.
+    /// Durably records the member's next boot in the WAL, and creates the Raft core.
     pub(super) async fn begin(
         self,
         core: consensus::types::Config,
@@ -209,14 +213,14 @@ impl Opened {
         let Opened { mut wal, store, stored, before, .. } = self;
         let markers = markers_in(&stored.entries).collect();
         let life = if before.incarnation == 0 {
-            // 0 says that there is none.
+            // Incarnation 0 is reserved to mean "none".
             Life { incarnation: platform.entropy.next_u64().max(1), boot: 1 }
         } else {
             Life { boot: before.boot + 1, ..before }
         };
         let beginning = Beginning { life, term: stored.hard_state.term, last_index };
         wal.begin_life(life).await?;
-        tracing::info!(%life, term = beginning.term, last_index, "the member begins");
+        tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
         Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers })
     }
 }
@@ -228,7 +232,7 @@ fn command_of(entry: &Entry) -> Option<&Bytes> {
     }
 }
 
-/// The history of a log whose entries begin after `start`.
+/// Builds the `History` of a log whose entries follow `start`.
 pub(super) fn history(
     lineage: Lineage,
     start: &SnapshotMark,
@@ -241,14 +245,15 @@ pub(super) fn history(
     History { lineage, committed, last: entries.last().map_or(start, position) }
 }
 
-/// Opens the log, or begins one.
+/// Opens the WAL, or creates an empty one.
 pub(super) async fn open_log(
     config: &Config,
     platform: &Platform,
     identity: Identity,
 ) -> Result<(Wal, Recovered), Fatal> {
-    // A follower writes a message as one batch. A leader with smaller batches would fall behind what is committed.
-    let message_bytes = if planted!("S50") { 0 } else { config.limits.append_bytes };
+    // A follower writes each message as one batch. A leader with smaller batches would lag behind the commit index.
+    let message_bytes = config.limits.append_bytes;
+    let message_bytes = if planted!("S50") { 0 } else { message_bytes };
     let options = wal::Options {
         segment_bytes: config.wal_segment_bytes,
         batch_bytes: config.limits.wal_batch_bytes.max(message_bytes),
@@ -259,20 +264,20 @@ pub(super) async fn open_log(
     Ok(Wal::open(platform.disk.clone(), wal::DIR, identity, options).await?)
 }
 
-/// Begins a log behind a state that came from elsewhere: `stands` names the state's last entry as committed.
+/// Creates a WAL that starts after an imported store. `hard_state` has the store's applied index and term.
 pub(super) async fn begin_log(
     config: &Config,
     platform: &Platform,
     identity: Identity,
     life: Life,
-    stands: HardState,
+    hard_state: HardState,
 ) -> Result<(), Fatal> {
     let (mut wal, _) = open_log(config, platform, identity).await?;
     wal.begin_life(life).await?;
-    let (index, term) = (stands.commit, stands.term);
+    let (index, term) = (hard_state.commit, hard_state.term);
     wal.append(&AppendBatch {
         token: AppendToken(0),
-        hard_state: Some(stands),
+        hard_state: Some(hard_state),
         entries: vec![],
         snapshot: Some(SnapshotMark { index, term, ..SnapshotMark::default() }),
     })
@@ -280,8 +285,8 @@ pub(super) async fn begin_log(
     Ok(wal.sync().await?)
 }
 
-/// Tells whoever listens what was read from the log.
-fn tell(recovered: &Recovered) {
+/// Reports the recovered WAL to the simulator, if one is attached.
+fn report_recovered(recovered: &Recovered) {
     if !probe::is_heard() {
         return;
     }
@@ -290,11 +295,14 @@ fn tell(recovered: &Recovered) {
     probe::fact(Fact::Recovered { term, vote, start, last, digest: recovered.digest() });
 }
 
-/// The state remembers which life this member published: the log must be of that life or a later one.
+/// Checks that the WAL's incarnation and boot count are not older than those that the store records for this member.
 fn check_life(store: &Store, own: Identity, log: Life) -> Result<(), Fatal> {
+    if planted!("S12") {
+        return Ok(());
+    }
     let published = store.cluster().lives().find(|(member, _)| *member == own.member_id);
-    let Some((_, state)) = published.filter(|_| !planted!("S12")) else { return Ok(()) };
-    // The state of an old copy that has resumed may not know the new incarnation yet.
+    let Some((_, state)) = published else { return Ok(()) };
+    // After resuming from an old copy, the store may not have the new incarnation yet.
     let is_later = log.disks_lost() > state.disks_lost();
     if !is_later && (state.incarnation != log.incarnation || log.boot < state.boot) {
         return Err(Fatal::LogOfAnotherLife { state, log });
@@ -302,11 +310,11 @@ fn check_life(store: &Store, own: Identity, log: Life) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// What storage had, as the core wants it.
+/// Reconciles the WAL with the store, and returns the initial state for the Raft core.
 ///
-/// Log and state meet unless a snapshot was put in its place and the log did not learn of it
-/// before the end: then the log is told now, and begins after the state. A log that ends before a
-/// state which grew from it has lost what it promised, votes included: the member refuses.
+/// The WAL covers the store's applied index, unless the process died between installing a snapshot and recording it in
+/// the WAL. In that case the snapshot is recorded now. Any other WAL that ends before the applied index has lost
+/// acknowledged entries and possibly votes, which is an error.
 async fn stored(
     recovered: Recovered,
     membership: Membership,
@@ -323,7 +331,7 @@ async fn stored(
         return Ok(Stored { applied: applied.index, ..stored });
     }
     let stored = stored.settle(applied.index, applied.term)?;
-    assert_eq!(stored.applied, applied.index, "the core goes on where the state stands");
+    assert_eq!(stored.applied, applied.index, "the core must resume at the store's applied index");
     if stored.snapshot.index != start {
         if store.installed() != applied.index {
             return Err(Fatal::LogBehindState { applied: applied.index, last });

@@ -1,20 +1,19 @@
-//! What a member has lost it gets back from the others, and nobody has to act.
+//! Startup repair: recovers a lost store or WAL from the peers, without operator action.
 //!
-//! Whoever finds a log or a state damaged ends, and leaves word in the data directory. The next process of
-//! the member mends before it does anything else.
+//! A process that detects damage writes a marker file and exits. The next boot repairs before it does anything else.
 //!
-//! **The state** grows from the log: it is made anew from a log that begins at the first entry. Else its damaged
-//! records are fetched from the others, and where that is not enough it is taken from another member.
+//! **The store** is derived from the log, so it is rebuilt by replay if the WAL starts at the first entry. Otherwise
+//! its corrupt records are fetched from peers, and if that is not enough it is replaced by a peer's snapshot.
 //!
-//! **The log** held what the member promised: entries that it acknowledged, and votes. A member without it
-//! asks the others to take it in anew, in a later life. They say so through the log ([`Rejoin`]), and
-//! nothing of the old life counts for that entry: a quorum of the *other* members holds it. So each
-//! entry committed before it is on that quorum too, and no candidate without it finds a quorum, whomever the old
-//! life voted for. The member takes a state that includes the entry, and begins a new log behind that state.
+//! **The WAL** held the member's votes and acknowledged entries. A member without it asks the cluster to readmit it
+//! with a new incarnation, which the cluster does by committing a [`Rejoin`] entry. The old incarnation does not count
+//! toward that commit, so a quorum of the *other* members holds the entry and all entries before it. A candidate that
+//! lacks the entry therefore cannot win, regardless of how the old incarnation voted. The member then fetches a
+//! snapshot that includes the entry, and starts a new WAL after it.
 //!
-//! A cluster of two cannot commit without both: there a lost log stays lost.
+//! A two-member cluster cannot commit without both members, so it cannot recover a lost WAL.
 //!
-//! Data that the new state may not include is set aside.
+//! Old data that the fetched snapshot may not include is set aside, not deleted.
 //!
 //! [`Rejoin`]: crate::command::Rejoin
 
@@ -28,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
-use super::decision::{Heard, is_running};
+use super::decision::{PeerResponses, is_running};
 use super::listeners::PeerPort;
 use super::opened::{begin_log, history, open_log};
 use crate::command::MemberRecord;
@@ -47,11 +46,11 @@ use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 use own_state::Progress;
 
-/// Pause between two requests to the others.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// After this many requests without a state, the member checks its own again: every member may be waiting for the others.
+/// Delay between two requests to the peers.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Failed snapshot requests after which the member rechecks its own store, since all members may be waiting for one.
 const REQUESTS_BEFORE_OWN: u32 = 20;
-/// Chunks of a state between the wire and the disk.
+/// Number of snapshot chunks buffered between the network and the disk.
 const CHUNKS_MAX: usize = 4;
 
 pub(super) struct Repair<'a> {
@@ -60,11 +59,11 @@ pub(super) struct Repair<'a> {
     port: &'a PeerPort,
     identity: Identity,
     others: BTreeMap<NodeId, SocketAddr>,
-    /// The member's own state, if it can be opened. Peers get its intact records.
+    /// The member's own store, if it can be opened. Its intact records are served to peers.
     own: Option<Arc<Store>>,
 }
 
-/// The request of a member without a log for a new incarnation.
+/// The progress of a request to rejoin with a new incarnation, after the WAL was lost.
 pub(super) struct Rejoining {
     incarnation: Option<u64>,
     life: Life,
@@ -76,20 +75,20 @@ impl Rejoining {
         Rejoining { incarnation: None, life: Life::default(), requests: 0 }
     }
 
-    /// Whether the cluster may have been asked.
+    /// Returns whether a rejoin request may already have been sent.
     pub(super) fn has_asked(&self) -> bool {
         self.incarnation.is_some()
     }
 
-    /// The peer to ask next, and the incarnation to ask for.
-    pub(super) fn request(&mut self, heard: &Heard) -> Option<(NodeId, Life)> {
+    /// Returns the next peer to send the rejoin request to, and the incarnation to request.
+    pub(super) fn request(&mut self, heard: &PeerResponses) -> Option<(NodeId, Life)> {
         let running: Vec<_> = heard.responses.iter().filter(|(_, it)| is_running(it)).collect();
         self.requests += 1;
         Some((*running.get(self.requests % running.len().max(1))?.0, self.life))
     }
 }
 
-/// The history of a state by itself.
+/// Builds the `History` of a store that has no WAL.
 fn history_of(store: &Store) -> History {
     let AppliedMark { index, term } = store.applied();
     History {
@@ -113,7 +112,7 @@ impl<'a> Repair<'a> {
         self.others = others(&*self.platform.net, members, self.identity.member_id);
     }
 
-    /// Repairs the state beside an intact log. One that `differs` is set aside. If `is_alone`, no peer is asked.
+    /// Repairs the store, given an intact WAL. A store that `differs` is set aside. If `is_alone`, no peer is used.
     pub(super) async fn state(
         &mut self,
         dir: &DataDir,
@@ -123,7 +122,7 @@ impl<'a> Repair<'a> {
         let (_, log) = open_log(self.config, self.platform, self.identity).await?;
         let start = log.snapshot.index;
         if log.is_fresh() && dir.has_state() {
-            // The disk of the log may not be mounted. The state is then all that is left.
+            // The WAL's disk may not be mounted. Keep the store, which may be the only remaining data.
             return Ok(Means::StateKept);
         }
         if start == 0 {
@@ -132,13 +131,13 @@ impl<'a> Repair<'a> {
             }
             dir.remove_state().await?;
             probe!("state made anew from the log");
-            tracing::warn!("the state was damaged: it is made anew from the log");
+            tracing::warn!("the state file was damaged: rebuilding it from the WAL");
             return Ok(Means::StateFromLog);
         }
         self.open_own(dir).await?;
         let lineage =
             markers_in(&log.entries).last().or_else(|| Some(self.own_from(start)?.lineage()));
-        // Without a lineage, any history may be this member's.
+        // Without a known lineage, accept a snapshot from any cluster history.
         let own = lineage
             .map(|it| history(it, &log.snapshot, &log.entries, log.hard_state.commit))
             .unwrap_or_default();
@@ -146,8 +145,8 @@ impl<'a> Repair<'a> {
             Report { condition: Condition::Waiting, history: own.clone(), ..Report::default() };
         self.port.show(self.identity, report, FirstLives::new());
         let means = if self.others.is_empty() || is_alone {
-            let is_whole = !differs && self.own_state_does(dir, start).await?;
-            if is_whole { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) }
+            let is_intact = !differs && self.is_own_state_usable(dir, start).await?;
+            if is_intact { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) }
         } else {
             self.state_from_peers(dir, differs, start, &own).await
         };
@@ -164,21 +163,21 @@ impl<'a> Repair<'a> {
     ) -> Result<Means, Fatal> {
         let (mut reminder, mut progress) = (Reminder::default(), Progress::default());
         for request in 0.. {
-            if !differs && self.mends_records(start, &mut progress).await? {
+            if !differs && self.repairs_records(start, &mut progress).await? {
                 probe!("damaged records mended at a start");
                 return Ok(Means::RecordsFromPeer);
             }
             reminder.say(self.platform.clock.now(), &Wait::State);
             let is_due = request == REQUESTS_BEFORE_OWN
                 || request % (10 * REQUESTS_BEFORE_OWN) == 2 * REQUESTS_BEFORE_OWN;
-            if is_due && !differs && self.own_state_does(dir, start).await? {
+            if is_due && !differs && self.is_own_state_usable(dir, start).await? {
                 return Ok(Means::StateKept);
             }
             let (to, addr) = self.other(request).await;
-            let will_do = |store: &Store| {
+            let is_acceptable = |store: &Store| {
                 store.applied().index >= start && !own.is_forked_from(&history_of(store))
             };
-            if self.fetch(Life::default(), to, addr, will_do).await?.is_some() {
+            if self.fetch(Life::default(), to, addr, is_acceptable).await?.is_some() {
                 self.close_own().await;
                 if differs {
                     dir.set_aside(false).await?;
@@ -186,16 +185,16 @@ impl<'a> Repair<'a> {
                 self.put_in_place().await?;
                 return Ok(Means::StateFromPeer);
             }
-            self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
+            self.platform.clock.sleep(RETRY_DELAY).await;
         }
-        unreachable!("there is always another request")
+        unreachable!("the retry loop is endless")
     }
 
-    /// Fetches a state once the cluster has given this member the new incarnation, and returns its history.
+    /// Fetches a snapshot once the cluster has readmitted this member, and returns the snapshot's history.
     pub(super) async fn fetch_rejoined(
         &self,
         rejoining: &mut Rejoining,
-        heard: &Heard,
+        heard: &PeerResponses,
     ) -> Result<Option<History>, Fatal> {
         let incarnation =
             *rejoining.incarnation.get_or_insert_with(|| self.platform.entropy.next_u64().max(1));
@@ -220,7 +219,7 @@ impl<'a> Repair<'a> {
         Ok(None)
     }
 
-    /// Replaces state and log by the fetched state. `old` is the history of the log, if the log could be opened.
+    /// Installs the fetched snapshot and starts a new WAL. `old` is the old WAL's history, if it could be opened.
     pub(super) async fn replace_log(
         &mut self,
         dir: &mut DataDir,
@@ -230,7 +229,7 @@ impl<'a> Repair<'a> {
     ) -> Result<(), Fatal> {
         let old = old.or_else(|| self.own.as_deref().map(history_of));
         self.close_own().await;
-        // Whatever a crash leaves of either log from here on must not be opened.
+        // After a crash from here on, neither the old WAL nor the partial new one may be opened.
         dir.mark(&[Marker::LogDamaged, Marker::LogLost]).await?;
         let is_included = |old: History| {
             !old.is_forked_from(&new) && !new.overrules(&old) && old.committed <= new.committed
@@ -243,10 +242,10 @@ impl<'a> Repair<'a> {
         dir.remove_log().await?;
         let (Position { term, index }, life) = (new.committed, rejoining.life);
         // In this term the old incarnation may have voted for any candidate.
-        let stands = HardState { term, vote: self.identity.member_id, commit: index };
-        begin_log(self.config, self.platform, self.identity, life, stands).await?;
+        let hard_state = HardState { term, vote: self.identity.member_id, commit: index };
+        begin_log(self.config, self.platform, self.identity, life, hard_state).await?;
         probe!("member taken in anew");
-        tracing::warn!(%life, index, "the cluster has taken this member in anew");
+        tracing::warn!(%life, index, "rejoined the cluster with a new incarnation");
         dir.clear(&Marker::FINDINGS).await
     }
 
@@ -255,12 +254,14 @@ impl<'a> Repair<'a> {
         Speaker { identity: self.identity, beginning }
     }
 
-    /// Whom a question goes to: the others in turn. When all were asked in vain, each round one of them says who they
-    /// are by now: another member may have the place of one that this member knows, and lead.
-    async fn other(&mut self, question: u32) -> (NodeId, SocketAddr) {
+    /// Returns the peer for request number `attempt`, in round-robin order. After the first round, each round also
+    /// refreshes the member list from one peer: a known member may have been replaced by one that is now the leader.
+    async fn other(&mut self, attempt: u32) -> (NodeId, SocketAddr) {
         let others = self.others.len() as u32;
-        let (round, turn) = (question / others, question % others);
-        if round > 0 && round % others == turn && !planted!("S36") {
+        let (round, turn) = (attempt / others, attempt % others);
+        let should_refresh = round > 0 && round % others == turn;
+        let should_refresh = if planted!("S36") { false } else { should_refresh };
+        if should_refresh {
             self.learn_from(self.at(turn).1).await;
         }
         self.at(turn % self.others.len() as u32)
@@ -268,7 +269,7 @@ impl<'a> Repair<'a> {
 
     fn at(&self, turn: u32) -> (NodeId, SocketAddr) {
         let other = self.others.iter().nth(turn as usize);
-        other.map(|(&to, &addr)| (to, addr)).expect("there are others")
+        other.map(|(&to, &addr)| (to, addr)).expect("the turn is less than the number of peers")
     }
 
     async fn learn_from(&mut self, addr: SocketAddr) {
@@ -283,19 +284,19 @@ impl<'a> Repair<'a> {
         }
     }
 
-    /// Writes the state of another member beside this one's. Returns its history if it will do.
+    /// Fetches a peer's snapshot into the temporary state file. Returns its history if `is_acceptable` accepts it.
     async fn fetch(
         &self,
         life: Life,
         to: NodeId,
         addr: SocketAddr,
-        will_do: impl FnOnce(&Store) -> bool,
+        is_acceptable: impl FnOnce(&Store) -> bool,
     ) -> Result<Option<History>, Fatal> {
         let Repair { config, platform, identity, .. } = self;
         let state = match peer::ask_state(platform, self.speaker(life), to, addr).await {
             Ok(state) => state,
             Err(status) => {
-                tracing::debug!(%status, "member {to:x} does not send its state");
+                tracing::debug!(%status, "failed to request a snapshot from member {to:x}");
                 return Ok(None);
             }
         };
@@ -304,21 +305,21 @@ impl<'a> Repair<'a> {
         let (_, written) = tokio::join!(state.hand_on(taker), written);
         let store = match written {
             Err(Fatal::Store(error)) if error.is_of_snapshot() => {
-                tracing::warn!(%error, "the state of member {to:x} did not come as a whole");
+                tracing::warn!(%error, "the snapshot from member {to:x} is incomplete or corrupt");
                 return Ok(None);
             }
             written => written?,
         };
-        let (new, will_do) = (history_of(&store), will_do(&store));
+        let (new, is_acceptable) = (history_of(&store), is_acceptable(&store));
         blocking(&platform.disk, move || drop(store)).await;
-        if !will_do {
+        if !is_acceptable {
             probe!("state of another will not do");
             return Ok(None);
         }
         tracing::warn!(
             from = format_args!("{to:x}"),
             index = new.committed.index,
-            "state taken from another member"
+            "fetched a snapshot from a peer to repair this member"
         );
         Ok(Some(new))
     }

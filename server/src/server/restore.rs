@@ -1,5 +1,4 @@
-//! Creates a member from a state that comes from outside, in an empty data directory, as if the cluster had applied
-//! one entry.
+//! Creates a member in an empty data directory from an imported store, as if the cluster had applied one entry.
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -18,7 +17,7 @@ use crate::node::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
 use crate::platform::{Open, Platform, blocking};
 use crate::wal;
 
-/// Who a restored member is.
+/// The identity and cluster metadata of a restored member.
 #[derive(Debug)]
 pub struct Origin {
     /// The ids of the member and its cluster.
@@ -27,15 +26,15 @@ pub struct Origin {
     pub founders: Vec<MemberRecord>,
     /// The highest term that clients may have seen under this cluster id.
     pub term: u64,
-    /// Requests that the source of the state logged after it. Only a single member may have any.
+    /// Requests in the source's WAL that follow the imported store. Allowed only for a single-member cluster.
     pub pending: Vec<Body>,
 }
 
-/// Writes the state and the log of the member that `config` describes. The chunks are those of a
+/// Writes the store and the WAL of the member that `config` describes. `chunks` come from a
 /// [`Build`](crate::mvcc::Build).
 ///
 /// # Errors
-/// When the directory has a member already, the chunks end early, or the disk fails.
+/// When the directory already contains a member, the chunks end early, or the disk fails.
 pub async fn restore(
     config: &Config,
     platform: &Platform,
@@ -46,8 +45,8 @@ pub async fn restore(
     restore_as(config, platform, origin, chunks).await.map(drop)
 }
 
-/// Like [`restore`], with only the limits taken from `config`. Returns false, and creates no member, if the pending
-/// requests change keys or leases: then the state is incomplete.
+/// Like [`restore`], but takes only the limits from `config`. Returns `false`, and creates no member, if the pending
+/// requests change keys or leases, which means that the imported store is incomplete.
 ///
 /// # Errors
 /// As [`restore`].
@@ -60,9 +59,10 @@ pub async fn restore_as(
     let Origin { identity, founders, term: last_term, pending } = origin;
     let disk = &platform.disk;
     disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
-    let has_log = !wal::own_paths(&**disk).await.map_err(Fatal::io("list the log"))?.is_empty();
+    let has_log =
+        !wal::own_paths(&**disk).await.map_err(Fatal::io("list the WAL segments"))?.is_empty();
     if has_log || disk.open(STATE_FILE, Open::Existing).await.is_ok() {
-        let why = "the data directory has a member already: restore into an empty one";
+        let why = "the data directory already contains a member: restore into an empty one";
         return Err(Fatal::io("restore")(std::io::Error::other(why)));
     }
     let store = snapshot::write(platform, identity, config.limits.store, chunks, false).await?;
@@ -73,26 +73,26 @@ pub async fn restore_as(
     };
     snapshot::put_in_place(disk).await?;
     let life = Life { incarnation: platform.entropy.next_u64().max(1), boot: 1 };
-    let stands = HardState { term, vote: 0, commit: index };
-    begin_log(config, platform, identity, life, stands).await?;
+    let initial = HardState { term, vote: 0, commit: index };
+    begin_log(config, platform, identity, life, initial).await?;
     if last_term > term {
-        // A separate batch, because the start of the log must keep the term of the state's last entry.
+        // Use a separate batch, because the WAL's start mark must keep the term of the store's last entry.
         let (mut wal, _) = open_log(config, platform, identity).await?;
-        let hard_state = Some(HardState { term: last_term, ..stands });
+        let hard_state = Some(HardState { term: last_term, ..initial });
         let token = AppendToken(0);
         wal.append(&AppendBatch { token, hard_state, entries: vec![], snapshot: None }).await?;
         wal.sync().await?;
     }
-    // These are the founders, regardless of the flags at the first start.
+    // These become the initial members, regardless of the flags at the first start.
     let kept = Kept::of_founders(identity, founders);
-    kept.write(&**disk).await.map_err(Fatal::io("write the list of members"))?;
+    kept.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
     Ok(true)
 }
 
 /// Applies the requests durably and returns the applied mark, or `None` if they change keys or leases.
 ///
-/// Their effects are not accepted: etcd may have rejected a request for a reason that the state does not show, such
+/// Such changes cannot be trusted: etcd may have rejected the request for a reason that the store does not show, such
 /// as an alarm.
 fn apply_pending(store: &Store, pending: Vec<Body>) -> Result<Option<AppliedMark>, StoreError> {
     let applied = store.applied();

@@ -1,6 +1,6 @@
-//! Finds the cluster that a member belongs to without knowing it, because its directory is empty or an early copy.
+//! Detects a *rival*: a cluster that lists this member but is unknown to it, because its data is empty or an old copy.
 //!
-//! Such a member has no peer to ask. But the members of that cluster keep dialling its peer URL.
+//! Such a member knows no peer to query, but the members of that cluster keep connecting to its peer URL.
 
 use std::time::Duration;
 
@@ -18,20 +18,20 @@ use crate::probe;
 
 /// etcd's default for `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
-/// A caller whose stream is accepted does not dial again, so it is asked several times.
+/// Attempts to query a peer that has connected. Once its stream is accepted, it does not connect again.
 const ATTEMPTS: u32 = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// A cluster that lists this member.
+/// Another cluster that lists this member.
 pub(super) struct Rival {
-    /// The member's identity there.
+    /// This member's identity in that cluster.
     pub(super) identity: Identity,
     pub(super) members: Vec<MemberRecord>,
     pub(super) has_leader: bool,
 }
 
-/// The member that looks for a rival.
-pub(super) struct Seeker<'a> {
+/// The local state needed to search for a rival cluster.
+pub(super) struct RivalSearch<'a> {
     pub(super) config: &'a Config,
     pub(super) platform: &'a Platform,
     pub(super) identity: Identity,
@@ -40,12 +40,13 @@ pub(super) struct Seeker<'a> {
     pub(super) lineage: &'a Lineage,
 }
 
-impl Seeker<'_> {
-    /// Whether a caller is none of the members that this one knows, removed or not, and may be of its true cluster.
+impl RivalSearch<'_> {
+    /// Returns whether `caller` is neither a current nor a removed member, and may be in this member's real cluster.
     fn is_stranger(&self, caller: &Caller) -> bool {
         let Identity { cluster_id, member_id } = caller.identity;
         if cluster_id != self.identity.cluster_id {
-            // Flags that name only the member give another cluster id. A restore or a grown cluster is deliberate.
+            // Flags that list only this member yield a different cluster id. After a restore or a membership change,
+            // the difference is deliberate.
             return !self.lineage.is_restored() && self.cluster.members.known.is_empty();
         }
         let theirs =
@@ -55,14 +56,14 @@ impl Seeker<'_> {
             && !self.lineage.was_forced_from(&theirs)
     }
 
-    /// The identity under which a cluster lists this member.
+    /// Returns the identity under which the given cluster lists this member, if it does.
     fn place_in(&self, Roster { cluster_id, members }: &Roster) -> Option<Identity> {
         let is_same_cluster = *cluster_id == self.identity.cluster_id;
         let urls = self.config.own_peer_urls();
         let is_own = |member: &&MemberRecord| {
             has_urls(member, &urls) || is_same_cluster && member.id == self.identity.member_id
         };
-        // Another token says that the operator wants another cluster. Only a founder's id shows the token.
+        // A different token means that the operator wants a separate cluster. Only initial members' ids reveal it.
         let has_token =
             |member: &MemberRecord| member.id == self.config.founder_id(&member.peer_urls);
         let is_related = is_same_cluster
@@ -72,7 +73,7 @@ impl Seeker<'_> {
         Some(Identity { cluster_id: *cluster_id, member_id: own.id })
     }
 
-    /// Asks the strangers among the callers for their members.
+    /// Fetches the member list from each unknown caller, and returns the first cluster that lists this member.
     pub(super) async fn find(&self, callers: &[Caller]) -> Option<Rival> {
         for caller in callers.iter().filter(|caller| self.is_stranger(caller)) {
             let Some(addr) = reach(&*self.platform.net, std::slice::from_ref(&caller.url)) else {
@@ -98,7 +99,7 @@ impl Seeker<'_> {
     }
 }
 
-/// Ends a member that is the only voter as soon as a rival appears.
+/// Stops the member if it is the only voter and another cluster that lists it connects.
 pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal> {
     let (config, platform, identity) = (handle.config(), handle.platform(), handle.identity());
     loop {
@@ -107,7 +108,7 @@ pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal>
         for _ in 0..ATTEMPTS {
             let report = handle.shared().register.own().report().clone();
             let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);
-            let seeker = Seeker {
+            let search = RivalSearch {
                 config,
                 platform,
                 identity,
@@ -118,11 +119,11 @@ pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal>
             let voters = report.members.iter().filter(|member| !member.is_learner);
             let is_alone = voters.map(|member| member.id).eq([identity.member_id]);
             let Some(stranger) =
-                callers.iter().find(|caller| is_alone && seeker.is_stranger(caller))
+                callers.iter().find(|caller| is_alone && search.is_stranger(caller))
             else {
                 break;
             };
-            match seeker.find(&callers).await {
+            match search.find(&callers).await {
                 Some(rival) if rival.has_leader || !lineage.is_restored() => {
                     probe!("lone member finds its cluster");
                     if !lineage.is_restored() {

@@ -1,7 +1,7 @@
-//! Who this member is, and who the others are: as the cluster was declared, or as a running cluster says.
+//! Determines this member's identity and its peers, from the flags, the data directory or a running cluster.
 //!
-//! A member that joins cannot tell its own id, since that holds the moment at which the member was added. It asks
-//! the others, and finds itself by its peer URLs. Later it knows itself from its log.
+//! A joining member cannot compute its own id, which depends on the time at which it was added. It fetches the member
+//! list from a peer and finds itself by its peer URLs. On later starts it reads its id from the WAL.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -23,65 +23,62 @@ use crate::platform::{Disk, Platform};
 use crate::wal::WalError;
 use crate::{planted, probe, wal};
 
-/// Pause between two rounds of questions.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// So many answers without this member end it. One may come from a member that has not heard of the addition.
-const ANSWERS_MAX: u32 = 50;
-/// A member whose flags name no other one waits this many rounds for a member to dial it.
+/// Delay between two rounds of member list requests.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Member lists without this member after which startup fails. A single peer may not have applied the addition yet.
+const RESPONSES_MAX: u32 = 50;
+/// Rounds to wait for a peer to connect if the flags name no other member.
 const ROUNDS_FOR_CALLERS: u32 = 3;
 
-/// See the head of the file.
+/// This member's identity, and the cluster's members as far as they are known at startup.
 #[derive(Clone, Debug)]
 pub(super) struct Known {
     pub(super) identity: Identity,
-    /// None while it takes the state, or another member, to know them.
+    /// Empty until they are read from the store or fetched from a peer.
     members: Vec<MemberRecord>,
-    /// The member came to a running cluster.
+    /// Whether the member was added to a running cluster instead of being an initial member.
     pub(super) joins: bool,
 }
 
 impl Known {
-    /// What is known before anything of the member's own is read but the head of its log.
+    /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
     ///
-    /// A member that runs again may be told of other members than at first, since they changed meanwhile, or of none:
-    /// what it keeps of its cluster counts. Where it keeps nothing, its own URLs and the token tell its id, and the log
-    /// the cluster's.
+    /// On a restart the flags may list other members than at first, or none, so the `members` file takes precedence.
+    /// Without that file, the member id comes from the peer URLs and the token, and the cluster id from the WAL.
     pub(super) async fn find(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
         Known::find_through(config, platform, None).await
     }
 
-    /// A member of a cluster that has these members. If it lists just the founders, the member is one of them.
+    /// Describes a member of the cluster `members`. It is an initial member if their ids hash to the cluster id.
     pub(super) fn of_cluster(identity: Identity, members: Vec<MemberRecord>) -> Known {
         let ids = members.iter().map(|member| member.id).collect();
-        Known {
-            identity,
-            joins: identity.cluster_id != config::cluster_id(ids) || planted!("S30"),
-            members,
-        }
+        let joins = identity.cluster_id != config::cluster_id(ids);
+        let joins = if planted!("S30") { true } else { joins };
+        Known { identity, members, joins }
     }
 
-    /// As [`Known::find`]. A member that joins also asks the members that dial its `port`.
+    /// Like [`Known::find`], but a joining member also queries the peers that connect to `port`.
     pub(super) async fn find_through(
         config: &Config,
         platform: &Platform,
         port: Option<&PeerPort>,
     ) -> Result<Known, Fatal> {
-        let owner =
-            wal::owner(&*platform.disk).await.map_err(Fatal::io("read the head of the log"))?;
+        let owner = wal::owner(&*platform.disk).await.map_err(Fatal::io("read the WAL header"))?;
         if let Some(Kept { founders, identity: kept, .. }) = Kept::read(&*platform.disk).await
             && let Some(identity) = owner.or(kept)
         {
             return Ok(Known { identity, joins: founders.is_empty(), members: founders });
         }
-        // The flags may say `existing` of a founder as well, and do so in many manifests.
-        let is_founder = owner.is_some() && config.identity().ok() == owner && !planted!("S30");
+        // Many deployments pass `--initial-cluster-state existing` to initial members too.
+        let is_founder = owner.is_some() && config.identity().ok() == owner;
+        let is_founder = if planted!("S30") { false } else { is_founder };
         if config.joins && !is_founder {
             if let Some(identity) = owner {
                 return Ok(Known { identity, members: Vec::new(), joins: true });
             }
             config.validate()?;
             let known = ask(config, platform, None, port).await?;
-            // A founder without its disk ends once more before it begins.
+            // Persist this now: an initial member that has lost its disk restarts once more before it serves.
             known.keep(&*platform.disk, true).await?;
             return Ok(known);
         }
@@ -92,24 +89,24 @@ impl Known {
         }
     }
 
-    /// Keeps the founders as they are declared at the first start.
+    /// Writes the initial members to the `members` file, at the first start or if the file is missing.
     pub(super) async fn keep(&self, disk: &dyn Disk, is_first: bool) -> Result<(), Fatal> {
         let is_told = !self.joins && !self.members.is_empty();
         if !is_told || !is_first && Kept::read(disk).await.is_some() {
             return Ok(());
         }
         let kept = Kept::of_founders(self.identity, self.members.clone());
-        kept.write(disk).await.map_err(Fatal::io("write the list of members"))
+        kept.write(disk).await.map_err(Fatal::io("write the members file"))
     }
 
-    /// Keeps the members of a cluster that was joined, so that later flags do not count.
+    /// Writes the members of the joined cluster to the `members` file, so that later starts ignore the flags.
     pub(super) async fn keep_members(&self, disk: &dyn Disk) -> Result<(), Fatal> {
         let founders = if self.joins { Vec::new() } else { self.members.clone() };
         let kept = Kept { founders, members: self.members.clone(), identity: Some(self.identity) };
-        kept.write(disk).await.map_err(Fatal::io("write the list of members"))
+        kept.write(disk).await.map_err(Fatal::io("write the members file"))
     }
 
-    /// This member's id, and the change after which it is alone, if there are others. They are forgotten.
+    /// Forgets all other members. Returns this member's id, and the change that removes the others if there are any.
     pub(super) fn stand_alone(&mut self) -> (NodeId, Option<MemberChange>) {
         let id = self.identity.member_id;
         let Some(own) = self.members.iter().find(|member| member.id == id) else {
@@ -122,7 +119,7 @@ impl Known {
         (id, (change.founders.len() > 1).then_some(change))
     }
 
-    /// The members. If log and state do not say them yet, they are the kept ones, or else asked for.
+    /// Returns the members: from the WAL and the store, else from the `members` file, else from a peer.
     pub(super) async fn members(
         &mut self,
         config: &Config,
@@ -138,14 +135,13 @@ impl Known {
         Ok(&self.members)
     }
 
-    /// State and log say who belongs to the cluster, if that ever changed. Returns the membership with which the
-    /// core begins.
+    /// Updates the members from the store and the WAL, and returns the initial membership for the Raft core.
     ///
-    /// A member that joins is no voter until its log says so: two new members could elect each other.
+    /// A joining member is not a voter until its own log says so. Otherwise two new members could elect each other.
     ///
     /// # Errors
-    /// When the flags declare another cluster than the log's, and no member ever came or went; or when another
-    /// member has this address.
+    /// When the flags declare a different cluster than the WAL's and the membership has never changed, or when this
+    /// member's peer URLs belong to another member.
     pub(super) fn learn(
         &mut self,
         config: &Config,
@@ -155,12 +151,14 @@ impl Known {
         let changes = changes_in(log);
         let declared = if self.members.is_empty() { None } else { Some(self.members.clone()) };
         let founders = declared.or_else(|| changes.first().map(|change| change.founders.clone()));
-        // The state may be behind the log, and whoever joined has to find the others.
+        // Include the changes in the WAL: the store may lag behind it, and a joined member must find its peers.
         let members = cluster.members_after(&changes);
         if !members.is_empty() {
             self.members = members;
         }
-        if let Some(expected) = self.resident(config).filter(|_| !planted!("S25")) {
+        let resident = self.resident(config);
+        let resident = if planted!("S25") { None } else { resident };
+        if let Some(expected) = resident {
             return Err(wrong_identity(expected, self.identity));
         }
         if !cluster.membership.voters.is_empty() || config.joins {
@@ -177,7 +175,7 @@ impl Known {
         }
     }
 
-    /// The member that has the own peer URLs, if that is another: then this disk was put into the wrong machine.
+    /// Returns another member that owns the configured peer URLs, which means that this disk is in the wrong machine.
     fn resident(&self, config: &Config) -> Option<Identity> {
         let urls = config.own_peer_urls();
         let resident = self.members.iter().find(|member| has_urls(member, &urls))?;
@@ -190,7 +188,7 @@ fn wrong_identity(expected: Identity, found: Identity) -> Fatal {
     WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
 }
 
-/// Whether a member has exactly these peer URLs. A slash at the end does not count.
+/// Returns whether `member` has exactly these peer URLs, ignoring trailing slashes.
 pub(super) fn has_urls(member: &MemberRecord, urls: &[String]) -> bool {
     fn set(urls: &[String]) -> BTreeSet<&str> {
         urls.iter().map(|url| url.trim_end_matches('/')).collect()
@@ -198,9 +196,10 @@ pub(super) fn has_urls(member: &MemberRecord, urls: &[String]) -> bool {
     set(&member.peer_urls) == set(urls)
 }
 
-/// The members of this member's cluster, as the best informed peer lists them.
+/// Returns the cluster's members according to the most up-to-date peer.
 ///
-/// A peer of an earlier release is asked for them. If no known peer takes part, the members that dial this one are.
+/// If no peer reports that it is serving, this queries peers on earlier releases, which send no report, and then
+/// unknown members that have connected to this one.
 pub(super) async fn current(
     platform: &Platform,
     identity: Identity,
@@ -220,13 +219,13 @@ pub(super) async fn current(
     }
     let earlier =
         responses.iter().filter(|(_, (standing, report))| report.is_none() && !standing.is_removed);
-    let is_news = |caller: &&Caller| {
+    let is_unknown = |caller: &&Caller| {
         caller.identity.cluster_id == identity.cluster_id
             && !responses.contains_key(&caller.identity.member_id)
     };
     let dialling = callers
         .iter()
-        .filter(is_news)
+        .filter(is_unknown)
         .filter_map(|it| reach(&*platform.net, std::slice::from_ref(&it.url)));
     let addrs: Vec<_> = earlier.map(|(id, _)| peers[id]).chain(dialling).collect();
     for addr in addrs {
@@ -243,7 +242,7 @@ pub(super) async fn current(
         .map(|report| report.members.clone())
 }
 
-/// The changes of members in a log, committed or not.
+/// Returns the membership changes in `log`, committed or not.
 fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
     let changes = log.iter().filter_map(|entry| match &entry.payload {
         Payload::Membership { command, .. } => Command::member_change(command),
@@ -252,8 +251,9 @@ fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
     changes.map(|(_, change)| change).collect()
 }
 
-/// The other members that the flags name. Flags of discovery name nobody after the first start: then the kept list counts.
-async fn whom_to_ask(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
+/// Returns the addresses of the other members in the flags. With discovery the flags list none after the first start,
+/// so this falls back to the `members` file.
+async fn peers_to_query(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
     let named = config.initial_cluster.iter().filter(|member| member.name != config.name);
     let mut others: Vec<_> = named.map(|member| member.peer_urls.clone()).collect();
     if others.is_empty() {
@@ -265,8 +265,8 @@ async fn whom_to_ask(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
     others.iter().filter_map(|urls| reach(&*platform.net, urls)).collect()
 }
 
-/// Asks the other members in turn until one knows this member: by its peer URLs, or by the identity that it has `kept`.
-/// An SRV record may spell the URL otherwise than the flags do.
+/// Polls the peers until one lists this member, by its peer URLs or by its stored identity `kept`. The latter is needed
+/// because an SRV record may spell the URL differently from the flags.
 async fn ask(
     config: &Config,
     platform: &Platform,
@@ -274,13 +274,13 @@ async fn ask(
     port: Option<&PeerPort>,
 ) -> Result<Known, Fatal> {
     let urls = config.own_peer_urls();
-    let named = whom_to_ask(config, platform).await;
+    let named = peers_to_query(config, platform).await;
     let (mut answers, mut reminder) = (0, Reminder::default());
     for round in 0u32.. {
         if round > 0 {
             reminder.say(platform.clock.now(), &Wait::Cluster);
         }
-        // The flags may be older than all current members.
+        // Also query peers that have connected, since all members in the flags may have been replaced.
         let callers = port.map(|port| port.callers().take()).unwrap_or_default();
         let dialling =
             callers.into_iter().filter_map(|caller| reach(&*platform.net, &[caller.url]));
@@ -299,10 +299,10 @@ async fn ask(
                 return Ok(Known::of_cluster(Identity { cluster_id, member_id: own.id }, members));
             }
         }
-        if answers >= ANSWERS_MAX || named.is_empty() && round >= ROUNDS_FOR_CALLERS {
+        if answers >= RESPONSES_MAX || named.is_empty() && round >= ROUNDS_FOR_CALLERS {
             break;
         }
-        platform.clock.sleep(ASK_AGAIN_AFTER).await;
+        platform.clock.sleep(RETRY_DELAY).await;
     }
     Err(Fatal::NotAMember { urls: urls.join(",") })
 }

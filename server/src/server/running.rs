@@ -1,4 +1,4 @@
-//! Starts the tasks of a member: log writer, lessor and applier first, then the tasks that serve clients.
+//! Spawns a member's tasks: first the WAL writer, the lessor and the applier, then those that serve clients.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::data_dir::{DataDir, Marker};
-use super::listeners::{ForClients, client_settings};
+use super::listeners::{ClientListener, client_settings};
 use super::opened::Storage;
 use super::{Listening, ok, rival};
 use crate::api::{Only, Pages, is_endless};
@@ -31,8 +31,8 @@ use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::{Drain, Settings, serve_with_drain};
 use crate::watch::Hub;
 
-/// What every part of a member is given.
-pub(super) struct Equipment {
+/// The dependencies from which a member's tasks are built.
+pub(super) struct Components {
     pub(super) config: Config,
     pub(super) platform: Platform,
     pub(super) ballast: Arc<Ballast>,
@@ -47,7 +47,7 @@ pub(super) struct Equipment {
     pub(super) others: BTreeMap<u64, SocketAddr>,
 }
 
-/// A member whose tasks run.
+/// A member whose background tasks are running.
 pub(super) struct Running {
     tasks: Tasks,
     pub(super) event_loop: EventLoop,
@@ -56,8 +56,8 @@ pub(super) struct Running {
 }
 
 impl Running {
-    pub(super) fn start(equipment: Equipment, storage: Storage) -> Running {
-        let Equipment {
+    pub(super) fn start(components: Components, storage: Storage) -> Running {
+        let Components {
             config,
             platform,
             ballast,
@@ -70,13 +70,14 @@ impl Running {
             inbox,
             members,
             others,
-        } = equipment;
+        } = components;
         let Storage { wal, store, core, beginning, markers } = storage;
-        let ways = tasks.clone();
-        let spawn = move |way: BoxFuture<'static, ()>| ways.spawn("way to a peer", ok(way));
+        let peer_tasks = tasks.clone();
+        let spawn =
+            move |work: BoxFuture<'static, ()>| peer_tasks.spawn("peer connection", ok(work));
         let own = Local { speaker: Speaker { identity, beginning }, shown: register.own().clone() };
-        let settings =
-            way_settings(&config, &traffic, members.iter().find(|it| it.id == identity.member_id));
+        let listed = members.iter().find(|it| it.id == identity.member_id);
+        let settings = connection_settings(&config, &traffic, listed);
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
@@ -88,7 +89,7 @@ impl Running {
             writer_jobs,
             inbox.clone(),
         );
-        // It returns when the loop is gone.
+        // Not `spawn_lasting`: the writer returns normally when the event loop exits.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
         let (relay, relayed) = mpsc::channel(LEASES_ASKED_MAX);
@@ -121,27 +122,28 @@ impl Running {
         });
         let handle = Handle::new(shared.clone());
         tasks.spawn_lasting("lessor", lessor::run(handle.clone(), asked, relayed));
-        // It returns at a stop, before the loop has heard of that.
+        // Not `spawn_lasting`: at shutdown the applier returns before the event loop does.
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
         let mut event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
         event_loop.resume_markers(markers);
         Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
     }
 
-    /// Ends the member if it is alone and another cluster lists it.
+    /// Spawns the task that stops a single-member cluster if another cluster lists this member.
     pub(super) fn watch_callers(&self, callers: Callers) {
-        self.tasks.spawn_lasting("watcher of callers", rival::watch(self.handle.clone(), callers));
+        self.tasks
+            .spawn_lasting("rival cluster detector", rival::watch(self.handle.clone(), callers));
     }
 
-    /// Has `peers` note this member, if it is a newcomer.
+    /// Registers this member with `peers`, if it is new.
     pub(super) fn introduce(&self, peers: Vec<NodeId>) {
         let shared = self.handle.shared();
         if shared.register.acquaintances().is_newcomer() {
-            self.tasks.spawn("introduction", ok(bootstrap::introduce(shared.clone(), peers)));
+            self.tasks.spawn("peer registration", ok(bootstrap::introduce(shared.clone(), peers)));
         }
     }
 
-    pub(super) fn serve_clients(&self, listeners: Vec<ForClients>, metrics: Vec<Pages>) {
+    pub(super) fn serve_clients(&self, listeners: Vec<ClientListener>, metrics: Vec<Pages>) {
         let clock = &self.handle.platform().clock;
         let settings =
             Settings { drain_timeout: DRAIN_TIMEOUT, ..client_settings(self.handle.config()) };
@@ -150,26 +152,26 @@ impl Running {
             let routes = Only::new(protocol, crate::api::routes(&self.handle, &calls));
             let drain = self.drain.clone();
             let served = serve_with_drain(listener, routes, clock.clone(), settings.clone(), drain);
-            self.tasks.spawn("listener for clients", ok(served));
+            self.tasks.spawn("client listener", ok(served));
         }
         for pages in metrics {
             pages.open(&self.handle, &calls);
         }
         self.tasks.spawn_lasting("compactor", compactor::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
-        self.tasks.spawn_lasting("pump of the watchers", watchers::run(self.handle.clone()));
-        self.tasks.spawn("publication", publish(self.handle.clone()));
+        self.tasks.spawn_lasting("watch sync", watchers::run(self.handle.clone()));
+        self.tasks.spawn("attribute publisher", publish(self.handle.clone()));
     }
 
-    pub(super) fn tell_when_it_serves(&self, Listening { tell, patience }: Listening) {
+    pub(super) fn notify_when_ready(&self, Listening { tell, patience }: Listening) {
         let mut serves = self.handle.serves();
         let clock = self.handle.platform().clock.clone();
-        self.tasks.spawn("word of readiness", async move {
+        self.tasks.spawn("readiness notifier", async move {
             match timeout(&*clock, patience, serves.wait_for(|serves| *serves)).await {
                 Ok(Ok(_)) => tell(),
                 Ok(Err(_)) => {}
                 Err(_) => tracing::warn!(
-                    "no quorum answers yet: ready to serve client requests that need none"
+                    "no quorum yet: ready to serve client requests that do not need one"
                 ),
             }
             Ok(())
@@ -177,7 +179,7 @@ impl Running {
     }
 }
 
-/// Publishes the member. An old copy has caught up by then, and counts as intact again.
+/// Publishes the member's attributes. A member that resumed from an old copy has then caught up and is intact again.
 async fn publish(handle: Handle) -> Result<(), Fatal> {
     handle.clone().publish().await;
     let own = handle.shared().register.own();
@@ -188,11 +190,15 @@ async fn publish(handle: Handle) -> Result<(), Fatal> {
     Ok(())
 }
 
-fn way_settings(config: &Config, traffic: &Traffic, listed: Option<&MemberRecord>) -> WaySettings {
+fn connection_settings(
+    config: &Config,
+    traffic: &Traffic,
+    listed: Option<&MemberRecord>,
+) -> WaySettings {
     WaySettings {
         outbox_messages: config.limits.outbox_messages,
         outbox_bytes: config.limits.outbox_bytes,
-        // Whoever is silent for so long loses votes: a dead connection must not take longer to notice.
+        // Detect a dead connection within an election timeout, since a longer silence triggers an election.
         silence_max: config.election_timeout,
         traffic: traffic.clone(),
         own_url: config.own_peer_url().or_else(|| listed?.peer_urls.first().cloned()),

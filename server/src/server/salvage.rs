@@ -1,8 +1,8 @@
-//! Recovers the intact data of a stopped member whose log or state is damaged or missing.
+//! Recovers the intact data of a stopped member whose WAL or state file is damaged or missing.
 //!
-//! Nothing in the data directory is modified, and repair marker files are ignored. The intact part of the state is
-//! brought up to date with the committed entries that continue it. A damaged state is rebuilt from the log instead, if
-//! the log starts at entry 1 and reaches as far.
+//! Nothing in the data directory is modified, and repair marker files are ignored. The intact part of the store is
+//! brought up to date with the committed entries that follow it. A damaged store is instead rebuilt from the WAL, if
+//! the WAL starts at index 1 and reaches at least the store's applied index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,26 +25,26 @@ use crate::node::snapshot::STATE_FILE;
 use crate::platform::{Open, Platform, StateFile, blocking};
 use crate::wal::salvage::{Log, owner};
 
-/// What could be recovered.
+/// The data recovered by [`salvage`].
 #[derive(Debug)]
 pub struct Salvaged {
-    /// The recovered state. Changes to it stay in memory. Save it with
+    /// The recovered store. Changes to it stay in memory. Save it with
     /// [`Writer::omitting`](crate::etcd_file::Writer::omitting): it has empty values in place of damaged ones.
     pub store: Store,
     /// The newest damaged revision of each key that has one.
     pub damaged: BTreeMap<Bytes, Revision>,
     /// The keys of `damaged` whose current value is affected.
     pub lost_keys: BTreeSet<Bytes>,
-    /// Intact writes in the log that were not applied.
+    /// Number of intact writes in the WAL that were not applied.
     pub writes_left: usize,
     /// Messages about the remaining damage.
     pub warnings: Vec<String>,
 }
 
-/// Reads whatever is intact in a data directory. Of `config` only the limits count.
+/// Reads all intact data in a data directory. Only the limits are taken from `config`.
 ///
 /// # Errors
-/// When another process uses the directory, or neither the state nor the log yields a store.
+/// When another process is using the directory, or neither the state file nor the WAL yields a store.
 pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, Fatal> {
     let (disk, limits) = (&platform.disk, config.limits.store);
     let refused = |why: String| Fatal::io("nothing can be salvaged")(io::Error::other(why));
@@ -62,7 +62,8 @@ pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, F
         Some(identity) => identity,
         None => owner(&**disk).await.ok_or_else(|| {
             refused(
-                "the state, the log and the file `members` are missing or unreadable".to_owned(),
+                "the state file, the WAL and the `members` file are all missing or unreadable"
+                    .to_owned(),
             )
         })?,
     };
@@ -76,16 +77,16 @@ pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, F
     blocking(disk, move || replay.recover(file)).await.map_err(refused)
 }
 
-/// A log, and what is needed to apply it.
+/// A salvaged WAL, and the settings needed to replay it.
 struct Replay {
     log: Log,
     identity: Identity,
     limits: StoreLimits,
-    /// Whether the cluster was founded by this member alone.
+    /// Whether this member was the cluster's only initial member.
     is_only_founder: bool,
 }
 
-/// A store after the log was applied to it.
+/// A store after the WAL was replayed into it.
 struct Replayed {
     store: Store,
     losses: Losses,
@@ -93,7 +94,7 @@ struct Replayed {
     stop: Option<String>,
 }
 
-/// Opens the store to which the log is applied.
+/// Opens the store into which the WAL is replayed.
 type Opener<'a> = &'a dyn Fn() -> Result<(Store, Losses), StoreError>;
 
 impl Replay {
@@ -113,11 +114,11 @@ impl Replay {
                 self.run(&|| Ok((state::empty(identity, limits)?, Losses::default())))
             && rebuilt.store.applied().index >= reached
         {
-            rebuilt.losses.warnings.push(format!("the state was rebuilt from the log ({damage})"));
+            rebuilt.losses.warnings.push(format!("the store was rebuilt from the log ({damage})"));
             return self.report(rebuilt).map_err(|error| error.to_string());
         }
         let replayed = from_state.map_err(|why| {
-            format!("{why}, and the log has no committed entry 1 to rebuild it from")
+            format!("{why}, and the store cannot be rebuilt because the WAL has no committed entry at index 1")
         })?;
         self.report(replayed).map_err(|error| error.to_string())
     }
@@ -133,7 +134,11 @@ impl Replay {
         drop(store);
         let (store, losses) = open()?;
         self.apply(&store, &losses, failed)?;
-        Ok(Replayed { store, losses, stop: Some(format!("the next entry fails: {error}")) })
+        Ok(Replayed {
+            store,
+            losses,
+            stop: Some(format!("applying the next entry fails: {error}")),
+        })
     }
 
     /// Applies committed entries below `end`. Returns the reason if damage stops it.
@@ -155,7 +160,7 @@ impl Replay {
             };
             let differs = entries.get(&applied.index).is_some_and(|last| last.term != applied.term);
             if differs || entry.term < applied.term {
-                break "the log does not continue the state";
+                break "the WAL's terms do not match the state file's last applied entry";
             }
             if !self.log.is_committed(next) && !self.is_only_voter(store) {
                 return Ok(None);
@@ -168,7 +173,7 @@ impl Replay {
         Ok(Some(reason.to_owned()))
     }
 
-    /// Every entry in the log of an only voter is committed.
+    /// Returns whether this member is the only voter, in which case every entry in its WAL is committed.
     fn is_only_voter(&self, store: &Store) -> bool {
         let cluster = store.cluster();
         let voters = &cluster.membership.voters;
@@ -179,7 +184,7 @@ impl Replay {
         let Replayed { store, losses, stop } = replayed;
         let (applied, last) = (store.applied().index, self.log.last_index());
         let stop =
-            stop.map(|why| format!("the log is applied up to entry {applied} of {last}: {why}"));
+            stop.map(|why| format!("WAL replay stopped at index {applied} of {last}: {why}"));
         let warnings = stop.into_iter().chain(losses.warnings).chain(self.log.warnings.clone());
         let mut lost_keys = BTreeSet::new();
         for (key, revision) in &losses.placeholders {
@@ -198,7 +203,7 @@ impl Replay {
     }
 }
 
-/// Whether an entry compares or keeps a value that is damaged.
+/// Returns whether `entry` depends on a damaged value, through a comparison or `ignore_value`.
 fn reads_placeholder(store: &Store, losses: &Losses, entry: &Entry) -> Result<bool, StoreError> {
     if losses.placeholders.is_empty() {
         return Ok(false);

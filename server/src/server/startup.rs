@@ -1,4 +1,4 @@
-//! Brings a member from its data directory to an open log and state: it gathers what [`decide`] needs, and acts on it.
+//! Startup: examines the data directory, queries the peers, and carries out the decision of [`decide`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::data_dir::{DataDir, Marker};
-use super::decision::{Decision, Heard, Local, Stored, decide};
+use super::decision::{Decision, Local, PeerResponses, Stored, decide};
 use super::listeners::PeerPort;
 use super::opened::Opened;
 use super::repair::{Rejoining, Repair};
-use super::rival::{Rival, Seeker};
+use super::rival::{Rival, RivalSearch};
 use super::roster::{self, Known};
 use crate::command::MemberRecord;
 use crate::config::Config;
@@ -26,41 +26,42 @@ use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
-/// Pause between two rounds of requests.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// A log that could not be opened is tried again after this many rounds without a repair.
-const ROUNDS_PER_LOOK: u32 = 25;
+/// Delay between two rounds of requests.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Rounds without a repair after which a WAL that failed to open is tried again.
+const ROUNDS_PER_REOPEN: u32 = 25;
 
 pub(super) struct Startup<'a> {
-    /// `joins` is that of the flags.
+    /// The configuration, with `joins` still as the flags set it.
     pub(super) config: &'a Config,
     pub(super) platform: &'a Platform,
     pub(super) port: &'a PeerPort,
     pub(super) repairs: &'a Repairs,
     pub(super) dir: DataDir,
     pub(super) reminder: Reminder,
-    /// Set once this process has joined a rival cluster. True if that cluster had a leader.
+    /// `Some` once this process has joined a rival cluster; `true` if that cluster had a leader.
     pub(super) joined: Option<bool>,
 }
 
-/// What one pass over the data directory has found.
+/// The result of examining the data directory.
 struct Found {
     known: Known,
-    /// `known` before log and state were read.
+    /// The value of `known` before the WAL and the store were read.
     founders: Known,
     opened: Option<Opened>,
     local: Local,
 }
 
 impl<'a> Startup<'a> {
-    /// Returns once the member may take part.
+    /// Returns once the member may take part in Raft.
     pub(super) async fn run(mut self) -> Result<(Known, Opened), Fatal> {
         let is_forced = self.config.stands_alone && !self.dir.has(Marker::Forced);
         if !self.config.stands_alone {
             self.dir.clear(&[Marker::Forced]).await?;
         } else if !is_forced {
             tracing::warn!(
-                "--force-new-cluster has acted already, and is ignored until a start without it"
+                "ignoring --force-new-cluster: it was already applied, and takes effect again only after a start \
+                 without it"
             );
         }
         loop {
@@ -78,10 +79,10 @@ impl<'a> Startup<'a> {
         Repair::new(self.config, self.platform, self.port, known.identity)
     }
 
-    /// Repairs a damaged state, and opens log and state if they can be trusted.
+    /// Repairs a damaged store, and opens the WAL and the store if they can be trusted.
     async fn examine(&mut self, is_forced: bool) -> Result<Found, Fatal> {
         let mut known = Known::find_through(self.config, self.platform, Some(self.port)).await?;
-        tell_ids(known.identity);
+        log_ids(known.identity);
         let founders = known.clone();
         let config = Config { joins: known.joins, ..self.config.clone() };
         let is_suspect =
@@ -113,7 +114,8 @@ impl<'a> Startup<'a> {
         Ok(Found { known, founders, opened, local })
     }
 
-    /// `is_suspect` if an earlier process has found fault with the log. The log is then repaired unless it opens.
+    /// Opens the WAL and the store, or returns `None` if the WAL needs a repair. `is_suspect` means that an earlier
+    /// process found a problem with the WAL.
     async fn open(
         &mut self,
         config: &Config,
@@ -133,7 +135,7 @@ impl<'a> Startup<'a> {
                 Some(Loss::Log) if is_suspect => Ok(None),
                 Some(Loss::State) if self.dir.has(Marker::LogLost) => Ok(None),
                 Some(Loss::State) => {
-                    // The log has opened.
+                    // The WAL opened successfully; only the store is damaged.
                     self.dir.clear(&[Marker::LogUnread]).await?;
                     Err(fatal)
                 }
@@ -159,7 +161,7 @@ impl<'a> Startup<'a> {
         }
     }
 
-    /// The members as far as they are known without log and state.
+    /// Returns the members as far as they are known without the WAL and the store.
     async fn members(&self, known: &mut Known) -> Result<Vec<MemberRecord>, Fatal> {
         let kept = Kept::read(&*self.platform.disk).await.unwrap_or_default().members;
         if !kept.is_empty() {
@@ -168,16 +170,16 @@ impl<'a> Startup<'a> {
         Ok(known.members(self.config, self.platform, Some(self.port)).await?.to_vec())
     }
 
-    /// Closing a state writes and syncs.
+    /// Closes the storage on a blocking thread, because closing a store writes and fsyncs.
     async fn close(&self, opened: Option<Opened>) {
         blocking(&self.platform.disk, move || drop(opened)).await;
     }
 
-    /// Asks the peers until the decision is one to act on. Returns `None` if the directory must be examined again.
+    /// Polls the peers until there is a decision to act on. Returns `None` if the directory must be examined again.
     async fn settle(&mut self, mut found: Found) -> Result<Option<(Known, Opened)>, Fatal> {
         let mut decision = decide(&found.local, None);
         let (mut heard, mut rival, mut repair) =
-            (Heard::default(), None, self.repair(&found.known));
+            (PeerResponses::default(), None, self.repair(&found.known));
         let mut rejoining = Rejoining::new();
         let began = self.platform.clock.now();
         if decision == Decision::Ask {
@@ -199,7 +201,7 @@ impl<'a> Startup<'a> {
                         return Ok(None);
                     }
                 }
-                // Founders are seldom all there in the first round.
+                // Do not warn at once: initial members rarely all start at the same time.
                 Decision::Wait(wait) if round > 1 => {
                     self.reminder.say(self.platform.clock.now(), wait);
                 }
@@ -208,14 +210,14 @@ impl<'a> Startup<'a> {
             }
             if found.opened.is_none()
                 && !self.dir.has(Marker::LogLost)
-                && round >= ROUNDS_PER_LOOK
+                && round >= ROUNDS_PER_REOPEN
                 && !rejoining.has_asked()
             {
                 repair.close_own().await;
                 return Ok(None);
             }
             if round > 0 {
-                self.platform.clock.sleep(ASK_AGAIN_AFTER).await;
+                self.platform.clock.sleep(RETRY_DELAY).await;
             }
             let wanted =
                 rejoining.request(&heard).filter(|_| matches!(decision, Decision::Repair(_)));
@@ -228,7 +230,7 @@ impl<'a> Startup<'a> {
         self.act(decision, found, &heard, rival).await
     }
 
-    /// Lets the peers see why this member does not take part.
+    /// Publishes on the peer port why this member is not taking part in Raft yet.
     async fn show(&self, Found { known, opened, local, .. }: &Found) {
         let condition = match local.stored {
             Stored::Empty => Condition::Empty,
@@ -249,8 +251,13 @@ impl<'a> Startup<'a> {
         );
     }
 
-    /// Asks all peers at once. One of them may be asked to give this member a new incarnation.
-    async fn survey(&self, found: &mut Found, heard: &mut Heard, wanted: Option<(NodeId, Life)>) {
+    /// Queries all peers concurrently. `wanted` names the one that also receives a rejoin request.
+    async fn survey(
+        &self,
+        found: &mut Found,
+        heard: &mut PeerResponses,
+        wanted: Option<(NodeId, Life)>,
+    ) {
         let (identity, local) = (found.known.identity, &mut found.local);
         let peers = others(&*self.platform.net, &local.members, local.id);
         let ask = async |(&to, &addr)| {
@@ -261,10 +268,10 @@ impl<'a> Startup<'a> {
         };
         let responses: BTreeMap<_, _> =
             join_all(peers.iter().map(ask)).await.into_iter().flatten().collect();
-        if matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy)
-            && !planted!("S36")
-        {
-            // The callers of an empty founder are left for the search for a rival.
+        let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
+        let should_refresh = if planted!("S36") { false } else { should_refresh };
+        if should_refresh {
+            // For an empty initial member, leave the incoming connections to `find_rival`.
             let is_founder = local.stored == Stored::Empty && !found.known.joins;
             let callers = if is_founder { Vec::new() } else { self.port.callers().take() };
             if let Some(members) =
@@ -275,7 +282,7 @@ impl<'a> Startup<'a> {
                 local.members = members;
             }
         }
-        // What an empty member is told stays true: it has promised nothing since.
+        // Earlier responses stay valid for an empty member, which has not voted or acknowledged anything since.
         if local.stored != Stored::Empty {
             heard.responses.clear();
         }
@@ -291,7 +298,7 @@ impl<'a> Startup<'a> {
         }
         let (cluster, lineage) = (opened.cluster(), &local.history.lineage);
         let (config, platform, identity) = (self.config, self.platform, known.identity);
-        let seeker = Seeker {
+        let search = RivalSearch {
             config,
             platform,
             identity,
@@ -299,22 +306,22 @@ impl<'a> Startup<'a> {
             cluster: &cluster,
             lineage,
         };
-        // Two clusters may list one member. Only a leader is a reason to change sides, or it would never settle.
+        // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
         let is_better =
             |rival: &Rival| self.joined.is_none_or(|had_leader| !had_leader && rival.has_leader);
-        seeker.find(&self.port.callers().take()).await.filter(is_better)
+        search.find(&self.port.callers().take()).await.filter(is_better)
     }
 
     async fn act(
         &mut self,
         decision: Decision,
         Found { mut known, founders, opened, local }: Found,
-        heard: &Heard,
+        heard: &PeerResponses,
         rival: Option<Rival>,
     ) -> Result<Option<(Known, Opened)>, Fatal> {
         let disk = &*self.platform.disk;
         if local.is_forced && local.stored == Stored::Empty {
-            tracing::warn!("--force-new-cluster does nothing: the data directory is empty");
+            tracing::warn!("--force-new-cluster has no effect: the data directory is empty");
             self.dir.mark(&[Marker::Forced]).await?;
         }
         let mut opened = match (decision.clone(), opened, rival) {
@@ -330,11 +337,11 @@ impl<'a> Startup<'a> {
                 self.join(&local, rival).await?;
                 return Ok(None);
             }
-            (_, opened, _) => opened.expect("a member without a log only waits or is repaired"),
+            (_, opened, _) => opened.expect("a member without a WAL must wait or be repaired"),
         };
         match decision {
             Decision::Force => {
-                tracing::warn!("all other members are removed: this one goes on alone");
+                tracing::warn!("--force-new-cluster: removing all other members from the cluster");
                 opened.force(&mut known, self.platform.entropy.next_u64()).await?;
                 self.dir.mark(&[Marker::Forced]).await?;
             }
@@ -342,12 +349,12 @@ impl<'a> Startup<'a> {
                 probe!("old copy resumes");
                 tracing::warn!(
                     index = floor.index,
-                    "no quorum is intact: the voters elect the newest log among them"
+                    "no quorum has intact data: resuming from an old copy to elect the voter with the newest log"
                 );
                 let known_ranks =
                     heard.responses.values().map(|(standing, _)| standing.life.disks_lost());
                 opened.resume(floor, term, known_ranks.max().unwrap_or(0), local.id).await?;
-                // The marker stays until the member has caught up.
+                // The `LogLost` marker stays until the member has caught up.
                 self.dir.clear(&[Marker::LogUnread, Marker::Forked]).await?;
                 return Ok(Some((known, opened)));
             }
@@ -361,9 +368,9 @@ impl<'a> Startup<'a> {
         Ok(Some((known, opened)))
     }
 
-    /// Empties the directory, but for what is set aside, and makes it that of the rival cluster's member.
+    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival`.
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
-        tracing::warn!(identity = %rival.identity, "a cluster lists this member's peer URL: the member joins it");
+        tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
         self.joined = Some(rival.has_leader);
         if local.has_data {
             self.dir.set_aside(true).await?;
@@ -374,8 +381,8 @@ impl<'a> Startup<'a> {
         Known::of_cluster(rival.identity, rival.members).keep_members(&*self.platform.disk).await
     }
 
-    /// A member that joins without a log may have been told the id of its removed predecessor at the same URL. The next
-    /// process then asks again who it is.
+    /// Clears the data directory if a joining member without a WAL is reported as removed. It may have been given the
+    /// id of a removed predecessor at the same URL, so the next boot must look up its id again.
     async fn start_over(&mut self, fatal: Fatal) -> Fatal {
         let has_log = self.dir.has(Marker::Removed)
             || self.dir.has(Marker::LogLost) && !self.dir.has(Marker::LogDamaged);
@@ -404,10 +411,10 @@ impl<'a> Startup<'a> {
     }
 }
 
-fn tell_ids(identity: Identity) {
+fn log_ids(identity: Identity) {
     tracing::info!(
         member = format_args!("{:x}", identity.member_id),
         cluster = format_args!("{:x}", identity.cluster_id),
-        "this member knows its ids"
+        "determined the member and cluster ids"
     );
 }

@@ -1,7 +1,7 @@
-//! Opens what a member holds that does not run, for whoever copies it.
+//! Opens the data directory of a stopped member, so that its data can be copied.
 //!
-//! The state's file is behind the log, by seconds when the member was killed. So log and state are opened as at a
-//! start, and what is committed is applied; but nobody is asked, and no life begins.
+//! The state file lags the WAL, by seconds if the member was killed. So both are opened as at startup and the committed
+//! entries are applied, but no peer is contacted and no new boot is recorded.
 
 use std::io;
 
@@ -17,25 +17,25 @@ use crate::node::Fatal;
 use crate::platform::{Platform, blocking};
 use crate::wal;
 
-/// What a member holds that does not run.
+/// The data of a stopped member.
 #[derive(Debug)]
 pub struct Stopped {
-    /// The state after the last entry that is known to be committed.
+    /// The store, with all entries applied that are known to be committed.
     pub store: Store,
-    /// Writes behind that entry: whether they are committed, only other members know.
+    /// Number of later writes in the WAL. Only the other members know whether they are committed.
     pub writes_left: usize,
 }
 
-/// Opens log and state in a data directory. Of `config` only the limits count, not who the member is.
+/// Opens the WAL and the store in a data directory. Only the limits are taken from `config`, not the identity.
 ///
 /// # Errors
-/// When another process uses the directory, there is no log, or log or state cannot be trusted.
+/// When another process is using the directory, the WAL is missing, or the WAL or the store is damaged.
 pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stopped, Fatal> {
     let disk = &platform.disk;
-    let refused = |why: &str| Fatal::io("open a member that does not run")(io::Error::other(why));
+    let refused = |why: &str| Fatal::io("open a stopped member")(io::Error::other(why));
     disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
-    if wal::owner(&**disk).await.map_err(Fatal::io("read the head of the log"))?.is_none() {
-        return Err(refused("its log is missing, or the log's head is damaged"));
+    if wal::owner(&**disk).await.map_err(Fatal::io("read the WAL header"))?.is_none() {
+        return Err(refused("its WAL is missing, or the WAL header is damaged"));
     }
     let dir = DataDir::read(disk).await?;
     let markers = [Marker::LogLost, Marker::StateLost, Marker::StateDiffers];
@@ -45,7 +45,7 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
             marker.file()
         )));
     }
-    // Addresses of other flags may be those of another member.
+    // Ignore the configured cluster: its addresses may belong to another member.
     let mut config = Config { initial_cluster: Vec::new(), joins: true, ..config.clone() };
     let mut known = Known::find(&config, platform).await?;
     config.joins = known.joins;
@@ -54,7 +54,7 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     Ok(blocking(disk, move || catch_up(store, stored, own)).await?)
 }
 
-/// Applies what is committed.
+/// Applies the entries that are known to be committed.
 fn catch_up(store: Store, stored: Stored, own: NodeId) -> Result<Stopped, StoreError> {
     let Stored { hard_state, snapshot, entries, .. } = stored;
     let known = entries.partition_point(|entry| entry.index <= hard_state.commit);
@@ -65,7 +65,7 @@ fn catch_up(store: Store, stored: Stored, own: NodeId) -> Result<Stopped, StoreE
         let changed = Some(&cluster.membership).filter(|membership| !membership.voters.is_empty());
         changed.unwrap_or(&snapshot.membership).voters == [own]
     };
-    // Whatever is durable in the log of an only voter is committed, up to where another one comes.
+    // Every durable entry in a sole voter's WAL is committed, up to the entry that adds another voter.
     let changes_members = |entry: &Entry| matches!(entry.payload, Payload::Membership { .. });
     for part in rest.split_inclusive(changes_members) {
         if !decides_alone(&store) {
@@ -79,7 +79,7 @@ fn catch_up(store: Store, stored: Stored, own: NodeId) -> Result<Stopped, StoreE
     Ok(Stopped { store, writes_left })
 }
 
-/// Whether an entry is a client's write.
+/// Returns whether `entry` is a client write.
 pub(super) fn is_write(entry: &Entry) -> bool {
     let Payload::Command(command) = &entry.payload else { return false };
     Command::decode(command).is_ok_and(|command| command.body.is_write())
@@ -110,7 +110,7 @@ mod tests {
         Entry { index, term: 1, payload: Payload::Command(command) }
     }
 
-    /// A member of this cluster has written four times, and knows that two writes are committed.
+    /// Returns `(revision, writes_left)` for a member of `cluster` with four writes in its WAL and commit index 2.
     async fn left_by(cluster: &str) -> (i64, usize) {
         let name = format!("mettle-stopped-{}-{}", std::process::id(), cluster.len());
         let folder = std::env::temp_dir().join(name);
@@ -133,7 +133,7 @@ mod tests {
         drop(wal);
         let kept = Kept::of_founders(identity, founders(&config_then));
         kept.write(&*platform.disk).await.unwrap();
-        // These flags have the URL of another member.
+        // The default flags have another member's peer URL.
         let Stopped { store, writes_left } = open_stopped(&config(&[]), &platform).await.unwrap();
         let revision = store.revision();
         drop(store);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_of_several_knows_what_it_was_told() {
+    async fn one_of_several_voters_applies_up_to_its_commit_index() {
         let cluster = "own=http://127.0.0.1:7001,other=http://localhost:2380";
         assert_eq!(left_by(cluster).await, (3, 2));
     }

@@ -1,4 +1,4 @@
-//! The rows of the start-up decision table.
+//! Tests the rows of the startup decision table.
 
 use super::*;
 use crate::peer::history::tests::history;
@@ -10,7 +10,7 @@ fn member(id: NodeId, is_learner: bool) -> MemberRecord {
     MemberRecord { id, name: String::new(), peer_urls: Vec::new(), peer_addr, is_learner }
 }
 
-/// Member 1 of so many voters.
+/// Returns the local state of member 1 in a cluster of `voters` voters.
 fn local(stored: Stored, voters: u64) -> Local {
     let (history, members) =
         (history(&[ROOT], 10), (1..=voters).map(|id| member(id, false)).collect());
@@ -27,7 +27,10 @@ fn at(condition: Condition, commit: u64) -> Response {
 }
 
 fn decided(local: &Local, responses: &[Response], rival: Option<bool>) -> Decision {
-    decide(local, Some(&Heard { responses: (2..).zip(responses.iter().cloned()).collect(), rival }))
+    decide(
+        local,
+        Some(&PeerResponses { responses: (2..).zip(responses.iter().cloned()).collect(), rival }),
+    )
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! A second look at a state that the last process found damaged: it may need only a few records, or nothing.
+//! Rechecks a store that the previous process found damaged: it may need only a few records, or no repair at all.
 //!
-//! Reading the whole file takes seconds where the state of a peer takes minutes.
+//! Reading the whole file takes seconds, whereas fetching a peer's snapshot takes minutes.
 
 use std::sync::Arc;
 
@@ -13,16 +13,16 @@ use crate::platform::{blocking, storing};
 use crate::server::data_dir::DataDir;
 use crate::{peer, probe};
 
-/// Bytes of records that are read at a time.
+/// Bytes of records verified per step.
 const STEP_BYTES: usize = 4 << 20;
 
-/// How far the records have been checked.
+/// The progress of verifying and repairing the records.
 #[derive(Default)]
 pub(super) struct Progress {
     last: Option<Revision>,
     /// The last record that was repaired.
     mended: Option<Revision>,
-    /// Fetching records cannot repair this state.
+    /// Set when fetching records cannot repair this store.
     is_over: bool,
 }
 
@@ -31,7 +31,7 @@ fn is_damage(error: &StoreError) -> bool {
 }
 
 impl Repair<'_> {
-    /// Opens the member's own state if possible, and lends its intact records to the peers.
+    /// Opens the member's own store if possible, and serves its intact records to the peers.
     pub(in crate::server) async fn open_own(&mut self, dir: &DataDir) -> Result<(), Fatal> {
         if self.own.is_some() || !dir.has_state() {
             return Ok(());
@@ -49,7 +49,7 @@ impl Repair<'_> {
         let (disk, lent) = (self.platform.disk.clone(), Arc::downgrade(&store));
         let lender: Lender = Arc::new(move |names| {
             let (disk, lent) = (disk.clone(), lent.clone());
-            // One job at a time, so no loan is still reading when the state is closed.
+            // Blocking jobs run one at a time, so no read for a peer is in progress when the store is closed.
             let read = move || mend::read_for_peer(&*lent.upgrade()?, names).ok();
             Box::pin(async move { blocking(&disk, read).await.unwrap_or_default() })
         });
@@ -65,7 +65,7 @@ impl Repair<'_> {
         }
     }
 
-    /// Whether the state may hold a write. One that cannot be opened may.
+    /// Returns whether the store may contain a client write. Assumes so if the store cannot be opened.
     pub(in crate::server) async fn has_data(mut self, dir: &DataDir) -> bool {
         drop(self.open_own(dir).await);
         let has_data = self.own.as_ref().is_none_or(|own| own.revision() > 1);
@@ -73,36 +73,36 @@ impl Repair<'_> {
         has_data
     }
 
-    /// The member's own state, if the log goes on from it.
+    /// Returns the member's own store if it has applied at least index `start`, where the WAL begins.
     pub(super) fn own_from(&self, start: u64) -> Option<Arc<Store>> {
         self.own.clone().filter(|own| own.applied().index >= start)
     }
 
-    /// Whether the member's own state is whole after all, and the log goes on from it.
-    pub(super) async fn own_state_does(
+    /// Returns whether a full scrub finds the member's own store intact, and the WAL continues from it.
+    pub(super) async fn is_own_state_usable(
         &mut self,
         dir: &DataDir,
         start: u64,
     ) -> Result<bool, Fatal> {
-        // A store that has met an error stays failed.
+        // Reopen the store, because it stays failed after an error.
         self.close_own().await;
         self.open_own(dir).await?;
         let Some(store) = self.own_from(start) else { return Ok(false) };
         let index = store.applied().index;
-        // A start from segments reads no value, and the damage may lie in one.
+        // Opening the segment backend reads no values, so scrub them all.
         match blocking(&self.platform.disk, move || store.scrub(None, usize::MAX)).await {
             Err(error) if is_damage(&error) => return Ok(false),
             checked => checked?,
         };
         probe!("state whole after all");
-        tracing::warn!(index, "the member's own state is whole after all, and stays");
+        tracing::warn!(index, "the state file is intact on a second check: keeping it");
         Ok(true)
     }
 
-    /// Whether records of the member's own state were damaged, and all of them came from the others.
+    /// Returns whether the member's own store had corrupt records, and all of them were repaired from peers.
     ///
-    /// A state without a damaged record does not count: the last process has ended for a reason that is still there.
-    pub(super) async fn mends_records(
+    /// Returns `false` if no record was corrupt, because then the cause of the previous failure remains.
+    pub(super) async fn repairs_records(
         &self,
         start: u64,
         progress: &mut Progress,
@@ -118,7 +118,7 @@ impl Repair<'_> {
         }
     }
 
-    /// Reads the remaining records, and each damaged stretch again after its repair.
+    /// Verifies the remaining records, and rereads each corrupt range after repairing it.
     async fn walk(&self, store: &Arc<Store>, progress: &mut Progress) -> Result<bool, StoreError> {
         let (disk, own) = (&self.platform.disk, self.speaker(Life::default()));
         let peers: Vec<_> = self.others.keys().copied().collect();
@@ -133,7 +133,7 @@ impl Repair<'_> {
                 Err(error) if error.is_corruption() => {
                     let state = Arc::clone(store);
                     let damage = blocking(disk, move || state.damage(last, STEP_BYTES)).await?;
-                    // Damage that was mended before is there again: the disk does not keep what it is given.
+                    // If a repaired record is corrupt again, the disk is losing writes.
                     let Some(mut damage) =
                         damage.filter(|damage| progress.mended < Some(damage.first))
                     else {
@@ -142,7 +142,7 @@ impl Repair<'_> {
                     mend::fetch(&mut damage, &peers, &ask).await;
                     let (state, last, has_all) = (Arc::clone(store), damage.last, damage.has_all());
                     if !storing(disk, move || state.mend(&damage)).await? {
-                        // A peer that has the records may start later.
+                        // Retry later if records are missing: a peer that has them may still start.
                         progress.is_over = has_all;
                         return Ok(false);
                     }
