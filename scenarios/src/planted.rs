@@ -10,6 +10,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::catalog::FOLDER;
+use crate::checks;
 
 /// A planted bug, awake in one member or in all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,6 +27,7 @@ pub struct Plant {
 #[serde(deny_unknown_fields)]
 struct Row {
     name: String,
+    label: String,
     wrong: String,
     #[serde(default)]
     scenario: String,
@@ -55,7 +57,8 @@ static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Bug::all().map(Bug::name).c
 
 /// The checkers of each bug, in the order of the table.
 static CHECKERS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
-    ROWS.iter().map(|row| row.checkers.iter().map(String::as_str).collect()).collect()
+    let name = |id: &String| &*checks::in_verdict(id).leak();
+    ROWS.iter().map(|row| row.checkers.iter().map(name).collect()).collect()
 });
 
 /// A bug planted in the server: one that a shipped scenario or plan catches.
@@ -68,9 +71,14 @@ impl Bug {
         (0..ROWS.len()).map(Bug)
     }
 
-    /// Its name, as in `planted!("R2")`.
+    /// Its short id, such as `R2`. Plans, verdicts and the names of reports use this.
     pub fn name(self) -> &'static str {
         &ROWS[self.0].name
+    }
+
+    /// Its descriptive name, as in `planted!("ack_before_durable")`. Commands accept it in place of the id.
+    pub fn label(self) -> &'static str {
+        &ROWS[self.0].label
     }
 
     /// What is done wrong.
@@ -170,14 +178,18 @@ impl fmt::Display for Plant {
 
 /// A word that names no planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown bug `{0}`; allowed are {names}; only `--plant` takes a member too, as R2@m1", names = NAMES.join(", "))]
+#[error(
+    "unknown bug `{0}`; docs/reference/planted-bugs.md lists them; only `--plant` takes a member too, as in R2@m1"
+)]
 pub struct UnknownBug(pub String);
 
 impl FromStr for Bug {
     type Err = UnknownBug;
 
     fn from_str(word: &str) -> Result<Bug, UnknownBug> {
-        Bug::all().find(|bug| bug.name() == word).ok_or_else(|| UnknownBug(word.to_owned()))
+        Bug::all()
+            .find(|bug| bug.name() == word || bug.label() == word)
+            .ok_or_else(|| UnknownBug(word.to_owned()))
     }
 }
 

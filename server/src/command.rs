@@ -115,7 +115,7 @@ impl Body {
     /// # Source
     /// etcd `apply/uber_apply.go`, `applierV3Corrupt`.
     pub fn is_write(&self) -> bool {
-        if planted!("M56") && matches!(self, Body::Txn(_)) {
+        if planted!("txn_ignores_corrupt_alarm") && matches!(self, Body::Txn(_)) {
             return false;
         }
         match self {

@@ -225,7 +225,7 @@ macro_rules! probe {
     }};
 }
 
-/// Returns whether a planted bug is enabled: `if planted!("R2") { … }`. Always `false` in a normal build.
+/// Returns whether a planted bug is enabled: `if planted!("ack_before_durable") { … }`. Always `false` in a normal build.
 ///
 /// Each bug needs an entry in `scenarios/src/planted.toml`, which `cargo ci tidy` checks. Given several ids, the
 /// macro is true if any of them is enabled.

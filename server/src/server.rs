@@ -279,7 +279,7 @@ async fn ok(work: impl Future<Output = ()>) -> Result<(), Fatal> {
 /// Limits the appends in flight to a follower to half of its outbox. After a dropped append, the leader resends
 /// everything unacknowledged; if that overflowed the outbox again, retransmissions would starve new entries.
 fn in_flight(wanted: usize, outbox: usize) -> usize {
-    if planted!("S52") {
+    if planted!("inflight_exceeds_outbox") {
         return wanted;
     }
     wanted.min(outbox.div_ceil(2))

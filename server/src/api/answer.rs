@@ -20,8 +20,8 @@ pub(super) fn header(node: &Handle, revision: i64) -> ResponseHeader {
 pub(super) fn header_in(node: &Handle, status: &NodeStatus, revision: i64) -> ResponseHeader {
     let identity = node.identity();
     let (term, _) = status.told();
-    let term = if planted!("S6") { status.term } else { term };
-    let term = if planted!("M35") { 1 } else { term };
+    let term = if planted!("term_reported_before_durable") { status.term } else { term };
+    let term = if planted!("header_term_always_one") { 1 } else { term };
     ResponseHeader {
         cluster_id: identity.cluster_id,
         member_id: identity.member_id,

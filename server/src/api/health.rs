@@ -38,7 +38,7 @@ fn response(serves: bool) -> HealthCheckResponse {
 async fn next_status(serves: &mut Receiver<bool>) -> Option<bool> {
     serves.changed().await.ok()?;
     // The bug never reports `NOT_SERVING`.
-    if planted!("M60") {
+    if planted!("health_watch_misses_failure") {
         while !*serves.borrow() {
             serves.changed().await.ok()?;
         }
@@ -60,9 +60,9 @@ impl health_server::Health for Health {
         // `serves` is only updated on ticks and may be stale, so check the leader too.
         let status = self.node.status();
         let (_, leader) = status.told();
-        let leader = if planted!("S19") { status.leader } else { leader };
+        let leader = if planted!("healthy_without_leader") { status.leader } else { leader };
         let serves = *self.node.serves().borrow() && leader != 0;
-        let serves = if planted!("M28") { true } else { serves };
+        let serves = if planted!("always_healthy") { true } else { serves };
         Ok(Response::new(response(serves)))
     }
 

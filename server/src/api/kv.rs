@@ -71,13 +71,16 @@ impl kv_server::Kv for Kv {
     ) -> Result<Response<pb::RangeResponse>, Status> {
         let request = request.into_inner();
         validate::range(&request)?;
-        if planted!("M26") && self.node.platform().entropy.next_u64().is_multiple_of(100) {
+        if planted!("reads_rejected_at_random")
+            && self.node.platform().entropy.next_u64().is_multiple_of(100)
+        {
             return Err(Refusal::TooManyRequests.into());
         }
         let _share = self.admit_read(request.encoded_len())?;
         let request = RangeRequest::try_from(request)?;
         let is_linearizable = !request.serializable;
-        let is_linearizable = if planted!("M40") { true } else { is_linearizable };
+        let is_linearizable =
+            if planted!("serializable_read_needs_leader") { true } else { is_linearizable };
         if is_linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }

@@ -11,6 +11,7 @@ use futures_util::future::FutureExt as _;
 use futures_util::stream::{self, StreamExt as _};
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_server;
+use piles::KeepAliveBatcher;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -20,7 +21,6 @@ use crate::command::{LeaseGrant, LeaseRevoke, Rejected};
 use crate::node::Handle;
 use crate::planted;
 use crate::platform::BoxFuture;
-use piles::KeepAliveBatcher;
 
 /// Maximum lease TTL, in seconds.
 ///
@@ -63,7 +63,7 @@ impl Lease {
 
     /// Waits for a read index, so that the local store has the current keys of every lease.
     async fn sync_leases(&self) -> Result<(), Refusal> {
-        if planted!("M50") {
+        if planted!("lease_keys_read_locally") {
             return Ok(());
         }
         self.node.read_index().await?;
@@ -146,7 +146,7 @@ impl lease_server::Lease for Lease {
         let header = Some(header(&self.node, store.revision()));
         // The lease may have been revoked since the leader responded, at or before the header's revision.
         let exists = time.is_some() && store.lease(id).is_some();
-        let exists = if planted!("M50") { true } else { exists };
+        let exists = if planted!("lease_keys_read_locally") { true } else { exists };
         let Some(time) = time.filter(|_| exists) else {
             let gone = pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() };
             return Ok(Response::new(gone));

@@ -61,11 +61,16 @@ impl maintenance_server::Maintenance for Maintenance {
             format!("memberID:{} alarm:{} ", alarm.member_id, alarm.alarm().as_str_name())
         }));
         let sizes = (store.size() as i64, store.size_in_use().max(SIZE_IN_USE_MIN) as i64);
-        let sizes = if planted!("M44") { (sizes.1, sizes.0) } else { sizes };
+        let sizes = if planted!("status_sizes_swapped") { (sizes.1, sizes.0) } else { sizes };
         let (size, in_use) = sizes;
-        let leader = if planted!("M36") { self.node.identity().member_id } else { leader };
+        let leader = if planted!("status_names_self_as_leader") {
+            self.node.identity().member_id
+        } else {
+            leader
+        };
         let raft_index = status.commit_index;
-        let raft_index = if planted!("M58") { status.applied_index } else { raft_index };
+        let raft_index =
+            if planted!("status_commit_is_applied") { status.applied_index } else { raft_index };
         let versions = Versions::of(&self.node);
         Ok(Response::new(pb::StatusResponse {
             raft_term: header.raft_term,

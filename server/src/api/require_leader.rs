@@ -33,7 +33,7 @@ pub(super) async fn leader_lost(node: Handle) {
         node.platform().clock.sleep(node.config().election_timeout).await;
         let has_leader = node.status().leader != 0;
         // The bug does not reset the count when a leader returns.
-        if planted!("M51") && has_leader {
+        if planted!("leaderless_time_accumulates") && has_leader {
             continue;
         }
         checks = if has_leader { 0 } else { checks + 1 };

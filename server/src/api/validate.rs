@@ -35,11 +35,11 @@ pub(super) fn delete_range(request: &DeleteRangeRequest) -> Result<(), Refusal> 
 
 /// Validates a transaction, including nested ones.
 pub(super) fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
-    let ops_max = if planted!("M18") { ops_max + 1 } else { ops_max };
+    let ops_max = if planted!("txn_limit_off_by_one") { ops_max + 1 } else { ops_max };
     shape(request, ops_max)?;
     // Only one branch runs, so both may modify the same key.
     changes(&request.success)?;
-    if planted!("M29") {
+    if planted!("duplicate_key_in_other_branch") {
         return Ok(());
     }
     changes(&request.failure)?;

@@ -22,21 +22,20 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_create_request::FilterType;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
+use pieces::{ChunkedBody, PendingResponse, WriteState};
 use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status, Streaming};
 use tower_service::Service;
 
-use super::Refusal;
 use super::answer::header;
-use super::require_leader;
+use super::{Refusal, require_leader};
 use crate::command::KeyRange;
 use crate::node::Handle;
 use crate::platform::BoxFuture;
 use crate::watch::{StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use crate::{planted, probe};
-use pieces::{ChunkedBody, PendingResponse, WriteState};
 
 /// The Watch service of a member. tonic decodes the requests, and [`ChunkedBody`] encodes the responses.
 #[derive(Clone)]
@@ -93,7 +92,8 @@ impl watch_server::Watch for Watch {
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let asks_for_leader = require_leader::asks(request.metadata().as_ref());
-        let asks_for_leader = if planted!("M25") { true } else { asks_for_leader };
+        let asks_for_leader =
+            if planted!("require_leader_always") { true } else { asks_for_leader };
         let mut answers = ResponseStream::open(self.node.clone(), request.into_inner());
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));

@@ -42,7 +42,7 @@ impl Batch {
     /// Applies all entries of the batch to `store`.
     pub fn apply(&self, store: &Store) -> Result<Outcome, StoreError> {
         let Some((last, _)) = self.decoded.last() else { return Ok(Outcome::default()) };
-        if planted!("R1") {
+        if planted!("applied_index_ahead_of_data") {
             store.commit_mark_early(*last)?;
         }
         let compacts = |decoded: &DecodedEntry| {
@@ -108,7 +108,9 @@ fn apply_entry(
             if writer.admit(header.id) {
                 outcome.answers.push((header.id, apply_body(writer, body, mark.term)?));
                 outcome.events.extend(writer.end_request());
-                if planted!("X12") && matches!(outcome.answers.last(), Some((_, Err(_)))) {
+                if planted!("rejected_entry_keeps_applied_index")
+                    && matches!(outcome.answers.last(), Some((_, Err(_))))
+                {
                     return Ok(());
                 }
             }
@@ -231,7 +233,7 @@ fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<
         }
         Body::LeaseExpire(expire) => {
             // Planted bug: an expiry proposed by a deposed leader takes effect.
-            let term = if planted!("X3") { expire.term } else { term };
+            let term = if planted!("deposed_leader_revokes_lease") { expire.term } else { term };
             let is_of_leader = expire.term == term;
             let is_due = is_of_leader && writer.lease_at_version(expire.id, expire.seen).is_some();
             if is_due {

@@ -204,11 +204,15 @@ impl Core {
     pub(super) fn send_when_durable(&mut self, to: NodeId, body: MessageBody) {
         let message = trace_sent(Message { from: self.config.id, to, term: self.term, body });
         // Bug: votes without waiting for the fsync.
-        if planted!("C1") && matches!(message.body, MessageBody::VoteResponse { .. }) {
+        if planted!("vote_not_persisted")
+            && matches!(message.body, MessageBody::VoteResponse { .. })
+        {
             return self.release(message);
         }
         // Bug: acknowledges entries without waiting for the fsync.
-        if planted!("C4") && matches!(message.body, MessageBody::AppendAccepted { .. }) {
+        if planted!("follower_acks_before_durable")
+            && matches!(message.body, MessageBody::AppendAccepted { .. })
+        {
             return self.release(message);
         }
         self.outbox.deferred.push(message);

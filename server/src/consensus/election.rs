@@ -17,7 +17,7 @@ impl Core {
         if matches!(self.role_state, RoleState::Leader(_)) {
             self.reset_election_timer();
         } else if !self.may_campaign() {
-            if planted!("S32") {
+            if planted!("learner_keeps_stale_leader") {
                 return self.reset_election_timer();
             }
             // A learner cannot campaign, but it must still forget a leader that has gone silent.
@@ -25,7 +25,7 @@ impl Core {
             self.reset_election_timer();
         } else {
             // Bug: skips the pre-vote.
-            if planted!("C9") {
+            if planted!("no_pre_vote") {
                 return self.become_candidate(false);
             }
             self.become_pre_candidate();
@@ -43,7 +43,9 @@ impl Core {
         }
         let (me, current) = (self.config.id, &self.membership);
         let latest = self.log.last_membership().unwrap_or(current);
-        if planted!("M61") && (current.learners.contains(&me) || latest.learners.contains(&me)) {
+        if planted!("learner_campaigns")
+            && (current.learners.contains(&me) || latest.learners.contains(&me))
+        {
             return true;
         }
         current.is_voter(me) || latest.is_voter(me)
@@ -135,7 +137,7 @@ impl Core {
     /// log continues, and the higher ID breaks a tie. A member yields at most once per term, because the rival may be
     /// unable to receive responses or to reach a quorum.
     fn yield_election(&mut self, rival: NodeId, last_index: Index, last_term: Term) {
-        if planted!("S16") {
+        if planted!("campaign_against_granted_rival") {
             return;
         }
         let mine = (self.log.last_term(), self.log.last_index(), self.config.id);
@@ -275,12 +277,15 @@ impl Core {
         let progress = &self.role_state.expect_leader().progress;
         let is_active = |id: NodeId| progress.get(&id).is_none_or(|follower| follower.active);
         let has_quorum = self.membership.deciding(&self.log).quorum_is(is_active);
-        let has_quorum = if planted!("C8") { true } else { has_quorum };
+        let has_quorum = if planted!("no_check_quorum") { true } else { has_quorum };
         // Bug: steps down at random.
-        let has_quorum =
-            if planted!("M01") { self.random.below(8) != 0 && has_quorum } else { has_quorum };
+        let has_quorum = if planted!("leader_resigns_at_random") {
+            self.random.below(8) != 0 && has_quorum
+        } else {
+            has_quorum
+        };
         // Bug: steps down if a learner is unresponsive.
-        let has_quorum = if planted!("M52") {
+        let has_quorum = if planted!("silent_learner_breaks_quorum") {
             has_quorum && self.membership.learners.iter().all(|id| is_active(*id))
         } else {
             has_quorum
@@ -302,7 +307,7 @@ impl Core {
         self.stall.extension_ticks = 0;
         let shortest = self.config.election_timeout_ticks;
         let spread = shortest;
-        let spread = if planted!("M02") { 1 } else { spread };
+        let spread = if planted!("fixed_election_timeout") { 1 } else { spread };
         self.randomized_timeout_ticks = shortest + self.random.below(spread);
         fact(Fact::Waits { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
         self.report_membership();

@@ -114,7 +114,7 @@ impl Log {
     /// Returns whether a log ending at (`last_index`, `last_term`) is at least as up to date (Raft paper §5.4.1).
     pub(super) fn is_covered_by(&self, last_index: Index, last_term: Term) -> bool {
         // Bug: accepts a longer log regardless of its last term.
-        if planted!("M03") && last_index >= self.last_index() {
+        if planted!("vote_ignores_term") && last_index >= self.last_index() {
             return true;
         }
         (last_term, last_index) >= (self.last_term(), self.last_index())
@@ -159,7 +159,7 @@ impl Log {
     pub(super) fn splice(&mut self, entries: Vec<Entry>) -> Result<(), Broken> {
         let last = entries.last().map_or(Index::MAX, |entry| entry.index);
         // Bug: a delayed append truncates the entries that follow it.
-        if planted!("C5") && (self.commit..self.last_index()).contains(&last) {
+        if planted!("late_append_truncates") && (self.commit..self.last_index()).contains(&last) {
             self.truncate(last + 1);
         }
         for entry in entries {
@@ -222,7 +222,7 @@ impl Log {
 
     /// Returns the highest index that may be applied: it must be both committed and locally durable.
     fn appliable(&self) -> Index {
-        if planted!("R2") {
+        if planted!("ack_before_durable") {
             return self.commit;
         }
         self.commit.min(self.stable)
@@ -355,7 +355,7 @@ impl Log {
         assert!(in_progress <= last, "expected in progress {in_progress} <= last {last}");
         let durable = stable.max(self.installed);
         // Disables the assertion, so that the simulator's checkers have to find the bug.
-        let durable = if planted!("R2") { applying } else { durable };
+        let durable = if planted!("ack_before_durable") { applying } else { durable };
         assert!(
             applying <= durable,
             "expected applying {applying} <= stable {stable} or installed snapshot index {}",
@@ -391,7 +391,7 @@ impl Log {
             let EntryId { index, term } = before;
             assert_eq!(entry.index, index + 1, "gap in the log after entry {index}");
             // Disables the assertion, so that the simulator's checkers have to find the bug.
-            let term = if planted!("C6") { 0 } else { term };
+            let term = if planted!("append_ignores_previous_entry") { 0 } else { term };
             assert!(
                 term <= entry.term,
                 "term decreases in the log: entry {} of term {} follows one of term {term}",

@@ -54,7 +54,7 @@ impl Membership {
             }
             MembershipChange::Remove(id) => {
                 // Bug: the member stays in the membership, since no member has ID 0.
-                let id = if planted!("M49") { 0 } else { id };
+                let id = if planted!("removed_member_still_votes") { 0 } else { id };
                 learners.remove(&id);
                 voters.remove(&id);
             }

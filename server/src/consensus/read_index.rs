@@ -90,7 +90,7 @@ impl Reads {
     fn enqueue(&mut self, request: ReadRequest, index: Index) {
         let round = self.round + 1;
         // Bug: joins the previous read's round, which may have started already.
-        let round = if planted!("R17") {
+        let round = if planted!("late_response_confirms_read") {
             self.pending.back().map_or(round, |last| last.round)
         } else {
             round
@@ -124,7 +124,7 @@ impl Core {
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         let first_index = leader.first_index;
         // Bug: serves reads before the first commit of the term.
-        let first_index = if planted!("C3") { 0 } else { first_index };
+        let first_index = if planted!("read_before_term_commit") { 0 } else { first_index };
         if commit < first_index {
             probe!("consensus read held until the term's first commit");
             leader.reads.held.push((from, context));
@@ -175,7 +175,7 @@ impl Core {
             if id == me { reads.round } else { reads.acknowledged.get(&id).copied().unwrap_or(0) }
         });
         // Bug: confirms reads without waiting for a quorum.
-        let confirmed = if planted!("C7") { reads.round } else { confirmed };
+        let confirmed = if planted!("read_without_quorum") { reads.round } else { confirmed };
         let mut confirmed_reads = Vec::new();
         while let Some(read) = reads.pending.pop_front_if(|read| read.round <= confirmed) {
             confirmed_reads.push(read);
@@ -197,7 +197,8 @@ impl Core {
     /// Handles the leader's response to a forwarded read. A response to a read that was already dropped is ignored.
     pub(super) fn on_read_index_response(&mut self, context: Bytes, index: Index) {
         if self.forwarded.remove(&context).is_some() {
-            let index = if planted!("M06") { self.log.commit() } else { index };
+            let index =
+                if planted!("follower_read_uses_local_commit") { self.log.commit() } else { index };
             self.outbox.reads.push(ReadState { context, index });
         } else {
             probe!("consensus read answered too late");

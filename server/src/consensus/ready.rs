@@ -204,7 +204,7 @@ impl Core {
     /// `ready` batches all events since the previous call.
     fn broadcast(&mut self) {
         // Bug: commits without waiting for the local fsync.
-        if planted!("R2") {
+        if planted!("ack_before_durable") {
             self.advance_commit();
         }
         if let RoleState::Leader(leader) = &self.role_state {
@@ -229,7 +229,11 @@ impl Core {
     fn needs_batch(&self) -> bool {
         let (now, before) = (self.hard_state(), self.outbox.prev_hard_state);
         // Bug: does not persist a vote unless something else changed too.
-        let now = if planted!("M05") { HardState { vote: before.vote, ..now } } else { now };
+        let now = if planted!("vote_alone_not_written") {
+            HardState { vote: before.vote, ..now }
+        } else {
+            now
+        };
         // A new commit index alone does not justify a write; it is saved with the next batch. The exception is the
         // commit of a membership change: the survivor of a two-member cluster must remember that it is the only voter.
         before.commit < self.membership_at
@@ -267,7 +271,7 @@ impl Core {
 
     fn hard_state(&self) -> HardState {
         let vote = self.vote;
-        let vote = if planted!("C1") { 0 } else { vote };
+        let vote = if planted!("vote_not_persisted") { 0 } else { vote };
         HardState { term: self.term, vote, commit: self.log.commit() }
     }
 

@@ -52,8 +52,11 @@ impl Core {
         }
         let prev_matches = self.log.term_at(prev.index) == Some(prev.term);
         // Bug: ignores the term in the consistency check.
-        let prev_matches =
-            if planted!("C6") { prev.index <= self.log.last_index() } else { prev_matches };
+        let prev_matches = if planted!("append_ignores_previous_entry") {
+            prev.index <= self.log.last_index()
+        } else {
+            prev_matches
+        };
         if !prev_matches {
             return self.reject(prev);
         }
@@ -83,7 +86,7 @@ impl Core {
 
     /// Advances to the leader's commit index, but not past `held`, the last index known to match the leader's log.
     fn commit_held(&mut self, commit: Index, held: Index) {
-        let held = if planted!("M04") { commit } else { held };
+        let held = if planted!("follower_commits_unmatched") { commit } else { held };
         self.commit_to(commit.min(held));
     }
 
@@ -152,7 +155,7 @@ impl Core {
         let is_probed = matches!(follower.state, ProgressState::Probe { .. });
         let is_behind = follower.matched < self.log.last_index();
         self.on_round_acknowledged(from, context);
-        if planted!("M34") {
+        if planted!("lost_append_not_resent") {
             return;
         }
         if is_probed || is_behind {
@@ -181,11 +184,13 @@ impl Core {
         let context = leader.reads.context();
         for (&to, follower) in &leader.progress {
             // Bug: never sends heartbeats to the follower with the highest ID.
-            if planted!("M41") && leader.progress.keys().next_back() == Some(&to) {
+            if planted!("last_member_gets_no_heartbeat")
+                && leader.progress.keys().next_back() == Some(&to)
+            {
                 continue;
             }
             let commit = follower.matched.min(committed);
-            let commit = if planted!("M63") { 0 } else { commit };
+            let commit = if planted!("heartbeat_omits_commit") { 0 } else { commit };
             let body = MessageBody::Heartbeat { commit, context: context.clone() };
             let message = Message { from: self.config.id, to, term: self.term, body };
             self.outbox.messages.push(trace_sent(message));
@@ -252,13 +257,13 @@ impl Core {
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         // The leader writes in parallel with its followers, and counts only its durable entries (Raft thesis §10.2.1).
         let own = self.log.stable();
-        let own = if planted!("R2") { self.log.last_index() } else { own };
+        let own = if planted!("ack_before_durable") { self.log.last_index() } else { own };
         let (me, progress) = (self.config.id, &leader.progress);
         let reached = self.membership.deciding(&self.log).reached_by_quorum(|id| {
             if id == me { own } else { progress.get(&id).map_or(0, |follower| follower.matched) }
         });
         let is_own_term = self.log.term_at(reached) == Some(self.term);
-        let is_own_term = if planted!("C2") { true } else { is_own_term };
+        let is_own_term = if planted!("commit_old_term_by_count") { true } else { is_own_term };
         if reached > self.log.commit() && is_own_term {
             leader.needs_broadcast = true;
             let has_changed = self.commit_to(reached);

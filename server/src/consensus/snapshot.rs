@@ -20,7 +20,9 @@ impl Core {
         let mut held = Index::MAX;
         for (id, follower) in &leader.progress {
             // Bug: compacts entries that a healthy follower still needs.
-            if planted!("S5") && !matches!(follower.state, ProgressState::Snapshot { .. }) {
+            if planted!("truncate_behind_follower")
+                && !matches!(follower.state, ProgressState::Snapshot { .. })
+            {
                 continue;
             }
             if let ProgressState::Snapshot { after } = follower.state {

@@ -51,7 +51,8 @@ impl Core {
         let oldest = self.outbox.in_flight.front().map(|(token, _)| *token);
         let has_progressed = oldest != self.stall.oldest;
         // Bug: mistakes a continuously busy disk for a stalled one.
-        let has_progressed = if planted!("M54") { false } else { has_progressed };
+        let has_progressed =
+            if planted!("busy_disk_taken_for_stalled") { false } else { has_progressed };
         if oldest.is_none() || has_progressed {
             self.stall = Stall { oldest, ticks: 0, behind_ticks: 0, ..self.stall };
         }
@@ -113,14 +114,15 @@ impl Core {
 
     /// Returns whether this member's disk has lagged behind a quorum for long enough that a leader should step down.
     fn has_lagged_too_long(&self) -> bool {
-        if planted!("S4") {
+        if planted!("stalled_leader_keeps_leading") {
             return false;
         }
         let Stall { ticks, behind_ticks, .. } = self.stall;
         let election = self.config.election_timeout_ticks;
         let quorum_took = ticks.saturating_sub(behind_ticks);
         let max_ticks = MAX_STALL_TIMEOUTS * election;
-        let max_ticks = if planted!("S26") { u32::MAX } else { max_ticks };
+        let max_ticks =
+            if planted!("stalled_leader_steps_down_late") { u32::MAX } else { max_ticks };
         behind_ticks >= quorum_took.clamp(election, max_ticks)
     }
 
@@ -145,7 +147,7 @@ impl Core {
             _ => false,
         };
         // Bug: a candidate also delays a rival that has denied it a vote.
-        let makes_wait = if planted!("S33", "S45") {
+        let makes_wait = if planted!("slow_vote_doubles_timeout", "slow_vote_delays_rival") {
             matches!(self.role_state, RoleState::Candidate { .. })
         } else {
             makes_wait
@@ -155,7 +157,7 @@ impl Core {
 
     /// Caps the election timeout extension when another member's vote arrives, which shows how fast other disks are.
     pub(super) fn on_peer_vote(&mut self) {
-        if planted!("S33") {
+        if planted!("slow_vote_doubles_timeout") {
             return;
         }
         self.stall.extension_ticks = self.stall.extension_ticks.min(self.election_elapsed_ticks);
@@ -178,6 +180,7 @@ impl Core {
 fn could_be_ahead(follower: &Progress, stable: Index) -> bool {
     let awaits_snapshot =
         follower.active && matches!(follower.state, ProgressState::Snapshot { .. });
-    let awaits_snapshot = if planted!("S35") { false } else { awaits_snapshot };
+    let awaits_snapshot =
+        if planted!("stalled_leader_blocks_snapshot") { false } else { awaits_snapshot };
     follower.matched > stable || awaits_snapshot
 }

@@ -63,14 +63,15 @@ impl Core {
             _ => 0,
         };
         let is_transferring = self.hands_over();
-        let is_transferring = if planted!("S34") { false } else { is_transferring };
+        let is_transferring =
+            if planted!("campaign_against_transferee") { false } else { is_transferring };
         // During a transfer the higher term is the target's, whose vote requests may still be waiting for its fsync.
         // The old leader must not campaign against it.
         let is_overtaken = matches!(self.role_state, RoleState::Leader(_))
             && matches!(message.body, MessageBody::HeartbeatResponse { .. })
             && !is_transferring;
         self.become_follower(message.term, leader);
-        if planted!("S21") {
+        if planted!("deposed_leader_waits_to_campaign") {
             return true;
         }
         if is_overtaken {

@@ -194,7 +194,7 @@ impl Cursor {
             }
             changes
                 .retain(|(revision, kv)| omitted.get(&kv.key).is_none_or(|last| revision > last));
-            if planted!("M48") {
+            if planted!("backup_omits_tombstones") {
                 changes.retain(|(_, kv)| kv.version > 0);
             }
             if let Some((revision, _)) = changes.last() {

@@ -36,7 +36,7 @@ impl Walk {
     /// [`StoreError::Corrupt`] if revisions do not increase, since the scan could then loop forever.
     pub(crate) fn meet(&mut self, next: Revision) -> Result<(), StoreError> {
         let last = self.last.replace(next);
-        if planted!("S22") {
+        if planted!("unchanged_page_trusted") {
             return Ok(());
         }
         match last {
@@ -58,7 +58,7 @@ impl Walk {
     /// [`StoreError::Corrupt`] if a record is missing or unexpected.
     pub(crate) fn check(&self, index: &Index) -> Result<(), StoreError> {
         let (met, written) = (self.sum, index.digest());
-        if planted!("S22") {
+        if planted!("unchanged_page_trusted") {
             return Ok(());
         }
         if met == written {

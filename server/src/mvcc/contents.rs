@@ -73,7 +73,7 @@ impl Contents {
     pub(super) fn build(self) -> (Index, Leases) {
         let Contents { sorted, leases } = self;
         // Planted bug: a key's first record is dropped if it is a tombstone.
-        if planted!("R13") {
+        if planted!("restart_skips_tombstone_key") {
             let mut last = None;
             let records = merged(&sorted).filter(|(key, found)| {
                 last.replace(*key) == Some(*key) || !found.entry.is_tombstone()

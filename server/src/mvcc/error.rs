@@ -195,7 +195,7 @@ enum FirstError {
 impl FirstError {
     fn of(error: &StoreError) -> FirstError {
         let corrupt = error.corruption().map(FirstError::Corrupt);
-        let corrupt = if planted!("S39") { None } else { corrupt };
+        let corrupt = if planted!("corruption_cause_hidden") { None } else { corrupt };
         let unreadable = error.unreadable().cloned().map(FirstError::Unreadable);
         corrupt.or(unreadable).unwrap_or(FirstError::Other)
     }

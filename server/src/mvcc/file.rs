@@ -91,7 +91,7 @@ pub(crate) fn begin_reading(
     let (state, _) = read_state(meta)?;
     let mut leases = Leases::default();
     for (id, sealed) in view.leases()? {
-        if planted!("X8") && id < 0 {
+        if planted!("negative_lease_ids_lost") && id < 0 {
             continue;
         }
         leases.put(id, open_lease(id, &sealed)?);
@@ -113,10 +113,10 @@ pub(crate) fn load(
     let proposals: Proposals = need_meta(meta, PROPOSALS)?;
     proposals.check_invariants();
     let (mut index, leases) = contents.build();
-    if planted!("R9") && state.applied.index > state.installed {
+    if planted!("restart_revision_from_keys") && state.applied.index > state.installed {
         state.revision = index.newest_alive().max(state.compact_revision);
     }
-    if planted!("C18") && state.applied.index > state.installed {
+    if planted!("restart_skips_revision") && state.applied.index > state.installed {
         state.revision += 1;
     }
     let digested = get_meta(meta, DIGESTED)?;
@@ -127,7 +127,8 @@ pub(crate) fn load(
     }
     let awaiting_removal: BTreeSet<Revision> = gone.into_iter().collect();
     // Planted bug: the digest check is skipped, so that it does not reveal the dropped tombstones.
-    let written = if planted!("R13") { written.map(|_| read) } else { written };
+    let written =
+        if planted!("restart_skips_tombstone_key") { written.map(|_| read) } else { written };
     match written {
         None => add_digest(storage, identity, &state, read)?,
         Some(written) if written != read => {
@@ -214,7 +215,7 @@ fn add_digest(
 
 /// Writes a batch and fsyncs it. An imported snapshot must be durable before the log is truncated.
 pub(crate) fn write_durably(storage: &dyn Storage, batch: &Batch<'_>) -> Result<(), StoreError> {
-    if planted!("C12") {
+    if planted!("truncate_before_snapshot_durable") {
         return storage.write(batch, false);
     }
     storage.write(batch, true)

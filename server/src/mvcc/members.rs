@@ -117,7 +117,8 @@ impl Cluster {
         let before: Vec<u64> = before.map(|member| member.id).collect();
         let has_started = |id: &&u64| self.published.contains_key(id);
         let started = before.iter().filter(has_started).count();
-        let started = if planted!("M68") { before.len() } else { started };
+        let started =
+            if planted!("added_voter_counts_as_started") { before.len() } else { started };
         let voters = before.len() + usize::from(comes.is_some());
         // A single-member cluster may grow, although it has no quorum until the new member starts.
         let grows_from_one = comes.is_some() && before.len() == 1 && started == 1;
@@ -152,7 +153,7 @@ impl Cluster {
                     member.peer_urls.clone_from(peer_urls);
                     member.peer_addr = *peer_addr;
                 });
-                if planted!("X24") {
+                if planted!("moved_learner_listed_as_voter") {
                     known.entry(*id).and_modify(|member| member.is_learner = false);
                 }
             }

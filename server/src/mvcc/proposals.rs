@@ -61,7 +61,7 @@ impl Proposals {
             probe!("proposal came twice");
         }
         window.check_invariants();
-        if planted!("S1") {
+        if planted!("duplicate_proposal_applied") {
             return true;
         }
         is_new

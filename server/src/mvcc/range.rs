@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::index::Index;
-use super::index::IndexEntry;
+use super::index::{Index, IndexEntry};
 use super::memory::State;
 use super::record::{Record, Revision};
 use super::records::Records;
@@ -74,7 +73,7 @@ impl View<'_> {
         let mut entries: Vec<IndexEntry> =
             found.filter(|entry| within_bounds(request, entry)).take(wanted).collect();
         worked(visited);
-        if planted!("M15") {
+        if planted!("count_stops_at_limit") {
             response.count = response.count.min(visited as i64);
         }
         if let Some((SortTarget::Value, order)) = request.sort {
@@ -158,7 +157,7 @@ impl View<'_> {
                 return Ok(false);
             }
             // Planted bug: only the first key of the range is compared.
-            if planted!("M13") {
+            if planted!("compare_first_key_only") {
                 return Ok(true);
             }
         }
@@ -193,8 +192,9 @@ fn wanted(request: &RangeRequest) -> usize {
         None => true,
         Some((_, order)) => order == SortOrder::None && !has_bounds(request),
     };
-    let cuts_first = if planted!("M14") { true } else { cuts_first };
-    let cuts_first = if planted!("S9") { request.sort.is_none() } else { cuts_first };
+    let cuts_first = if planted!("limit_before_sort") { true } else { cuts_first };
+    let cuts_first =
+        if planted!("sort_before_limit") { request.sort.is_none() } else { cuts_first };
     match usize::try_from(request.limit) {
         Ok(limit) if limit > 0 && cuts_first => limit.saturating_add(1),
         _ => usize::MAX,
@@ -216,7 +216,7 @@ fn within_bounds(request: &RangeRequest, entry: &IndexEntry) -> bool {
         (min == 0 || revision >= min) && (max == 0 || revision <= max)
     };
     let (modified, created) = (entry.revision.main, entry.create_revision);
-    let created = if planted!("M20") { modified } else { created };
+    let created = if planted!("create_filter_uses_mod_revision") { modified } else { created };
     within(request.min_mod_revision, request.max_mod_revision, modified)
         && within(request.min_create_revision, request.max_create_revision, created)
 }

@@ -182,7 +182,7 @@ fn checked<'a>(salt: &[u8], sealed: &'a [u8]) -> Result<&'a [u8], String> {
     let (crc, body) = sealed.split_first_chunk::<4>().ok_or("too short to hold a checksum")?;
     let (stored, computed) =
         (u32::from_le_bytes(*crc), crc32c::crc32c_append(crc32c::crc32c(salt), body));
-    let stored = if planted!("M30") { computed } else { stored };
+    let stored = if planted!("record_checksum_ignored") { computed } else { stored };
     if stored != computed {
         return Err(format!("checksum mismatch: computed {computed:08x}, stored {stored:08x}"));
     }

@@ -125,7 +125,7 @@ impl View<'_> {
 
     fn checked_range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
         let range = self.range(request)?;
-        if planted!("R12") {
+        if planted!("txn_compaction_checked_locally") {
             return Ok(range.unwrap_or_default());
         }
         Ok(range.expect("the revision was checked before the first operation"))
@@ -138,7 +138,7 @@ impl Writer<'_> {
         let decision = self.view().decide(request)?;
         let rejected = self.view().check(request, &decision, &|id| self.has_lease(id)).err();
         // Planted bug: only the proposing member rejects a read of a compacted revision.
-        let rejected = if planted!("R12") {
+        let rejected = if planted!("txn_compaction_checked_locally") {
             rejected.filter(|rejected| *rejected != Rejected::Compacted || self.is_own)
         } else {
             rejected

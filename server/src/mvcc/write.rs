@@ -226,7 +226,7 @@ impl Writer<'_> {
                 put.lease = kv.lease;
             }
         }
-        if planted!("C14") && self.misreads(&put.key) {
+        if planted!("nondeterministic_apply") && self.misreads(&put.key) {
             put.value.truncate(put.value.len().saturating_sub(1));
         }
         let kv = put.clone().into_kv(main);
@@ -267,7 +267,8 @@ impl Writer<'_> {
         let key = Bytes::copy_from_slice(&prev_kv.key);
         let is_changed_twice = entry.revision.main == main;
         // Planted bug: the event's `prev_kv` is the value from earlier in the same transaction.
-        let is_changed_twice = if planted!("M16") { false } else { is_changed_twice };
+        let is_changed_twice =
+            if planted!("prev_kv_from_inside_txn") { false } else { is_changed_twice };
         let told = if is_changed_twice {
             self.view().kv_before(&key, 0, main)?
         } else {

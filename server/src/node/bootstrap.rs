@@ -47,7 +47,11 @@ pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Ver
         return Verdict::Removed(peer);
     }
     let known = answers.iter().find(|(_, said)| said.life.incarnation != 0);
-    let known = if planted!("S2", "S12") { None } else { known };
+    let known = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+        None
+    } else {
+        known
+    };
     if let Some((&peer, _)) = known {
         return Verdict::Known(peer);
     }

@@ -113,7 +113,7 @@ impl TruncationPolicy {
         self.flushing = false;
         self.durable = durable;
         let spared = durable.saturating_sub(self.spared).max(place_of_tail(self.spared_bytes));
-        let spared = if planted!("M33") { 0 } else { spared };
+        let spared = if planted!("wal_never_truncated") { 0 } else { spared };
         if held < spared {
             probe!("log kept for a follower");
         }

@@ -176,7 +176,7 @@ impl EventLoop {
                     }
                     if taken == turn_events {
                         probe!("event loop took a full turn");
-                        if planted!("S3") {
+                        if planted!("busy_loop_drops_event") {
                         turn.truncate(turn_events - 1);
                         }
                     }

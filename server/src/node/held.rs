@@ -27,7 +27,7 @@ impl DeferredProposals {
     pub(super) fn push_change(&mut self, message: Message, mut share: Share, bytes: usize) {
         self.changes_bytes += bytes;
         let is_exempt = self.changes_bytes <= CHANGES_BYTES_MAX;
-        let is_exempt = if planted!("S37") { false } else { is_exempt };
+        let is_exempt = if planted!("waiting_change_holds_budget") { false } else { is_exempt };
         if is_exempt {
             share.shrink_to(0);
         }

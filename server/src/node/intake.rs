@@ -100,7 +100,7 @@ impl Intake {
     }
 
     fn is_behind(&self) -> bool {
-        if planted!("S7") {
+        if planted!("no_wal_backpressure") {
             return false;
         }
         let is_old = |oldest: &Taken| oldest.tick + BEHIND_TICKS <= self.ticks;

@@ -21,6 +21,7 @@ mod times;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use ends::Deadlines;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{mpsc, oneshot};
 
@@ -31,7 +32,6 @@ use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
 use crate::{planted, probe};
-use ends::Deadlines;
 
 /// Interval between scans for expired leases.
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -193,7 +193,7 @@ impl Lessor {
     /// Proposes to expire the leases that are due. A failed expiry is retried at the next scan.
     fn expire_due(&mut self, heard: &[Word]) {
         let (now, term, store) = (self.node.platform().clock.now(), self.term, self.node.store());
-        if planted!("X9") && store.installed() > 0 {
+        if planted!("no_expiry_after_snapshot") && store.installed() > 0 {
             return;
         }
         let due = self.deadlines.due(now);
@@ -211,7 +211,11 @@ impl Lessor {
         for &(id, mark) in &seen {
             probe!("lease ran out");
             let expired = (id, mark);
-            let expired = if planted!("X10") { seen[seen.len() - 1] } else { expired };
+            let expired = if planted!("expiry_batch_names_last_lease") {
+                seen[seen.len() - 1]
+            } else {
+                expired
+            };
             let expire = LeaseExpire { id: expired.0, seen: expired.1, term };
             self.propose(expire, vec![id], Vec::new());
             self.ending.insert(id, self.proposals);
@@ -229,7 +233,7 @@ impl Lessor {
         let (term, store) = (self.term, self.node.store());
         let mut remaining: Vec<(i64, LeaseMark, i64)> = Vec::new();
         for (id, end) in self.deadlines.all() {
-            if planted!("X4") && end.granted <= self.inherited {
+            if planted!("inherited_lease_not_checkpointed") && end.granted <= self.inherited {
                 continue;
             }
             let left = end.at.saturating_duration_since(now);
@@ -263,7 +267,7 @@ impl Lessor {
     /// applied, every earlier one either has been applied or will have no effect.
     fn on_outcome(&mut self, Done { number, ids, is_known, asks }: Done) {
         // Bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
-        if planted!("X7") && !is_known {
+        if planted!("failed_expiry_not_retried") && !is_known {
             return;
         }
         for id in &ids {

@@ -24,7 +24,7 @@ fn salt(owner: Identity) -> Vec<u8> {
 /// Reads the known peers. A missing or unreadable file gives an empty list, which refills as running peers connect.
 pub(crate) async fn read(disk: &dyn Disk, owner: Identity) -> FirstLives {
     let sealed = whole_file::read(disk, FILE).await;
-    if planted!("S47") {
+    if planted!("known_peers_forgotten") {
         return FirstLives::new();
     }
     let read = match sealed {

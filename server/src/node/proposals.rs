@@ -104,8 +104,11 @@ impl Proposals {
             return vec![];
         }
         let has_changed = office != self.office;
-        let has_changed =
-            if planted!("M57") { office.leader != self.office.leader } else { has_changed };
+        let has_changed = if planted!("no_retry_under_same_leader") {
+            office.leader != self.office.leader
+        } else {
+            has_changed
+        };
         if has_changed {
             self.office = office;
             self.recall();
@@ -127,7 +130,7 @@ impl Proposals {
 
     /// Handles a broken connection to `to`. If `to` is the leader, all proposals in flight are resubmitted.
     pub fn link_broke(&mut self, to: NodeId) {
-        if planted!("M27") {
+        if planted!("proposals_lost_on_reset") {
             return;
         }
         if self.office.leader == to {

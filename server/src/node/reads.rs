@@ -64,7 +64,7 @@ impl Reads {
             return;
         }
         self.waiting += 1;
-        if planted!("M11")
+        if planted!("read_joins_earlier_round")
             && let Some(round) = &mut self.round
         {
             round.waiters.push(waiter);
@@ -98,7 +98,7 @@ impl Reads {
         let doubled = (round.last_retry_ticks * 2).min(first * BACKOFF_FACTOR_MAX);
         round.retry_in_ticks = doubled;
         round.last_retry_ticks = doubled;
-        if planted!("S10") {
+        if planted!("read_retry_drops_response") {
             round.retry_in_ticks = first;
             round.contexts.clear();
         }
@@ -124,7 +124,7 @@ impl Reads {
         round.contexts.retain(|asked| asked != context);
         if round.contexts.is_empty() {
             self.held = Some(leader);
-            if planted!("M64") {
+            if planted!("read_waits_again_after_election") {
                 return;
             }
             round.retry_in_ticks = 0;
@@ -134,7 +134,7 @@ impl Reads {
 
     /// Completes the reads whose read index is at most `applied`.
     pub fn release(&mut self, applied: Index) {
-        let applied = if planted!("M12") { applied + 1 } else { applied };
+        let applied = if planted!("read_one_entry_early") { applied + 1 } else { applied };
         let done = self.confirmed.extract_if(.., |(index, _)| *index <= applied);
         for waiter in done.flat_map(|(_, waiters)| waiters) {
             self.waiting -= 1;

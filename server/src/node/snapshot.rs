@@ -43,7 +43,7 @@ pub async fn open_state(
             STATE_FILE
         }
     };
-    let name = if planted!("S41") { STATE_FILE } else { name };
+    let name = if planted!("state_created_in_place") { STATE_FILE } else { name };
     let file = disk.state_file(name).map_err(Fatal::io(format!("open {name}")))?;
     let opened = blocking(disk, move || Opened::open(file, identity, limits)).await;
     let (opened, reader, contents) = opened?;
@@ -170,7 +170,7 @@ pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>,
     put_in_place(disk).await?;
     store.tell_standing();
     let store = Arc::new(store);
-    if planted!("X13") {
+    if planted!("snapshot_gets_old_applied_index") {
         let (new, old) = (Arc::clone(&store), shared.store().applied());
         blocking(disk, move || new.commit_mark_early(old)).await?;
     }
@@ -187,10 +187,10 @@ pub(super) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>,
 /// them durable. If an `fdatasync` failed, they are marked clean but are not on disk, so they must be evicted. Nothing
 /// is rewritten in place, because a power loss during that write could corrupt intact data.
 async fn ensure_durable(file: &dyn File) -> Result<(), Fatal> {
-    if planted!("S11") {
+    if planted!("state_opened_from_page_cache") {
         return Ok(());
     }
-    if planted!("S18") {
+    if planted!("start_rewrites_state_in_place") {
         let written_back = async {
             let bytes = file.read_at(0, file.len().await? as usize).await?;
             file.write_at(0, Bytes::from(bytes)).await

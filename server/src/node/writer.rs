@@ -53,7 +53,8 @@ pub async fn run(
     inbox: mpsc::Sender<Event>,
 ) -> Result<(), Fatal> {
     let bytes_max = wal.options().batch_bytes;
-    let bytes_max = if planted!("S23", "S15") { 0 } else { bytes_max };
+    let bytes_max =
+        if planted!("appends_not_batched", "appends_starve_fsync") { 0 } else { bytes_max };
     let gathered = BatchMerger::new(bytes_max);
     let (sweeper, sweeping) = Sweeper::new();
     let mut writer =
@@ -165,7 +166,7 @@ impl Writer {
 
     /// Checks for free space before the writer goes idle.
     async fn finds_space_before_idle(&mut self) -> Result<bool, Fatal> {
-        if planted!("S20") {
+        if planted!("full_disk_not_retried") {
             return Ok(self.ballast.is_held());
         }
         self.finds_space().await
@@ -192,7 +193,7 @@ impl Writer {
                         self.wal.seal().await?;
                         self.sealed = true;
                     } else {
-                        if planted!("S20") {
+                        if planted!("full_disk_not_retried") {
                             timer = clock.sleep(pause(has_space));
                             continue;
                         }
@@ -214,7 +215,7 @@ impl Writer {
     async fn write(&mut self, first: Job) -> Result<Upkeep, Fatal> {
         let (mut last, mut upkeep) = (None, Upkeep::default());
         let mut waiting = self.jobs.len();
-        if planted!("S15") {
+        if planted!("appends_starve_fsync") {
             waiting = usize::MAX;
         }
         let mut next = Some(first);
@@ -256,7 +257,7 @@ impl Writer {
     ) -> Result<(), Fatal> {
         self.wal.append(batch).await?;
         let before = last.replace(batch.token);
-        if planted!("S15") {
+        if planted!("appends_starve_fsync") {
             return Ok(());
         }
         if before.is_some() && self.wal.unsynced() == 1 {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use mettle_api::peer::peer_server::Peer;
 use mettle_api::peer::{
     Frame, Head, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
     MembersResponse, RecordsRequest, RecordsResponse, ReportResponse, SnapshotEnd, StandingRequest,
-    StandingResponse, StateRequest, StreamEnd, peer_server::Peer,
+    StandingResponse, StateRequest, StreamEnd,
 };
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::ReceiverStream;
@@ -46,7 +47,7 @@ struct Frames<'a> {
 impl Frames<'_> {
     /// Returns the next frame, or an error if none arrives within `silence_max`.
     async fn next(&mut self, silence_max: Duration) -> Result<Option<Frame>, Status> {
-        if planted!("S14") {
+        if planted!("no_peer_stream_timeout") {
             return self.stream.message().await;
         }
         let next = self.timer.limit(silence_max, self.stream.message()).await;
@@ -144,7 +145,11 @@ impl<I: Inbox> PeerService<I> {
 
     /// Returns whether `message` may reach the Raft core, given the sender's history. A fork ends the stream.
     fn admits(&self, message: &Message, greeting: Option<&Greeting>) -> Result<bool, Status> {
-        let greeting = if planted!("S2", "S12") { None } else { greeting };
+        let greeting = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            None
+        } else {
+            greeting
+        };
         let Some(Greeting { history, .. }) = greeting else {
             return Ok(true);
         };

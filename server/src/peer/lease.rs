@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use mettle_api::peer::{LeaseRequest, LeaseResponse, peer_client::PeerClient};
+use mettle_api::peer::peer_client::PeerClient;
+use mettle_api::peer::{LeaseRequest, LeaseResponse};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tonic::{Request, Status};
@@ -59,7 +60,7 @@ impl Peers {
         questions: &[LeaseQuestion],
     ) -> Result<Vec<Option<Found>>, Status> {
         let mut answers = ask(questions, |request| self.call_lessor(to, request)).await?;
-        if planted!("M55") {
+        if planted!("follower_reports_full_ttl") {
             for time in answers.iter_mut().flatten().flatten() {
                 time.left = Duration::from_secs(time.granted as u64);
             }
@@ -84,7 +85,7 @@ async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
     call: impl Fn(LeaseRequest) -> F,
 ) -> Result<Vec<Option<Found>>, Status> {
     // The bug sends each query without a checksum.
-    if planted!("S46") {
+    if planted!("lease_request_without_checksum") {
         let each = questions.iter().map(|&LeaseQuestion { id, renews }| {
             call(LeaseRequest { id, renews, ..LeaseRequest::default() })
         });

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mettle_api::peer::{Frame, peer_client::PeerClient};
+use mettle_api::peer::Frame;
+use mettle_api::peer::peer_client::PeerClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -125,7 +126,7 @@ impl<I: Inbox> Outbound<I> {
     /// Backs off after a stream failure, then drops the messages queued in the meantime.
     async fn back_off(&self, outbox: &mut OutboxReceiver) {
         let pause = self.retries.pause;
-        let pause = if planted!("M47") { pause * 25 } else { pause };
+        let pause = if planted!("slow_peer_reconnect") { pause * 25 } else { pause };
         self.platform.clock.sleep(pause).await;
         self.counts.drops(outbox.clear());
     }
@@ -133,7 +134,7 @@ impl<I: Inbox> Outbound<I> {
     /// Makes the next stream use a new connection. Bit flips may have permanently desynchronized the HTTP/2 flow
     /// control or header compression state of the old one.
     fn reconnect(&self) {
-        if planted!("S29") {
+        if planted!("stream_reuses_broken_connection") {
             return;
         }
         self.channel.renew();
@@ -204,7 +205,9 @@ impl<I: Inbox> Outbound<I> {
                     continue;
                 }
             };
-            if planted!("M46") && self.platform.entropy.next_u64().is_multiple_of(100) {
+            if planted!("peer_messages_dropped")
+                && self.platform.entropy.next_u64().is_multiple_of(100)
+            {
                 continue;
             }
             for message in self.platform.net.peer_message(self.channel.to(), message) {
@@ -251,7 +254,7 @@ fn persistent_channel(
     silence_max: Duration,
     retries: Retries,
 ) -> Channel {
-    if planted!("S17") {
+    if planted!("fixed_peer_silence_timeout") {
         return channel(platform, addr);
     }
     let settings = Settings {

@@ -219,7 +219,11 @@ impl Register {
                 let own = &self.own.report().history;
                 (history.is_forked_from(own), history.is_ahead_of(own))
             });
-        let is_forked = if planted!("S2", "S12") { false } else { is_forked };
+        let is_forked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            false
+        } else {
+            is_forked
+        };
         if is_forked {
             probe!("peer of another history refused");
             return Err(Stranger::Forked(member));
@@ -237,7 +241,11 @@ impl Register {
             .and_then(|()| check(member, met.beginning.life, beginning.life))
             .and_then(|()| check_process(known.proposed.get(&member), beginning.life, process))
             .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
-        let checked = if planted!("S2", "S12") { Ok(()) } else { checked };
+        let checked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            Ok(())
+        } else {
+            checked
+        };
         if checked.is_err() {
             if !is_ahead {
                 probe!("peer with another disk refused");

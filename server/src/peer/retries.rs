@@ -25,7 +25,7 @@ pub(super) struct Retries {
 
 impl Retries {
     pub(super) fn new(election_timeout: Duration) -> Retries {
-        if planted!("S49") {
+        if planted!("fixed_dial_timeout") {
             return Retries { pause: RECONNECT_AFTER, redial_after: CONNECT_TIMEOUT };
         }
         let election = election_timeout.max(ELECTION_MIN);

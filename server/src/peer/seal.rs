@@ -24,7 +24,7 @@ pub(super) fn open<T: DeserializeOwned>(payload: &[u8]) -> Result<T, Status> {
         return Err(damaged("message"));
     };
     let is_intact = crc32c::crc32c(body) == u32::from_le_bytes(*stored);
-    let is_intact = if planted!("S13") { true } else { is_intact };
+    let is_intact = if planted!("peer_checksum_ignored") { true } else { is_intact };
     if !is_intact {
         return Err(damaged("message"));
     }

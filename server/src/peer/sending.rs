@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mettle_api::peer::{Frame, peer_client::PeerClient};
+use mettle_api::peer::Frame;
+use mettle_api::peer::peer_client::PeerClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
@@ -76,7 +77,7 @@ pub(super) async fn snapshot(
         probe!("snapshot stream broke");
         platform.clock.sleep(retries.pause).await;
         next_addr = place();
-        if planted!("S42") {
+        if planted!("snapshot_keeps_old_address") {
             next_addr = Some(addr);
         }
     }

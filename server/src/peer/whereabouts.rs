@@ -56,7 +56,7 @@ impl PeerAddress {
     /// (`has_held`), the listed address is tried next.
     pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
         // The wrong-disk bug needs this too: the member would otherwise be found at its advertised URL.
-        if planted!("S40", "S25") {
+        if planted!("peer_address_not_updated", "foreign_disk_accepted") {
             return;
         }
         self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));

@@ -68,14 +68,15 @@ impl Opened {
         let is_fresh = recovered.is_fresh();
         let applied = store.applied().index;
         let has_lost_log = is_fresh && applied > 0;
-        let has_lost_log = if planted!("S12") { false } else { has_lost_log };
+        let has_lost_log =
+            if planted!("lost_wal_resumes_from_snapshot") { false } else { has_lost_log };
         if has_lost_log {
             // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
             return Err(Fatal::LogBehindState { applied, last: 0 });
         }
         let start = recovered.snapshot.index;
         if applied < start {
-            if planted!("S31") {
+            if planted!("members_from_wal_without_state") {
                 known.learn(config, &store.cluster(), &recovered.entries)?;
             }
             // Check this before reading the membership: across the gap, the WAL may list members that are gone.
@@ -193,7 +194,7 @@ impl Opened {
         let has_promised = self.stored.hard_state.vote != 0 || !self.stored.entries.is_empty();
         let is_published = cluster.lives().any(|(member, _)| member == own);
         let is_new = !has_promised && !is_published;
-        let is_new = if planted!("S48") { false } else { is_new };
+        let is_new = if planted!("new_member_votes_unregistered") { false } else { is_new };
         register.acquaintances().set_newcomer(is_new);
         register
     }
@@ -253,7 +254,7 @@ pub(super) async fn open_log(
 ) -> Result<(Wal, Recovered), Fatal> {
     // A follower writes each message as one batch. A leader with smaller batches would lag behind the commit index.
     let message_bytes = config.limits.append_bytes;
-    let message_bytes = if planted!("S50") { 0 } else { message_bytes };
+    let message_bytes = if planted!("wal_batch_below_append_size") { 0 } else { message_bytes };
     let options = wal::Options {
         segment_bytes: config.wal_segment_bytes,
         batch_bytes: config.limits.wal_batch_bytes.max(message_bytes),
@@ -297,7 +298,7 @@ fn report_recovered(recovered: &Recovered) {
 
 /// Checks that the WAL's incarnation and boot count are not older than those that the store records for this member.
 fn check_life(store: &Store, own: Identity, log: Life) -> Result<(), Fatal> {
-    if planted!("S12") {
+    if planted!("lost_wal_resumes_from_snapshot") {
         return Ok(());
     }
     let published = store.cluster().lives().find(|(member, _)| *member == own.member_id);
@@ -327,7 +328,7 @@ async fn stored(
     let start = snapshot.index;
     let last = entries.last().map_or(start, |entry| entry.index);
     let stored = Stored { hard_state, snapshot, entries, applied: 0 };
-    if planted!("X16") && last < store.installed() {
+    if planted!("snapshot_missing_from_wal") && last < store.installed() {
         return Ok(Stored { applied: applied.index, ..stored });
     }
     let stored = stored.settle(applied.index, applied.term)?;

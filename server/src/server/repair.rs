@@ -24,6 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use own_state::Progress;
 use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
@@ -44,7 +45,6 @@ use crate::peer::{self, Beginning, Condition, FirstLives, History, Position, Rep
 use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
-use own_state::Progress;
 
 /// Delay between two requests to the peers.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -260,7 +260,8 @@ impl<'a> Repair<'a> {
         let others = self.others.len() as u32;
         let (round, turn) = (attempt / others, attempt % others);
         let should_refresh = round > 0 && round % others == turn;
-        let should_refresh = if planted!("S36") { false } else { should_refresh };
+        let should_refresh =
+            if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
         if should_refresh {
             self.learn_from(self.at(turn).1).await;
         }

@@ -53,7 +53,7 @@ impl Known {
     pub(super) fn of_cluster(identity: Identity, members: Vec<MemberRecord>) -> Known {
         let ids = members.iter().map(|member| member.id).collect();
         let joins = identity.cluster_id != config::cluster_id(ids);
-        let joins = if planted!("S30") { true } else { joins };
+        let joins = if planted!("initial_member_taken_for_joiner") { true } else { joins };
         Known { identity, members, joins }
     }
 
@@ -71,7 +71,8 @@ impl Known {
         }
         // Many deployments pass `--initial-cluster-state existing` to initial members too.
         let is_founder = owner.is_some() && config.identity().ok() == owner;
-        let is_founder = if planted!("S30") { false } else { is_founder };
+        let is_founder =
+            if planted!("initial_member_taken_for_joiner") { false } else { is_founder };
         if config.joins && !is_founder {
             if let Some(identity) = owner {
                 return Ok(Known { identity, members: Vec::new(), joins: true });
@@ -157,7 +158,7 @@ impl Known {
             self.members = members;
         }
         let resident = self.resident(config);
-        let resident = if planted!("S25") { None } else { resident };
+        let resident = if planted!("foreign_disk_accepted") { None } else { resident };
         if let Some(expected) = resident {
             return Err(wrong_identity(expected, self.identity));
         }

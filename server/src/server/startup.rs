@@ -269,7 +269,8 @@ impl<'a> Startup<'a> {
         let responses: BTreeMap<_, _> =
             join_all(peers.iter().map(ask)).await.into_iter().flatten().collect();
         let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
-        let should_refresh = if planted!("S36") { false } else { should_refresh };
+        let should_refresh =
+            if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
         if should_refresh {
             // For an empty initial member, leave the incoming connections to `find_rival`.
             let is_founder = local.stored == Stored::Empty && !found.known.joins;

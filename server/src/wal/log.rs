@@ -228,7 +228,7 @@ impl Wal {
     fn check_synced(&mut self, synced: io::Result<()>) -> Result<(), WalError> {
         let Err(source) = synced else { return Ok(()) };
         probe!("wal sync failed");
-        if planted!("C15") {
+        if planted!("fsync_error_ignored") {
             return Ok(());
         }
         self.poisoned = true;

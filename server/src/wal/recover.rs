@@ -211,7 +211,7 @@ impl Reader<'_> {
         at: usize,
     ) -> Result<(), WalError> {
         // Bug: treats corruption in the middle of the log as a torn tail.
-        if planted!("C16") {
+        if planted!("corruption_taken_for_torn_tail") {
             return Ok(());
         }
         let Some(witness) = witness(rest, self.end.stamp, self.log_end(number)) else {
@@ -289,7 +289,7 @@ impl Reader<'_> {
 }
 /// Syncs the copy of the last segment, which must be durable before it is renamed over the original.
 async fn sync_copy(file: &dyn File, path: &str) -> Result<(), WalError> {
-    if planted!("M10") {
+    if planted!("recovery_copy_not_synced") {
         return Ok(());
     }
     file.sync_data().await.map_err(|source| io_error("sync", path, source))

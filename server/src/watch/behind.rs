@@ -81,7 +81,7 @@ impl Readers for ScanGroup<'_> {
     }
 
     fn are_full(&self) -> bool {
-        if planted!("S24") {
+        if planted!("watch_reads_ignore_capacity") {
             return false;
         }
         self.not_full == 0
@@ -166,18 +166,22 @@ impl Hub {
             let next = watcher.next;
             let has_all = next > compacted && (next > self.lacking || !watcher.request.prev_kv);
             if next < compacted {
-                if planted!("R8") && next > watcher.request.start_revision {
+                if planted!("compacted_watcher_continues") && next > watcher.request.start_revision
+                {
                     self.advance(name, compacted);
                     continue;
                 }
-                if planted!("X35") && self.unsynced.len() > self.limits.sync_watchers {
+                if planted!("compacted_watcher_not_cancelled")
+                    && self.unsynced.len() > self.limits.sync_watchers
+                {
                     let stream =
                         self.streams.get_mut(&name.0).expect("the watcher's stream is open");
                     stream.push(name.1, self.revision, WatchBody::Compacted(compacted));
                     continue;
                 }
                 probe!("compaction overtook a watcher");
-                let compacted = if planted!("M38") { 0 } else { compacted };
+                let compacted =
+                    if planted!("cancel_omits_compact_revision") { 0 } else { compacted };
                 self.end(name.0, name.1, WatchBody::Compacted(compacted));
             } else if let Some(changes) = recent.from(next).filter(|_| has_all) {
                 probe!("watcher fed from recent changes");
@@ -302,8 +306,11 @@ fn take_response<'e>(
         let before = events.len();
         for event in inside {
             let wanted = watcher.filter(event);
-            let wanted =
-                if planted!("M21") { wanted.or_else(|| Some(event.clone())) } else { wanted };
+            let wanted = if planted!("catch_up_ignores_filters") {
+                wanted.or_else(|| Some(event.clone()))
+            } else {
+                wanted
+            };
             events.extend(wanted);
         }
         bytes += events[before..].iter().map(SharedEvent::wire_bytes).sum::<usize>();

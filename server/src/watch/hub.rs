@@ -142,7 +142,7 @@ impl Hub {
     pub fn create(&mut self, stream: StreamId, request: WatchRequest) {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
         let is_negative = request.start_revision < 0;
-        let is_negative = if planted!("X21") { false } else { is_negative };
+        let is_negative = if planted!("negative_watch_revision") { false } else { is_negative };
         let rejected = if is_negative {
             Some(WatchRejected::NegativeRevision)
         } else if request.range.is_empty() {
@@ -158,7 +158,8 @@ impl Hub {
         }
         let watch_id = if request.watch_id == 0 { opened.choose_id() } else { request.watch_id };
         let revision = self.revision;
-        let revision = if planted!("M39") { revision + 1 } else { revision };
+        let revision =
+            if planted!("created_revision_off_by_one") { revision + 1 } else { revision };
         opened.push(watch_id, revision, WatchBody::Created);
         let start = request.start_revision;
         if start > self.revision + 1 {
@@ -188,11 +189,11 @@ impl Hub {
     /// Pending requests share one response, and a stream without watchers gets none.
     pub fn progress(&mut self, stream: StreamId) {
         let Some(asked) = self.streams.get_mut(&stream) else { return };
-        if planted!("R5") {
+        if planted!("progress_overtakes_events") {
             asked.push_ahead(NO_WATCHER, self.revision, WatchBody::Progress);
             return;
         }
-        if planted!("M31") {
+        if planted!("progress_request_ignored") {
             return;
         }
         self.progress_wanted.insert(stream);
@@ -205,7 +206,7 @@ impl Hub {
 
     /// Sends a periodic progress notification to each watcher that enabled them and was idle since the last round.
     pub fn progress_round(&mut self) {
-        if planted!("M32") {
+        if planted!("no_periodic_progress") {
             return;
         }
         for stream in self.streams.values_mut() {
@@ -249,7 +250,7 @@ impl Hub {
             shared.push(event);
         }
         let mut waiting = self.progress_wanted.clone();
-        if planted!("X20") {
+        if planted!("deferred_progress_needs_event") {
             waiting.retain(|stream| told.keys().any(|name| name.0 == *stream));
         }
         for (name, events) in told {
@@ -278,7 +279,7 @@ impl Hub {
         }
         let watcher = stream.watchers.get_mut(&name.1).expect("the watcher exists");
         watcher.next = revision;
-        if planted!("M23") {
+        if planted!("slow_stream_drops_events") {
             return;
         }
         watcher.synced = false;
@@ -299,16 +300,16 @@ impl Hub {
                 }
                 // Keep a future start revision, and do not resend events.
                 let next = told + 1;
-                let next = if planted!("R6") { watcher.next } else { next };
+                let next = if planted!("snapshot_repeats_events") { watcher.next } else { next };
                 let ahead = watcher.next;
-                let ahead = if planted!("R15") { 0 } else { ahead };
+                let ahead = if planted!("snapshot_rewinds_future_watcher") { 0 } else { ahead };
                 watcher.next = next.max(ahead);
                 if watcher.next <= now {
                     probe!("watcher reads history after a snapshot");
                     let name = (*stream_id, *watch_id);
                     watcher.synced = false;
                     self.synced.remove(name, &watcher.request.range);
-                    if planted!("X18") {
+                    if planted!("snapshot_half_unsyncs_watchers") {
                         continue;
                     }
                     self.unsynced.insert(name);
@@ -322,7 +323,7 @@ impl Hub {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
         let Some(watcher) = opened.watchers.remove(&watch_id) else { return };
         // The bug omits the response to a cancel request.
-        if planted!("M42") && matches!(final_response, WatchBody::Canceled) {
+        if planted!("cancel_not_confirmed") && matches!(final_response, WatchBody::Canceled) {
             self.unlist((stream, watch_id), &watcher);
             self.answer_progress(stream);
             return;

@@ -119,7 +119,7 @@ impl Stream {
         let watcher = self.watchers.get_mut(&watch_id).expect("the watcher exists");
         watcher.quiet = false;
         let may_fragment = watcher.request.fragment;
-        let may_fragment = if planted!("M43") { true } else { may_fragment };
+        let may_fragment = if planted!("fragments_without_consent") { true } else { may_fragment };
         if !may_fragment {
             self.push(watch_id, revision, WatchBody::Events { events, fragment: false });
             return;
@@ -139,7 +139,7 @@ impl Stream {
         for (index, events) in pieces.into_iter().chain([piece]).enumerate() {
             let fragment = index < last;
             // The bug also marks the last of several fragments as incomplete.
-            let fragment = if planted!("M22") { last > 0 } else { fragment };
+            let fragment = if planted!("last_fragment_marked") { last > 0 } else { fragment };
             self.push(watch_id, revision, WatchBody::Events { events, fragment });
         }
     }

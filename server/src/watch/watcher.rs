@@ -26,7 +26,7 @@ impl Watcher {
             EventKind::Delete => self.request.no_delete,
         };
         let with_previous = self.request.prev_kv;
-        let with_previous = if planted!("M37") {
+        let with_previous = if planted!("delete_without_prev_kv") {
             with_previous && event.kind() != EventKind::Delete
         } else {
             with_previous
@@ -40,9 +40,9 @@ impl Watcher {
     /// etcd #20221: a watcher that starts in the future must not see a revision before its start.
     pub(crate) fn may_progress(&self, revision: i64) -> bool {
         let is_synced = self.synced;
-        let is_synced = if planted!("M24") { true } else { is_synced };
+        let is_synced = if planted!("progress_to_unsynced_watcher") { true } else { is_synced };
         let has_started = self.request.start_revision <= revision;
-        let has_started = if planted!("R14") { true } else { has_started };
+        let has_started = if planted!("progress_before_start") { true } else { has_started };
         is_synced && has_started
     }
 }

@@ -71,7 +71,7 @@ async fn next<S: Stream + Unpin>(asked: &mut S) -> Option<(S::Item, bool)> {
     });
     let item = next.await?;
     // The bug disables batching.
-    let has_waited = if planted!("S51") { true } else { has_waited };
+    let has_waited = if planted!("keep_alives_serialized") { true } else { has_waited };
     Some((item, has_waited))
 }
 

@@ -80,52 +80,60 @@ fn assert_script_changes(bug: &'static str, story: &str) {
 
 #[test]
 fn r2_a_leader_counts_itself_before_its_disk() {
-    assert_script_changes("R2", "election_single_voter");
-    assert_detected("R2", &["not durable on a quorum"]);
+    assert_script_changes("ack_before_durable", "election_single_voter");
+    assert_detected("ack_before_durable", &["not durable on a quorum"]);
 }
 
 #[test]
 fn r17_a_delayed_response_confirms_a_later_read() {
-    assert_script_changes("R17", "read_index_late_answer_confirms_no_later_attempt");
+    assert_script_changes(
+        "late_response_confirms_read",
+        "read_index_late_answer_confirms_no_later_attempt",
+    );
 }
 
 #[test]
 fn c1_a_vote_is_forgotten() {
-    assert_script_changes("C1", "restart_keeps_the_vote");
+    assert_script_changes("vote_not_persisted", "restart_keeps_the_vote");
     let mut outcome = Ok(());
-    with("C1", || outcome = std::panic::catch_unwind(paper::f2_a_vote_outlives_a_power_loss));
+    with("vote_not_persisted", || {
+        outcome = std::panic::catch_unwind(paper::f2_a_vote_outlives_a_power_loss)
+    });
     assert!(outcome.is_err(), "two leaders in one term were not detected");
 }
 
 #[test]
 fn c2_an_entry_of_an_older_term_is_committed_by_counting() {
-    assert_script_changes("C2", "figure_8_older_term_is_not_committed_by_counting");
+    assert_script_changes(
+        "commit_old_term_by_count",
+        "figure_8_older_term_is_not_committed_by_counting",
+    );
 }
 
 #[test]
 fn c3_a_read_before_the_first_commit_of_the_term() {
-    assert_script_changes("C3", "read_index_waits_for_the_terms_first_commit");
+    assert_script_changes("read_before_term_commit", "read_index_waits_for_the_terms_first_commit");
 }
 
 #[test]
 fn c4_an_append_is_accepted_before_it_is_durable() {
-    assert_detected("C4", &["not durable on a quorum"]);
+    assert_detected("follower_acks_before_durable", &["not durable on a quorum"]);
 }
 
 #[test]
 fn c6_an_append_skips_the_consistency_check() {
     assert_detected(
-        "C6",
+        "append_ignores_previous_entry",
         &["applied a different", "safety violation", "agree at", "not durable on", "but it was"],
     );
 }
 
 #[test]
 fn c8_leadership_is_kept_without_a_quorum() {
-    assert_script_changes("C8", "checkquorum_leader_steps_down");
+    assert_script_changes("no_check_quorum", "checkquorum_leader_steps_down");
 }
 
 #[test]
 fn c9_a_returning_member_disturbs_the_cluster() {
-    assert_script_changes("C9", "prevote_returning_member_does_not_disturb");
+    assert_script_changes("no_pre_vote", "prevote_returning_member_does_not_disturb");
 }

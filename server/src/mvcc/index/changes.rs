@@ -115,10 +115,13 @@ impl KeyChanges {
         let at = entries.get(first).is_some_and(|entry| entry.revision.main == revision);
         let keeps_older = !at && first > 0 && !entries[first - 1].is_tombstone();
         // Planted bug: the value at the compact revision is dropped if the key changed later.
-        let keeps_older =
-            if planted!("M17") { keeps_older && first == entries.len() } else { keeps_older };
+        let keeps_older = if planted!("compaction_drops_visible_version") {
+            keeps_older && first == entries.len()
+        } else {
+            keeps_older
+        };
         // Planted bug: the tombstone at the compact revision is dropped.
-        if planted!("R10") && at && entries[first].is_tombstone() {
+        if planted!("compaction_drops_tombstone") && at && entries[first].is_tombstone() {
             first += 1;
         }
         if keeps_older {

@@ -169,7 +169,7 @@ impl Store {
 
 fn assert_all_indexed(indexed: u64, imported: u64) {
     // Planted bug: the check is skipped, so that it does not reveal the dropped tombstones.
-    if planted!("R13") {
+    if planted!("restart_skips_tombstone_key") {
         return;
     }
     assert_eq!(indexed, imported, "the index must contain every imported record");

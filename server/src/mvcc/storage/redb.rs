@@ -2,10 +2,9 @@
 
 mod backend;
 
-use std::fmt;
-use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use redb::{
     CompactionMode, Database, Durability, ReadOnlyTable, ReadTransaction, ReadableDatabase,
@@ -45,7 +44,11 @@ impl Redb {
     ) -> Result<(Redb, bool), StoreError> {
         let (backend, seen) = Backend::new(file).map_err(StoreError::Storage)?;
         let verifies_pages = true;
-        let verifies_pages = if planted!("M30", "S28") { false } else { verifies_pages };
+        let verifies_pages = if planted!("record_checksum_ignored", "redb_pages_unchecked") {
+            false
+        } else {
+            verifies_pages
+        };
         let db = seen.with_root_cause(|| {
             Ok(Database::builder()
                 .set_cache_size(cache_bytes)

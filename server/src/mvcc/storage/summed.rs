@@ -53,7 +53,9 @@ impl StateFile for ChecksummedFile {
         for (number, block) in whole_blocks(offset, out) {
             let (Some(known), found) = (sums.get(number), sum(block)) else { continue };
             let expected = known.load(Ordering::Relaxed);
-            if planted!("M30", "S22", "S28") && expected != UNKNOWN {
+            if planted!("record_checksum_ignored", "unchanged_page_trusted", "redb_pages_unchecked")
+                && expected != UNKNOWN
+            {
                 continue;
             }
             match expected {

@@ -44,7 +44,7 @@ impl EventLoop {
 
     /// Truncates the log as far as possible now that the store is durable up to `index`.
     pub(super) fn on_flushed(&mut self, index: Index) {
-        let index = if planted!("M45") { self.applied } else { index };
+        let index = if planted!("truncate_to_applied") { self.applied } else { index };
         self.cutting
             .set_cluster_size(self.shared.known_members().map_or(usize::MAX, |known| known.len()));
         let place_of_tail = |bytes_max| self.core.place_of_tail(bytes_max);

@@ -148,7 +148,7 @@ impl EventLoop {
 
     fn is_caught_up(&self, learner: NodeId) -> bool {
         let matched = self.core.matched(learner).unwrap_or(0);
-        if planted!("X25") && matched == 0 {
+        if planted!("promote_unknown_learner") && matched == 0 {
             return true;
         }
         matched * 100 >= self.core.last_index() * READY_PERCENT
@@ -195,7 +195,7 @@ impl EventLoop {
 
     /// Connects to `to` after a failed send. It may be a new member whose addition is not applied here yet.
     pub(super) fn call_back(&self, to: NodeId) {
-        if planted!("M53") {
+        if planted!("snapshot_omits_membership") {
             return;
         }
         if !self.shared.store().cluster().members.removed.contains(&to) {

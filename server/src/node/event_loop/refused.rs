@@ -174,7 +174,11 @@ impl EventLoop {
             id.boot > next.boot
                 || id.boot == next.boot && !(process..next.sequence).contains(&id.sequence)
         });
-        let is_foreign = if planted!("S2", "S12") { false } else { is_foreign };
+        let is_foreign = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            false
+        } else {
+            is_foreign
+        };
         if is_foreign {
             let why = "the log contains proposals from a later boot of this member: \
                        the data directory is an older copy"

@@ -30,7 +30,7 @@ pub(super) struct TempStateFile {
 impl TempStateFile {
     /// Returns whether the snapshot in `message` preempts the one being received.
     fn is_preempted_by(&self, message: &Message) -> bool {
-        if planted!("S8") {
+        if planted!("old_snapshot_blocks_new_leader") {
             return false;
         }
         let Some((incoming, _)) = &self.incoming else { return false };
@@ -42,7 +42,7 @@ impl TempStateFile {
 impl EventLoop {
     pub(super) fn on_snapshot(&mut self, snapshot: Snapshot) {
         let is_busy = self.temp_file.is_busy;
-        if planted!("R11") {
+        if planted!("second_snapshot_removes_first") {
             assert!(!is_busy, "the previous snapshot's file was removed while in use");
         }
         let preempts = self.temp_file.is_preempted_by(&snapshot.message);
@@ -72,7 +72,11 @@ impl EventLoop {
 
     /// Cancels the incoming snapshot if the log or a later term has made it obsolete. Its sender may be dead.
     pub(super) fn cancel_obsolete_snapshot(&mut self) {
-        if planted!("S44", "S8", "R11") {
+        if planted!(
+            "superseded_snapshot_keeps_slot",
+            "old_snapshot_blocks_new_leader",
+            "second_snapshot_removes_first"
+        ) {
             return;
         }
         let Some((incoming, _)) = &self.temp_file.incoming else { return };
@@ -99,7 +103,7 @@ impl EventLoop {
     pub(super) fn on_snapshot_refused(&mut self, reply: oneshot::Sender<bool>) {
         self.shared.metrics.snapshots_refused.add(1);
         let _ = reply.send(false);
-        if planted!("M62") {
+        if planted!("aborted_snapshot_keeps_slot") {
             return;
         }
         self.free_file();
@@ -126,7 +130,7 @@ impl EventLoop {
     }
 
     fn follow_snapshot_members(&mut self) {
-        if planted!("M53") {
+        if planted!("snapshot_omits_membership") {
             return;
         }
         self.follow_members();

@@ -39,7 +39,7 @@ impl EventLoop {
         let has_changed = shown.told().1 != status.told().1;
         *shown = status;
         drop(shown);
-        let has_changed = if planted!("S19") { false } else { has_changed };
+        let has_changed = if planted!("healthy_without_leader") { false } else { has_changed };
         if has_changed {
             // Update health now, so that a client that was just served does not see the member as unhealthy.
             self.publish_health();

@@ -27,11 +27,11 @@ impl Lessor {
     /// Starts a `ReadIndex` round to confirm leadership before `asks` are served.
     pub(super) fn confirm(&mut self, asks: Vec<Ask>) {
         self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
-        if planted!("M69") && self.trusts_last_round() {
+        if planted!("renewal_without_quorum") && self.trusts_last_round() {
             self.confirmed.push(Box::pin(std::future::ready((true, asks))));
             return;
         }
-        if planted!("X5") {
+        if planted!("renewal_before_apply") {
             self.confirmed.push(Box::pin(std::future::ready((true, asks))));
             return;
         }
@@ -62,13 +62,13 @@ impl Lessor {
             let lease = store.lease(ask.id);
             let is_noted = lease.is_some_and(|lease| lease.remaining != 0);
             if ask.renews && lease.is_some() && (is_noted || self.unsure.contains_key(&ask.id)) {
-                if planted!("X6") {
+                if planted!("renewal_uses_stale_lease") {
                     self.looked_up.extend(lease.map(|lease| (ask.id, lease)));
                 }
                 outlived.push(ask);
                 continue;
             }
-            let lease = if planted!("X6") {
+            let lease = if planted!("renewal_uses_stale_lease") {
                 ask.renews.then(|| self.looked_up.remove(&ask.id)).flatten().or(lease)
             } else {
                 lease

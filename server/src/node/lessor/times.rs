@@ -26,7 +26,7 @@ impl Lessor {
     }
 
     fn clear_deadlines(&mut self) {
-        if planted!("M59") {
+        if planted!("reelected_leader_keeps_deadlines") {
             return;
         }
         self.deadlines = Deadlines::default();
@@ -37,12 +37,12 @@ impl Lessor {
         let now = self.node.platform().clock.now();
         let extension = self.node.config().election_timeout;
         self.noted_at = now;
-        if planted!("X4") {
+        if planted!("inherited_lease_not_checkpointed") {
             self.inherited = self.node.store().applied().index;
         }
         for (id, Lease { ttl, remaining, granted, .. }) in self.node.store().leases() {
             let left = if remaining > 0 { remaining } else { ttl };
-            if planted!("M59") && self.deadlines.get(id).is_some() {
+            if planted!("reelected_leader_keeps_deadlines") && self.deadlines.get(id).is_some() {
                 continue;
             }
             self.deadlines.set(id, Deadline { granted, at: now + seconds(left) + extension });

@@ -25,7 +25,7 @@ impl Wal {
         let mut bytes = std::mem::take(&mut self.buffer);
         let offset = next_page(self.written);
         // Bug: rewrites the sector that holds the previous write's end.
-        let offset = if planted!("M07") { self.written } else { offset };
+        let offset = if planted!("wal_write_shares_sector") { self.written } else { offset };
         self.written = offset + bytes.len() as u64;
         if may_be_read_back {
             self.writes.push(Write::new(offset, &bytes));

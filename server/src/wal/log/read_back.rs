@@ -25,7 +25,7 @@ impl Write {
 impl Wal {
     /// Returns whether the next sync must be read back and verified.
     pub(super) fn must_read_back(&self) -> bool {
-        if planted!("S38") {
+        if planted!("vote_not_read_back") {
             return self.options.reads_back;
         }
         self.holds_vote || self.options.reads_back

@@ -34,7 +34,7 @@ impl Wal {
         self.encode(&body);
         self.next_cut = mark.index;
         // Bug: also discards the first entry that must be kept.
-        if planted!("M08") {
+        if planted!("truncation_off_by_one") {
             self.next_cut += 1;
         }
         Ok(())
@@ -115,7 +115,7 @@ impl Wal {
             probe!("wal segment recycled");
         }
         // Bug: skips the directory fsync.
-        if planted!("M09") {
+        if planted!("segment_name_not_synced") {
             return Ok(());
         }
         let done = self.directory.sync().await;

@@ -43,14 +43,14 @@ impl Wal {
             segment.highest = segment.highest.min(self.last_index);
         }
         while self.remove_oldest(false).await? {}
-        if planted!("M66") {
+        if planted!("storage_version_too_early") {
             return Ok(true);
         }
         Ok(self.segments.iter().all(|segment| !segment.is_recycled))
     }
 
     fn disable_spares(&mut self) {
-        if planted!("M67") {
+        if planted!("recycling_after_downgrade") {
             return;
         }
         self.spares_max = 0;
@@ -77,7 +77,7 @@ impl Wal {
     ///
     /// The cost is small: less than the batch that did not fit plus one page, or the space an early roll leaves unused.
     pub(super) async fn zero_stale_bytes(&mut self) -> Result<(), WalError> {
-        if planted!("M65") {
+        if planted!("recycled_segment_keeps_tail") {
             return Ok(());
         }
         let offset = next_page(self.written);

@@ -39,7 +39,7 @@ impl FileStatus {
 
     fn root_cause(&self, error: StoreError) -> StoreError {
         let damage = self.damage.get();
-        let damage = if planted!("S43") { None } else { damage };
+        let damage = if planted!("redb_corruption_taken_for_io_error") { None } else { damage };
         match (error, damage) {
             (StoreError::Storage(_), Some(damage)) => StoreError::Corrupt(damage.clone()),
             (StoreError::Storage(error), _) => {
@@ -52,7 +52,7 @@ impl FileStatus {
 
 /// Returns whether an error means invalid or truncated file contents, as opposed to a failing disk.
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    if planted!("S27") && error.kind() == ErrorKind::UnexpectedEof {
+    if planted!("truncated_state_taken_for_io_error") && error.kind() == ErrorKind::UnexpectedEof {
         return false;
     }
     matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof)

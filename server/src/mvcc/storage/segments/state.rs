@@ -162,7 +162,7 @@ impl State {
     fn retire(&mut self, segments: Vec<SegmentEntry>) {
         let written = segments.into_iter().filter(|held| held.segment.label().is_some());
         self.retired.extend(written.map(|held| held.segment));
-        if planted!("E1") {
+        if planted!("live_segment_overwritten") {
             self.read.append(&mut self.retired);
         }
     }
@@ -210,7 +210,7 @@ impl State {
 
     /// Makes the manifest and its segments durable. This must happen before a superblock points to them.
     fn sync_manifest(&self) -> Result<(), StoreError> {
-        if planted!("E2") {
+        if planted!("superblock_before_segments") {
             return Ok(());
         }
         self.tables.file.sync_data().map_err(StoreError::Storage)
