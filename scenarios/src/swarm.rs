@@ -9,13 +9,14 @@ mod maintenance;
 mod mix;
 mod unrest;
 
+use drawn::{read_again, relapsing, repeated, rule, unseats};
+
 use crate::error::LoadError;
 use crate::fault::{self, FaultRule, Kind};
 use crate::number::{Number, Spread};
 use crate::reader::Keys;
-use crate::settings::{Keyed, Random, Sources};
+use crate::settings::{Keyed, Random, Sources, settings};
 use crate::time::{Draw, SECOND};
-use drawn::{read_again, relapsing, repeated, rule, unseats};
 
 /// No fault that repeats lasts longer.
 const LONGEST_REPEATED: Draw = Draw::between(SECOND, 8 * SECOND);
@@ -23,36 +24,30 @@ const LONGEST_REPEATED: Draw = Draw::between(SECOND, 8 * SECOND);
 /// A fault that repeats lasts so long at times: about as long as an election.
 const BRIEFLY: Draw = Draw::between(SECOND / 10, SECOND);
 
-/// What a seed may draw.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Swarm {
-    /// How many faults a seed draws.
-    pub faults: Number,
-    /// The words of the faults that seeds draw; none for all.
-    pub only: Vec<String>,
-    /// The words of the faults that no seed draws.
-    pub without: Vec<String>,
-    /// Chance in 1000 that a family of faults, or a kind of operation, is left out altogether.
-    pub left_out_permille: u32,
-    /// Chance in 1000 that a fault strikes again and again until the traffic ends. One that damages
-    /// copies strikes once.
-    pub repeated_permille: u32,
-    /// Chance in 1000 that one fault more strikes whoever leads, again and again: what goes wrong between
-    /// leaders needs many of them. Half as often the connections of a member break now and then.
-    pub unrest_permille: u32,
+settings! {
+    /// What each seed of a swarm draws.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Swarm {
+        /// Number of faults that a seed draws.
+        faults: Number = choice(0..=32, 4, Spread::Even),
+        /// The kinds of faults to draw from; if omitted, all but the maintenance actions.
+        only: Vec<String> = words("fault kind", &fault::words()),
+        /// The kinds of faults that are never drawn.
+        without: Vec<String> = words("fault kind", &fault::words()),
+        /// Chance in 1000 that a run omits a whole family of faults, or a kind of operation.
+        left_out_permille: u32 = permille(400),
+        /// Chance in 1000 that a fault repeats until the traffic ends. A fault that damages a disk does not repeat.
+        repeated_permille: u32 = permille(400),
+        /// Chance in 1000 of one more fault that repeatedly hits the current leader, since bugs between terms need
+        /// many elections. With half that chance, a member's connections are also reset now and then.
+        unrest_permille: u32 = permille(700),
+    }
 }
 
 impl Swarm {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Swarm, LoadError> {
         let words = fault::words();
-        let swarm = Swarm {
-            faults: keys.choice("faults", 0..=32, 4, Spread::Even)?,
-            only: keys.words("only", "fault kind", &words)?,
-            without: keys.words("without", "fault kind", &words)?,
-            left_out_permille: keys.permille("left_out_permille", 400)?,
-            repeated_permille: keys.permille("repeated_permille", 400)?,
-            unrest_permille: keys.permille("unrest_permille", 700)?,
-        };
+        let swarm = Swarm::read_keys(keys)?;
         let is_left = |word: &&str| swarm.draws(word);
         match keys.written() {
             Some(section) if !words.iter().any(is_left) => Err(section

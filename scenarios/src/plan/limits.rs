@@ -22,9 +22,9 @@ pub(super) fn check(plan: &Plan) -> Result<(), Excess> {
     let tables = [
         (times, Vec::new()),
         (json!(plan.cluster), Keys::forms(Cluster::read)),
-        (json!(plan.limits), Keys::forms(LimitSettings::read)),
-        (json!(plan.network), Keys::forms(NetworkSettings::read)),
-        (json!(plan.disk), Keys::forms(DiskSettings::read)),
+        (json!(plan.limits), Keys::forms(LimitSettings::read_keys)),
+        (json!(plan.network), Keys::forms(NetworkSettings::read_keys)),
+        (json!(plan.disk), Keys::forms(DiskSettings::read_keys)),
         (json!(plan.traffic), Keys::forms(Traffic::read)),
         (json!(plan.service), Keys::forms(ServiceSettings::read)),
     ];

@@ -15,6 +15,7 @@ pub(crate) struct Asked {
     pub(crate) key: &'static str,
     /// What stands for a key that is not written, in words.
     pub(crate) usual: Option<String>,
+    pub(crate) description: &'static str,
     pub(crate) form: Form,
     needed: bool,
 }
@@ -49,12 +50,12 @@ pub(crate) enum Form {
 impl Asked {
     /// A key that may be left out.
     pub(crate) fn of(key: &'static str, form: Form) -> Asked {
-        Asked { key, usual: None, form, needed: false }
+        Asked { key, usual: None, description: "", form, needed: false }
     }
 
     /// A key that has to be written.
     pub(crate) fn needed(key: &'static str, form: Form) -> Asked {
-        Asked { key, usual: None, form, needed: true }
+        Asked { key, usual: None, description: "", form, needed: true }
     }
 
     /// The same key with what stands for it when it is not written.
@@ -65,7 +66,7 @@ impl Asked {
     fn schema(&self) -> Json {
         let schema = self.form.schema();
         let Some(usual) = &self.usual else { return schema };
-        let about = format!("Usually {usual}.");
+        let about = format!("{} Default: {usual}.", self.description).trim_start().to_owned();
         match schema {
             // Editors read nothing beside a reference.
             Json::Object(fields) if fields.contains_key("$ref") => {

@@ -239,6 +239,27 @@ impl<'s> Keys<'s> {
         self.count(key, 0..=1000, usual)
     }
 
+    /// A chance in 1000, a range of them, or a list.
+    pub(crate) fn chance(&mut self, key: &'static str, default: u64) -> Result<Number, LoadError> {
+        self.choice(key, 0..=1000, default, Spread::Even)
+    }
+
+    /// A struct whose keys are in this table itself.
+    pub(crate) fn flattened<V>(
+        &mut self,
+        _: &str,
+        read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>,
+    ) -> Result<V, LoadError> {
+        read(self)
+    }
+
+    /// Documents a key that was read, for the schema and the reference page.
+    pub(crate) fn describe(&mut self, key: &str, description: &'static str) {
+        if let Some(asked) = self.asked.iter_mut().rfind(|asked| asked.key == key) {
+            asked.description = description.trim_start();
+        }
+    }
+
     /// True or false.
     pub(crate) fn flag(&mut self, key: &'static str, usual: bool) -> Result<bool, LoadError> {
         let usual = self.pick(key, &[false, true], usual);

@@ -101,6 +101,11 @@ impl<'s> Section<'s> {
             .into()
     }
 
+    /// Whether the value of a key is a list.
+    pub(crate) fn is_list(&self, key: &str) -> bool {
+        self.find(key).is_some_and(|found| matches!(found.get_ref(), DeValue::Array(_)))
+    }
+
     /// A list of texts.
     pub(crate) fn texts(&self, key: &str) -> Result<Option<Vec<String>>, LoadError> {
         let words = self.strings(key)?;

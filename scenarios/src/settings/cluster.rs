@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::value::Least;
-use super::{Keyed, Value};
+use super::{Drawn, Keyed, settings};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
 use crate::reader::{Keys, Section};
@@ -12,27 +12,30 @@ use crate::time::{Draw, SECOND};
 /// Heartbeats in the shortest election timeout.
 const BEATS: u64 = 5;
 
-/// How members are configured.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    bound(
-        serialize = "T::Number: Serialize",
-        deserialize = "T::Number: Deserialize<'de>, ClusterSettings<T>: Default"
-    )
-)]
-pub struct ClusterSettings<T: Value = u64> {
-    /// `--heartbeat-interval`.
-    pub heartbeat_ms: T::Number,
-    /// `--election-timeout`.
-    pub election_ms: T::Number,
-    /// `--snapshot-count`: applied entries between two cuts of the log.
-    pub snapshot_count: T::Number,
-    /// Entries kept behind the cut for slow followers.
-    pub catch_up_entries: T::Number,
-    /// `--auto-compaction-retention` in seconds: the cluster compacts, and clients do not. 0: clients do.
-    pub retention_s: T::Number,
+settings! {
+    /// The members' configuration.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(
+        default,
+        deny_unknown_fields,
+        bound(
+            serialize = "T::Number: Serialize",
+            deserialize = "T::Number: Deserialize<'de>, ClusterSettings<T>: Default"
+        )
+    )]
+    pub struct ClusterSettings<T> {
+        /// `--heartbeat-interval`.
+        heartbeat_ms as "heartbeat": T::Number = milliseconds(100),
+        /// `--election-timeout`; at least five heartbeats.
+        election_ms as "election": T::Number = milliseconds(1000),
+        /// `--snapshot-count`: applied entries between truncations of the log. The default is far below etcd's, so
+        /// that a run reaches it.
+        snapshot_count: T::Number = choice(1..=1_000_000, 500, Spread::Wide),
+        /// Entries that a truncation keeps for slow followers.
+        catch_up_entries: T::Number = choice(0..=1_000_000, 100, Spread::Wide),
+        /// `--auto-compaction-retention` in seconds. With 0, the clients compact instead.
+        retention_s as "retention": T::Number = choice(0..=3600, 0, Spread::Wide),
+    }
 }
 
 impl ClusterSettings<Draw> {
@@ -43,13 +46,12 @@ impl ClusterSettings<Draw> {
         let heartbeat_ms = heartbeat.unwrap_or(Number::One(1)).draw("heartbeat", keyed);
         let election = self.election_ms.within(BEATS * heartbeat_ms, u64::MAX);
         let election = election.unwrap_or(Number::One(BEATS * heartbeat_ms));
-        ClusterSettings {
-            heartbeat_ms,
-            election_ms: election.draw("election", keyed),
-            snapshot_count: self.snapshot_count.draw("snapshot_count", keyed),
-            catch_up_entries: self.catch_up_entries.draw("catch_up_entries", keyed),
-            retention_s: self.retention_s.draw("retention", keyed),
-        }
+        let settings = ClusterSettings::<Draw> {
+            heartbeat_ms: Number::One(heartbeat_ms),
+            election_ms: election,
+            ..self.clone()
+        };
+        settings.drawn("", &mut Least, keyed)
     }
 }
 
@@ -74,24 +76,18 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// etcd's timing; the log is cut far more often than in earnest, so that a run reaches it.
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Cluster, LoadError> {
-        Ok(Cluster {
+        let cluster = Cluster {
             members: keys.choice("members", 1..=5, 3, Spread::Even)?,
-            settings: ClusterSettings {
-                heartbeat_ms: keys.milliseconds("heartbeat", 100)?,
-                election_ms: keys.milliseconds("election", 1000)?,
-                snapshot_count: keys.choice("snapshot_count", 1..=1_000_000, 500, Spread::Wide)?,
-                catch_up_entries: keys.choice(
-                    "catch_up_entries",
-                    0..=1_000_000,
-                    100,
-                    Spread::Wide,
-                )?,
-                retention_s: keys.choice("retention", 0..=3600, 0, Spread::Wide)?,
-            },
+            settings: ClusterSettings::read_keys(keys)?,
             converge_ns: keys.time_above_zero("converge_within", 60 * SECOND)?,
-        })
+        };
+        keys.describe("members", "Number of members: 1, 3 or 5.");
+        keys.describe(
+            "converge_within",
+            "Time after the traffic within which all members must agree.",
+        );
+        Ok(cluster)
     }
 
     fn check(&self, section: &Section<'_>) -> Result<(), LoadError> {
@@ -126,17 +122,5 @@ impl Cluster {
                 .into());
         }
         Ok(())
-    }
-}
-
-impl Default for ClusterSettings<Draw> {
-    fn default() -> ClusterSettings<Draw> {
-        Keys::usual(Cluster::read).settings
-    }
-}
-
-impl Default for ClusterSettings {
-    fn default() -> ClusterSettings {
-        ClusterSettings::<Draw>::default().draw(&mut Least)
     }
 }

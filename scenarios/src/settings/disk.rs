@@ -2,88 +2,58 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::value::Least;
-use super::{Keyed, Latency, Random, Value};
+use super::{Drawn, Keyed, Latency, Random, Value, settings};
 use crate::error::LoadError;
 use crate::number::Spread;
 use crate::reader::Keys;
 use crate::time::{Draw, MILLISECOND};
 
-/// The disks without faults.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    bound(
-        serialize = "T: Serialize, T::DiskTime: Serialize, Unsynced<T>: Serialize",
-        deserialize = "T: Deserialize<'de>, T::DiskTime: Deserialize<'de>, \
-                       Unsynced<T>: Deserialize<'de>, DiskSettings<T>: Default"
-    )
-)]
-pub struct DiskSettings<T: Value = u64> {
-    /// Time of one read.
-    pub read: T::DiskTime,
-    /// Time of one write.
-    pub write: T::DiskTime,
-    /// Time of one sync.
-    pub sync: T::DiskTime,
-    /// What a MiB that is read or written adds.
-    pub mib_ns: T,
-    /// What a record adds to the storage job that reads it: the processor's time.
-    pub record_ns: T,
-    /// What an event adds to the turn of a member's event loop: the processor's time as well.
-    pub event_ns: T,
-    /// What a crash by power loss at a probe leaves of unsynced sectors.
-    pub unsynced: Unsynced<T>,
+settings! {
+    /// The disks when no fault is active.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(
+        default,
+        deny_unknown_fields,
+        bound(
+            serialize = "T: Serialize, T::DiskTime: Serialize, Unsynced<T>: Serialize",
+            deserialize = "T: Deserialize<'de>, T::DiskTime: Deserialize<'de>, \
+                           Unsynced<T>: Deserialize<'de>, DiskSettings<T>: Default"
+        )
+    )]
+    pub struct DiskSettings<T> {
+        /// Duration of a read.
+        read: T::DiskTime = draw(Draw::exactly(MILLISECOND * 2 / 25)) => operation,
+        /// Duration of a write.
+        write: T::DiskTime = draw(Draw::between(MILLISECOND / 50, MILLISECOND / 10)) => operation,
+        /// Duration of an fsync.
+        sync: T::DiskTime = draw(Draw::between(MILLISECOND, 8 * MILLISECOND)) => operation,
+        /// What survives of unsynced sectors when `crash_at` cuts the power.
+        unsynced: Unsynced<T> = flattened(Unsynced::read),
+        /// Additional time for each MiB read or written.
+        mib_ns as "per_mib": T = draw(Draw::exactly(0)) => charge,
+        /// CPU time for each record that a storage job reads.
+        record_ns as "per_record": T = draw(Draw::exactly(0)) => charge,
+        /// CPU time for each event of a member's event loop.
+        event_ns as "per_event": T = draw(Draw::exactly(0)) => charge,
+    }
 }
 
 impl DiskSettings<Draw> {
-    pub(crate) fn read(keys: &mut Keys<'_>) -> Result<DiskSettings<Draw>, LoadError> {
-        Ok(DiskSettings {
-            read: keys.draw("read", Draw::exactly(MILLISECOND * 2 / 25))?,
-            write: keys.draw("write", Draw::between(MILLISECOND / 50, MILLISECOND / 10))?,
-            sync: keys.draw("sync", Draw::between(MILLISECOND, 8 * MILLISECOND))?,
-            mib_ns: keys.draw("per_mib", Draw::exactly(0))?,
-            record_ns: keys.draw("per_record", Draw::exactly(0))?,
-            event_ns: keys.draw("per_event", Draw::exactly(0))?,
-            unsynced: Unsynced::read(keys)?,
-        })
-    }
-
     /// Draws the times, and what a power loss keeps.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> DiskSettings {
-        let mut operation = |time: Draw| {
-            let base_ns = time.draw(random);
-            Latency { base_ns, jitter_ns: base_ns / 2, tail_permille: 5, tail_ns: 10 * base_ns }
-        };
-        DiskSettings {
-            read: operation(self.read),
-            write: operation(self.write),
-            sync: operation(self.sync),
-            unsynced: self.unsynced.draw(random, keyed),
-            // Drawn last, and only where it is a range: what was drawn before stays as it was.
-            mib_ns: charge(self.mib_ns, random),
-            record_ns: charge(self.record_ns, random),
-            event_ns: charge(self.event_ns, random),
-        }
+        self.drawn("", random, keyed)
     }
+}
+
+/// Draws the latency of a disk operation around a base time.
+fn operation(time: Draw, random: &mut impl Random) -> Latency {
+    let base_ns = time.draw(random);
+    Latency { base_ns, jitter_ns: base_ns / 2, tail_permille: 5, tail_ns: 10 * base_ns }
 }
 
 /// Draws what work adds to an operation.
 fn charge(time: Draw, random: &mut impl Random) -> u64 {
     if time.min_ns == time.max_ns { time.min_ns } else { time.draw(random) }
-}
-
-impl Default for DiskSettings<Draw> {
-    fn default() -> DiskSettings<Draw> {
-        Keys::usual(DiskSettings::read)
-    }
-}
-
-impl Default for DiskSettings {
-    fn default() -> DiskSettings {
-        DiskSettings::<Draw>::default().draw(&mut Least, &mut Least)
-    }
 }
 
 /// What a disk keeps of unsynced sectors when the power fails.
@@ -160,7 +130,7 @@ impl Unsynced<Draw> {
             ("subset", Some(Keep::Subset)),
         ];
         let keep = keys.word("keep", &words, None)?;
-        Ok(Unsynced {
+        let unsynced = Unsynced {
             keep,
             torn_permille: keys.choice("torn_permille", 0..=1000, 50, Spread::Even)?,
             sector_bytes: keys.word("sector", &[("512", 512), ("4096", 4096)], small_sector())?,
@@ -168,7 +138,15 @@ impl Unsynced<Draw> {
                 let words = [("wal", TornFiles::Wal), ("any", TornFiles::Any)];
                 keys.word("torn_files", &words, TornFiles::Wal)?
             },
-        })
+        };
+        keys.describe("keep", "Which unsynced sectors survive a power loss.");
+        keys.describe("torn_permille", "Chance in 1000 that a surviving sector is torn: partly new, and partly old or garbage.");
+        keys.describe("sector", "Size of a sector in bytes.");
+        keys.describe(
+            "torn_files",
+            "Which files may have torn sectors. The state file's header sector never has.",
+        );
+        Ok(unsynced)
     }
 
     /// Draws what is left open. What is kept takes one draw even if it is not.
@@ -182,5 +160,11 @@ impl Unsynced<Draw> {
         let Unsynced { keep, ref torn_permille, sector_bytes, torn_files } = *self;
         let torn_permille = torn_permille.draw_count("torn_permille", keyed);
         Unsynced { keep: keep.unwrap_or(drawn), torn_permille, sector_bytes, torn_files }
+    }
+}
+
+impl Drawn<Unsynced> for Unsynced<Draw> {
+    fn drawn(&self, _: &'static str, random: &mut impl Random, keyed: &mut impl Keyed) -> Unsynced {
+        self.draw(random, keyed)
     }
 }

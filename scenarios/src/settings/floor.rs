@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
 use crate::reader::Keys;
-use crate::settings::Traffic;
+use crate::settings::{Traffic, settings};
 use crate::time::Draw;
 
 /// What a run must reach to count; otherwise its verdict is `unknown`.
@@ -27,76 +27,59 @@ pub struct Floor {
     pub not_examined: Vec<String>,
 }
 
-/// What is counted of traffic, besides operations and events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Count {
-    /// Operations in flight at once, at most.
-    MostInFlight,
-    /// Operations of an open loop that were not started, because too many were in flight.
-    StartsSkipped,
-    /// Calls that their client dropped in flight.
-    Abandoned,
-    /// Calls with a short deadline that it ended.
-    HurriedLate,
-    /// Pages of a list after its first.
-    PagesRead,
-    /// Requests that validation had to refuse, and that were refused.
-    MalformedRefused,
-    /// Answers of MemberList, Status, HashKV and health.
-    QuestionsAnswered,
-    /// Transactions of more than 64 operations that were answered.
-    LargeTxns,
-    /// Values of more than 64 KiB that were written, and answered.
-    LargeValues,
-    /// Watchers that were made on a stream with others.
-    WatchersBeside,
-    /// Parts of watch responses, but for the last of each.
-    Fragments,
-    /// Times that a client stopped reading a stream.
-    StoppedReading,
-    /// Watchers that were cancelled because what they wanted was compacted.
-    WatchesCompacted,
-}
-
-impl Count {
-    /// All of them.
-    pub const ALL: [Count; 13] = [
-        Count::MostInFlight,
-        Count::StartsSkipped,
-        Count::Abandoned,
-        Count::HurriedLate,
-        Count::PagesRead,
-        Count::MalformedRefused,
-        Count::QuestionsAnswered,
-        Count::LargeTxns,
-        Count::LargeValues,
-        Count::WatchersBeside,
-        Count::Fragments,
-        Count::StoppedReading,
-        Count::WatchesCompacted,
-    ];
-
-    /// Its word in a floor and in a verdict.
-    pub const fn word(self) -> &'static str {
-        match self {
-            Count::MostInFlight => "most_in_flight",
-            Count::StartsSkipped => "starts_skipped",
-            Count::Abandoned => "abandoned",
-            Count::HurriedLate => "hurried_late",
-            Count::PagesRead => "pages_read",
-            Count::MalformedRefused => "malformed_refused",
-            Count::QuestionsAnswered => "questions_answered",
-            Count::LargeTxns => "large_txns",
-            Count::LargeValues => "large_values",
-            Count::WatchersBeside => "watchers_beside",
-            Count::Fragments => "fragments",
-            Count::StoppedReading => "stopped_reading",
-            Count::WatchesCompacted => "watches_compacted",
+macro_rules! counts {
+    ($(#[doc = $doc:literal] $count:ident = $key:literal,)*) => {
+        /// A counter of the traffic, besides operations and events.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Count {
+            $(#[doc = $doc] $count),*
         }
-    }
+
+        impl Count {
+            /// All counters.
+            pub const ALL: [Count; COUNTS.len()] = [$(Count::$count),*];
+        }
+
+        /// The key and the description of each counter.
+        const COUNTS: [(&str, &str); 13] = [$(($key, $doc)),*];
+    };
+}
+
+counts! {
+    /// Peak number of operations in flight.
+    MostInFlight = "most_in_flight",
+    /// Operations of an open loop that were skipped because too many were in flight.
+    StartsSkipped = "starts_skipped",
+    /// Calls that their client cancelled in flight.
+    Abandoned = "abandoned",
+    /// Calls whose short deadline expired.
+    HurriedLate = "hurried_late",
+    /// Pages of a list after the first.
+    PagesRead = "pages_read",
+    /// Malformed requests that were rejected.
+    MalformedRefused = "malformed_refused",
+    /// Responses to `MemberList`, `Status`, `HashKV` and health requests.
+    QuestionsAnswered = "questions_answered",
+    /// Completed transactions of more than 64 operations.
+    LargeTxns = "large_txns",
+    /// Completed puts of more than 64 KiB.
+    LargeValues = "large_values",
+    /// Watchers that were created on a shared stream.
+    WatchersBeside = "watchers_beside",
+    /// Fragments of watch responses, without the last of each.
+    Fragments = "fragments",
+    /// Times that a client stopped reading a stream.
+    StoppedReading = "stopped_reading",
+    /// Watchers that a compaction cancelled.
+    WatchesCompacted = "watches_compacted",
 }
 
 impl Count {
+    /// Its key in `[floor.traffic]` and in a verdict.
+    pub const fn word(self) -> &'static str {
+        COUNTS[self as usize].0
+    }
+
     /// The key without which nothing is counted, if the traffic lacks it.
     pub(crate) fn lacks(self, traffic: &Traffic<Draw>) -> Option<&'static str> {
         let Traffic { weights, calls, watch, .. } = traffic;
@@ -120,41 +103,34 @@ impl Count {
     }
 }
 
-/// `[floor]`; what is absent is derived from the plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FloorRule {
-    /// Operations with outcome `ok`; [`FloorRule::OK_OPERATIONS`] when absent.
-    pub ok_operations: Option<u64>,
-    /// Faults fired; every planned one when absent.
-    pub faults_fired: Option<u64>,
-    /// Watch events delivered; 1 when there are watchers, else 0.
-    pub watch_events: Option<u64>,
-    /// What traffic must come to; nothing when absent.
-    pub traffic: BTreeMap<String, u64>,
-    /// Guarantees, by the names of their checkers, that need not have looked at anything.
-    pub not_examined: Vec<String>,
+settings! {
+    /// The minimum activity that a scenario asks of a run. What it omits is derived from the plan.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub struct FloorRule {
+        /// Minimum number of successful operations; 200 if omitted.
+        ok_operations: Option<u64> = perhaps(0..=1_000_000_000),
+        /// Minimum number of faults that fire; if omitted, all that wait for no trigger.
+        faults_fired: Option<u64> = perhaps(0..=1_000_000),
+        /// Minimum number of watch events; if omitted, 1 when there are watchers.
+        watch_events: Option<u64> = perhaps(0..=1_000_000_000),
+        /// Minimum values of the traffic counters.
+        traffic: BTreeMap<String, u64> = table("[floor.traffic]", FloorRule::traffic),
+        /// Checks of the history that may have no case.
+        not_examined: Vec<String> = texts(),
+    }
 }
 
 impl FloorRule {
     /// The usual floor.
     pub const OK_OPERATIONS: u64 = 200;
 
-    pub(crate) fn read(keys: &mut Keys<'_>) -> Result<FloorRule, LoadError> {
-        Ok(FloorRule {
-            ok_operations: keys.perhaps("ok_operations", 0..=1_000_000_000)?,
-            faults_fired: keys.perhaps("faults_fired", 0..=1_000_000)?,
-            watch_events: keys.perhaps("watch_events", 0..=1_000_000_000)?,
-            traffic: keys.table("traffic", "[floor.traffic]", FloorRule::traffic)?,
-            not_examined: keys.texts("not_examined")?,
-        })
-    }
-
     fn traffic(keys: &mut Keys<'_>) -> Result<BTreeMap<String, u64>, LoadError> {
         let mut floors = BTreeMap::new();
-        for word in Count::ALL.map(Count::word) {
+        for (word, description) in COUNTS {
             if let Some(floor) = keys.perhaps(word, 1..=1_000_000_000)? {
                 floors.insert(word.to_owned(), floor);
             }
+            keys.describe(word, description);
         }
         Ok(floors)
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Keyed, Random, Value};
+use super::{Drawn, Keyed, Random, Value};
 use crate::error::LoadError;
 use crate::number::Spread;
 use crate::reader::Keys;
@@ -39,6 +39,10 @@ impl Latency<Draw> {
         let tail_ns = keys.draw("tail", usual.tail_ns)?;
         let tail = usual.tail_permille.least();
         let tail_permille = keys.choice("tail_permille", 0..=1000, tail, Spread::Even)?;
+        keys.describe("base", "Minimum latency.");
+        keys.describe("jitter", "Up to this much is added to every latency, uniformly.");
+        keys.describe("tail", "Up to this much more is added with the chance `tail_permille`.");
+        keys.describe("tail_permille", "Chance in 1000 of a tail latency.");
         Ok(Latency { base_ns, jitter_ns, tail_permille, tail_ns })
     }
 
@@ -50,5 +54,11 @@ impl Latency<Draw> {
             tail_ns: self.tail_ns.draw(random),
             tail_permille: self.tail_permille.draw_count("tail_permille", keyed),
         }
+    }
+}
+
+impl Drawn<Latency> for Latency<Draw> {
+    fn drawn(&self, _: &'static str, random: &mut impl Random, keyed: &mut impl Keyed) -> Latency {
+        self.draw(random, keyed)
     }
 }

@@ -1,10 +1,11 @@
-//! The settings of a run, each in one file: its keys, their defaults and ranges, their draw.
+//! The settings of a run, one file for each table of a scenario.
 //!
-//! A setting is generic over a [`Value`]: with [`Draw`](crate::time::Draw) it stands in a scenario,
-//! its times and numbers still to be drawn; with `u64` (nanoseconds) it stands in a plan. `read` takes it from a
-//! scenario file, `draw` makes the one of the other.
+//! A table is generic over a [`Value`]. With [`Draw`](crate::time::Draw) it belongs to a scenario, and its times and
+//! numbers may be ranges. With `u64` it belongs to a plan, and they are drawn. `declare` has the macro that derives
+//! both, and the reader, from one line for each setting.
 
 mod cluster;
+mod declare;
 mod disk;
 mod floor;
 mod latency;
@@ -27,4 +28,27 @@ pub use traffic::{
 pub use value::{Keyed, Random, Sources, Value, wide};
 
 pub(crate) use cluster::Cluster;
+pub(crate) use declare::{Drawn, settings};
 pub(crate) use traffic::TrafficTable;
+
+/// The default of a plan's table is the low end of each default range.
+macro_rules! default_is_lowest {
+    ($($table:ident),*) => {$(
+        impl Default for $table {
+            fn default() -> $table {
+                $table::<crate::time::Draw>::default().drawn("", &mut value::Least, &mut value::Least)
+            }
+        }
+    )*};
+}
+
+default_is_lowest!(
+    Calls,
+    ClusterSettings,
+    DiskSettings,
+    KeySpace,
+    NetworkSettings,
+    Traffic,
+    Values,
+    WatchSettings
+);

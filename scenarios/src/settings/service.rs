@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::settings;
 use crate::error::LoadError;
 use crate::reader::Keys;
 use crate::time::{MILLISECOND, SECOND, written};
@@ -9,37 +10,31 @@ use crate::time::{MILLISECOND, SECOND, written};
 /// No scenario lets a write wait longer after an election (ns).
 const MOST_PENDING_NS: u64 = SECOND;
 
-/// What is asked of the service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ServiceSettings {
-    /// The longest time to an answer where nothing is wrong (ns).
-    pub latency_ns: u64,
-    /// The time within which nine calls of ten are answered there (ns).
-    pub usual_latency_ns: u64,
-    /// Election timeouts from the moment that a quorum can talk to the first write that succeeds.
-    pub recovery: u64,
-    /// From an election to the answer to a write that waited for it (ns).
-    pub pending_ns: u64,
-    /// Changes of leader that a fault may cause when it comes and when it goes, together.
-    pub changes_per_fault: u64,
-    /// While faults hold, one more change of leader is granted for each such time (ns).
-    pub change_every_ns: u64,
-    /// Whether a run may put the cluster to further trials after the last fault, such as a handover that fails.
-    pub trials: bool,
+settings! {
+    /// The limits of the availability checks.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct ServiceSettings {
+        /// Maximum latency of a request in a steady window.
+        latency_ns as "latency": u64 = time_above_zero(SECOND),
+        /// Maximum 90th percentile of latency in steady windows.
+        usual_latency_ns as "usual_latency": u64 = time_above_zero(250 * MILLISECOND),
+        /// Election timeouts within which a write must succeed once a quorum can communicate.
+        recovery: u64 = number(1..=100, 5),
+        /// Time after an election within which a pending write must get its response; at most 1 s.
+        pending_ns as "pending": u64 = time_above_zero(SECOND),
+        /// Leader changes that one fault may cause, at its start and its end together.
+        changes_per_fault: u64 = number(1..=100, 2),
+        /// While faults last, one more leader change is allowed for each such interval.
+        change_every_ns as "change_every": u64 = time_above_zero(2 * SECOND),
+        /// `true` is another way to write `directed_tests = "all"`.
+        trials: bool = flag(false),
+    }
 }
 
 impl ServiceSettings {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<ServiceSettings, LoadError> {
-        let service = ServiceSettings {
-            latency_ns: keys.time_above_zero("latency", SECOND)?,
-            usual_latency_ns: keys.time_above_zero("usual_latency", 250 * MILLISECOND)?,
-            recovery: keys.number("recovery", 1..=100, 5)?,
-            pending_ns: keys.time_above_zero("pending", SECOND)?,
-            changes_per_fault: keys.number("changes_per_fault", 1..=100, 2)?,
-            change_every_ns: keys.time_above_zero("change_every", 2 * SECOND)?,
-            trials: keys.flag("trials", true)?,
-        };
+        let service = ServiceSettings::read_keys(keys)?;
         match keys.written() {
             Some(section) if service.pending_ns > MOST_PENDING_NS => Err(section
                 .complain("pending", "`pending` is above 1s, and this bound is never raised")

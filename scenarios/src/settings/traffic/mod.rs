@@ -14,62 +14,66 @@ pub use watch::WatchSettings;
 
 use serde::{Deserialize, Serialize};
 
-use super::value::Least;
-use super::{Keyed, Random, Value};
+use super::{Drawn, Keyed, Random, settings};
 use crate::error::LoadError;
 use crate::number::Spread;
 use crate::reader::{Keys, Section};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// What clients do.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    bound(
-        serialize = "T: Serialize, T::Number: Serialize, KeySpace<T>: Serialize, \
-                     Values<T>: Serialize, Calls<T>: Serialize, WatchSettings<T>: Serialize",
-        deserialize = "T: Deserialize<'de>, T::Number: Deserialize<'de>, \
-                       KeySpace<T>: Deserialize<'de>, Values<T>: Deserialize<'de>, \
-                       Calls<T>: Deserialize<'de>, WatchSettings<T>: Deserialize<'de>, \
-                       Traffic<T>: Default"
-    )
-)]
-pub struct Traffic<T: Value = u64> {
-    /// Number of clients.
-    pub clients: T::Number,
-    /// Operations that each client keeps in flight; each of them is a process of its own.
-    pub depth: T::Number,
-    /// Operations that each client starts in a second, whatever is in flight; 0 for a closed loop.
-    pub rate: T::Number,
-    /// Mean pause between an answer and the next operation, in a closed loop.
-    pub pace_ns: T,
-    /// All clients start at multiples of this time, in a closed loop; 0 for each when it likes.
-    pub together_ns: T,
-    /// Keys in use; fewer keys, more contention.
-    pub keys: T::Number,
-    /// What keys look like, and which are asked for most.
-    pub key_space: KeySpace<T>,
-    /// How long values are, and what they hold.
-    pub values: Values<T>,
-    /// How long clients wait, when they give up, what they ask besides.
-    pub calls: Calls<T>,
-    /// How often which operation.
-    pub weights: OpWeights,
-    /// Deadline of an operation.
-    pub deadline_ns: T,
-    /// Mean time between two compactions; 0 for none.
-    pub compact_every_ns: T,
-    /// Compacts beyond what the evidence watchers have delivered as well.
-    pub compact_ahead: bool,
-    /// Watchers that come and go: from the compact revision, the past, the future; resumed.
-    pub watchers: T::Number,
-    /// What they ask of a stream.
-    pub watch: WatchSettings<T>,
-    /// Mean time between two manual progress requests of a watcher; 0 for none.
-    pub progress_every_ns: T,
-    /// One full-range watcher with previous values at each member, all the time.
-    pub evidence: bool,
+settings! {
+    /// The workload of the clients.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(
+        default,
+        deny_unknown_fields,
+        bound(
+            serialize = "T: Serialize, T::Number: Serialize, KeySpace<T>: Serialize, \
+                         Values<T>: Serialize, Calls<T>: Serialize, WatchSettings<T>: Serialize",
+            deserialize = "T: Deserialize<'de>, T::Number: Deserialize<'de>, \
+                           KeySpace<T>: Deserialize<'de>, Values<T>: Deserialize<'de>, \
+                           Calls<T>: Deserialize<'de>, WatchSettings<T>: Deserialize<'de>, \
+                           Traffic<T>: Default"
+        )
+    )]
+    pub struct Traffic<T> {
+        /// Number of clients.
+        clients: T::Number = choice(1..=200, 4, Spread::Wide),
+        /// Operations that each client keeps in flight. Each is a separate process in the history.
+        depth: T::Number = choice(1..=64, 1, Spread::Wide),
+        /// Operations that each client starts per second, however many are in flight (an open loop); 0 for a closed
+        /// loop.
+        rate: T::Number = choice(0..=1000, 0, Spread::Wide),
+        /// Mean pause between a response and the next request, in a closed loop.
+        pace_ns as "pace": T = draw(Draw::exactly(80 * MILLISECOND)) => Draw::draw_wide,
+        /// Number of keys. Fewer keys mean more contention.
+        keys: T::Number = choice(1..=10_000, 8, Spread::Wide),
+        /// The shape of keys, and their skew.
+        key_space: KeySpace<T> = table("[traffic.key_space]", KeySpace::read_keys),
+        /// The size and content of values.
+        values: Values<T> = table("[traffic.values]", Values::read),
+        /// Deadlines, cancellation, and requests outside the history.
+        calls: Calls<T> = table("[traffic.calls]", Calls::read_keys),
+        /// The relative frequency of each operation. If this table is written, an operation that it omits has weight
+        /// 0.
+        weights: OpWeights = table("[traffic.weights]", OpWeights::read),
+        /// Deadline of an operation.
+        deadline_ns as "deadline": T = draw_above_zero(Draw::exactly(2 * SECOND)),
+        /// Mean time between compactions; 0 for none.
+        compact_every_ns as "compact_every": T = draw(Draw::between(4 * SECOND, 12 * SECOND)),
+        /// Whether compactions may pass what the `evidence` watchers have received.
+        compact_ahead: bool = flag(false),
+        /// Number of short-lived watchers. They start at the compact revision, in the past or in the future, and
+        /// resume.
+        watchers: T::Number = choice(0..=100, 2, Spread::Even),
+        /// How short-lived watchers use their streams.
+        watch: WatchSettings<T> = table("[traffic.watch]", WatchSettings::read_keys),
+        /// Mean time between a watcher's progress requests; 0 for none.
+        progress_every_ns as "progress_every": T = draw(Draw::exactly(2 * SECOND)),
+        /// Whether each member has a permanent watcher of all keys, with previous values.
+        evidence: bool = flag(true),
+        /// In a closed loop, clients start their requests at multiples of this time; 0 for no alignment.
+        together_ns as "together": T = draw(Draw::exactly(0)) => Draw::draw_wide,
+    }
 }
 
 /// The whole of `[traffic]`.
@@ -86,25 +90,12 @@ impl Traffic<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<TrafficTable, LoadError> {
         let duration_ns = keys.time_above_zero("duration", 30 * SECOND)?;
         let drawn = keys.flag("drawn", true)?;
-        let traffic = Traffic {
-            clients: keys.choice("clients", 1..=200, 4, Spread::Wide)?,
-            depth: keys.choice("depth", 1..=64, 1, Spread::Wide)?,
-            rate: keys.choice("rate", 0..=1000, 0, Spread::Wide)?,
-            pace_ns: keys.draw("pace", Draw::exactly(80 * MILLISECOND))?,
-            together_ns: keys.draw("together", Draw::exactly(0))?,
-            keys: keys.choice("keys", 1..=10_000, 8, Spread::Wide)?,
-            key_space: keys.table("key_space", "[traffic.key_space]", KeySpace::read)?,
-            values: keys.table("values", "[traffic.values]", Values::read)?,
-            calls: keys.table("calls", "[traffic.calls]", Calls::read)?,
-            weights: keys.table("weights", "[traffic.weights]", OpWeights::read)?,
-            deadline_ns: keys.draw_above_zero("deadline", Draw::exactly(2 * SECOND))?,
-            compact_every_ns: keys.draw("compact_every", Draw::between(4 * SECOND, 12 * SECOND))?,
-            compact_ahead: keys.flag("compact_ahead", false)?,
-            watchers: keys.choice("watchers", 0..=100, 2, Spread::Even)?,
-            watch: keys.table("watch", "[traffic.watch]", WatchSettings::read)?,
-            progress_every_ns: keys.draw("progress_every", Draw::exactly(2 * SECOND))?,
-            evidence: keys.flag("evidence", true)?,
-        };
+        keys.describe("duration", "How long the traffic and the faults last.");
+        keys.describe(
+            "drawn",
+            "Whether the seed draws operations and watches. A file that lists any has only those.",
+        );
+        let traffic = Traffic::read_keys(keys)?;
         if let Some(section) = keys.written() {
             traffic.check(section)?;
         }
@@ -134,37 +125,6 @@ impl Traffic<Draw> {
 
     /// Draws the times, and the numbers that are left open.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Traffic {
-        Traffic {
-            clients: self.clients.draw("clients", keyed),
-            depth: self.depth.draw("depth", keyed),
-            rate: self.rate.draw("rate", keyed),
-            pace_ns: self.pace_ns.draw_wide(random),
-            keys: self.keys.draw("keys", keyed),
-            key_space: self.key_space.draw(keyed),
-            values: self.values.draw(keyed),
-            calls: self.calls.draw(keyed),
-            weights: self.weights.clone(),
-            deadline_ns: self.deadline_ns.draw(random),
-            compact_every_ns: self.compact_every_ns.draw(random),
-            compact_ahead: self.compact_ahead,
-            watchers: self.watchers.draw("watchers", keyed),
-            watch: self.watch.draw(keyed),
-            progress_every_ns: self.progress_every_ns.draw(random),
-            evidence: self.evidence,
-            // Last: what is drawn before stays what it was before there was this key.
-            together_ns: self.together_ns.draw_wide(random),
-        }
-    }
-}
-
-impl Default for Traffic<Draw> {
-    fn default() -> Traffic<Draw> {
-        Keys::usual(Traffic::read).traffic
-    }
-}
-
-impl Default for Traffic {
-    fn default() -> Traffic {
-        Traffic::<Draw>::default().draw(&mut Least, &mut Least)
+        self.drawn("", random, keyed)
     }
 }

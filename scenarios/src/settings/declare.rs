@@ -1,0 +1,92 @@
+//! Declares each setting once: its field, key, default, limits, draw and documentation.
+
+use super::{Keyed, Random};
+use crate::number::Number;
+use crate::time::Draw;
+
+/// Declares a table of settings.
+///
+/// A line `field as "key": Type = reader(arguments) => draw,` reads the key with that method of
+/// [`Keys`](crate::reader::Keys). Without `as`, the key is the field's name. Without `=>`, the value's type decides how it
+/// is [drawn](Drawn). The field's comment goes into the schema and the reference page.
+///
+/// Times share one random stream in the order of their lines, so add a new one last.
+macro_rules! settings {
+    ($(#[$meta:meta])* pub struct $name:ident $(<$value:ident>)? {$(
+        $(#[doc = $doc:literal])+ $(#[serde $serde:tt])?
+        $field:ident $(as $key:literal)?: $type:ty = $read:ident($($argument:expr),*) $(=> $draw:path)?,
+    )*}) => {
+        $(#[$meta])*
+        pub struct $name $(<$value: $crate::settings::Value = u64>)? {
+            $($(#[doc = $doc])+ $(#[serde $serde])? pub $field: $type,)*
+        }
+
+        impl settings!(@in_scenario $name $($value)?) {
+            /// Reads every key, without the checks that concern several.
+            pub(crate) fn read_keys(keys: &mut $crate::reader::Keys<'_>) -> Result<Self, $crate::LoadError> {
+                Ok(Self {$($field: {
+                    let key = [$($key,)? stringify!($field)][0];
+                    let value = keys.$read(key $(, $argument)*)?;
+                    keys.describe(key, concat!($($doc),+));
+                    value
+                },)*})
+            }
+        }
+
+        settings!(@draws $name $($value)? { $($field [$($key)?] [$($draw)?])* });
+    };
+    (@in_scenario $name:ident) => { $name };
+    (@in_scenario $name:ident $value:ident) => { $name<$crate::time::Draw> };
+    (@draws $name:ident $fields:tt) => {};
+    (@draws $name:ident $value:ident { $($field:ident [$($key:literal)?] [$($draw:path)?])* }) => {
+        impl $crate::settings::Drawn<$name> for $name<$crate::time::Draw> {
+            fn drawn(&self, _: &'static str, random: &mut impl $crate::settings::Random, keyed: &mut impl $crate::settings::Keyed) -> $name {
+                $name {$(
+                    $field: settings!(@draw self.$field, [$($key,)? stringify!($field)][0], random, keyed $(, $draw)?),
+                )*}
+            }
+        }
+
+        impl Default for $name<$crate::time::Draw> {
+            fn default() -> Self {
+                $crate::reader::Keys::usual(Self::read_keys)
+            }
+        }
+    };
+    (@draw $value:expr, $key:expr, $random:ident, $keyed:ident) => {
+        $crate::settings::Drawn::drawn(&$value, $key, $random, $keyed)
+    };
+    (@draw $value:expr, $key:expr, $random:ident, $keyed:ident, $draw:path) => { $draw($value, $random) };
+}
+
+pub(crate) use settings;
+
+/// Turns the value of a scenario into the value `P` of a plan.
+pub(crate) trait Drawn<P> {
+    /// Draws a time from `random`, and a number from the stream of its key.
+    fn drawn(&self, key: &'static str, random: &mut impl Random, keyed: &mut impl Keyed) -> P;
+}
+
+impl Drawn<u64> for Number {
+    fn drawn(&self, key: &'static str, _: &mut impl Random, keyed: &mut impl Keyed) -> u64 {
+        self.draw(key, keyed)
+    }
+}
+
+impl Drawn<u32> for Number {
+    fn drawn(&self, key: &'static str, _: &mut impl Random, keyed: &mut impl Keyed) -> u32 {
+        self.draw_count(key, keyed)
+    }
+}
+
+impl Drawn<u64> for Draw {
+    fn drawn(&self, _: &'static str, random: &mut impl Random, _: &mut impl Keyed) -> u64 {
+        self.draw(random)
+    }
+}
+
+impl Drawn<bool> for bool {
+    fn drawn(&self, _: &'static str, _: &mut impl Random, _: &mut impl Keyed) -> bool {
+        *self
+    }
+}
