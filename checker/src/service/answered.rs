@@ -1,7 +1,7 @@
 //! Checks that, once the cluster has recovered, every operation on a healthy member gets a timely response.
 
 use super::windows::Window;
-use super::{ANSWERED, LATENCY, ServedRun, ServiceCheck, ServiceFinding, THROUGHPUT};
+use super::{ANSWERED, LATENCY, Run, ServiceCheck, ServiceFinding, THROUGHPUT};
 use crate::history::{
     ErrorAnswer, KeyValue, Outcome, Record, Response, ResponseOp, TxnResponse, code_of,
 };
@@ -11,7 +11,7 @@ use crate::words;
 const MIN_CALLS: u64 = 20;
 
 /// Runs the `service.answered`, `service.latency` and `service.throughput` checks.
-pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
+pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
     let mut answered = ServiceCheck::new(ANSWERED);
     let mut latency = ServiceCheck::new(LATENCY);
     let (mut calls, mut quick) = (0, 0);
@@ -53,7 +53,7 @@ pub(super) fn checks(run: &ServedRun<'_>, windows: &[Window]) -> Vec<ServiceChec
 
 /// Returns the operations on healthy members whose call and latency deadline both fall in one steady window.
 pub(super) fn steady<'a, 'b>(
-    run: &ServedRun<'a>,
+    run: &Run<'a>,
     windows: &'b [Window],
 ) -> impl Iterator<Item = (&'a Record, &'b Window)> {
     let run = *run;
@@ -76,7 +76,7 @@ pub(super) fn is_refusal(record: &Record) -> bool {
     record.outcome == Outcome::Fail && code_of(&error.message).is_some()
 }
 
-fn unanswered(run: &ServedRun<'_>, window: &Window, record: &Record) -> Option<ServiceFinding> {
+fn unanswered(run: &Run<'_>, window: &Window, record: &Record) -> Option<ServiceFinding> {
     let error = match &record.response {
         Some(Response::Error(error)) => error,
         _ => &ErrorAnswer { code: String::new(), message: "no response".to_owned() },
@@ -100,12 +100,7 @@ fn unanswered(run: &ServedRun<'_>, window: &Window, record: &Record) -> Option<S
     Some(ServiceFinding { reason, evidence: vec![record.id], at_ns: record.call_ns })
 }
 
-fn late(
-    run: &ServedRun<'_>,
-    window: &Window,
-    record: &Record,
-    took_ns: u64,
-) -> Option<ServiceFinding> {
+fn late(run: &Run<'_>, window: &Window, record: &Record, took_ns: u64) -> Option<ServiceFinding> {
     let latency_ns = run.settings.latency_ns;
     if took_ns <= latency_ns {
         return None;
@@ -128,7 +123,7 @@ fn late(
 }
 
 /// Returns the extra latency allowed for the size of the response (ns).
-fn transfer_ns(run: &ServedRun<'_>, record: &Record) -> u64 {
+fn transfer_ns(run: &Run<'_>, record: &Record) -> u64 {
     record.response.as_ref().map_or(0, payload_bytes) * run.settings.mib_ns / (1 << 20)
 }
 

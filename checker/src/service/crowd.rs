@@ -2,7 +2,7 @@
 //!
 //! The load estimate favors the server: it counts calls to all members, and indeterminate calls never leave it.
 
-use super::{ServedRun, ServiceCheck, ServiceFinding};
+use super::{Run, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request, Response};
 use crate::words;
 
@@ -18,7 +18,7 @@ const LEASES: usize = 128;
 const CALLS: usize = 10_000;
 
 /// Checks the first put or delete rejected with that error. Ranges are exempt: large responses may block them.
-pub(super) fn check(run: &ServedRun<'_>, check: &mut ServiceCheck) {
+pub(super) fn check(run: &Run<'_>, check: &mut ServiceCheck) {
     let is_refused = |record: &&Record| {
         matches!(record.request, Request::Put(_) | Request::DeleteRange(_))
             && matches!(&record.response, Some(Response::Error(error)) if error.message == TOO_MANY)
@@ -31,11 +31,7 @@ pub(super) fn check(run: &ServedRun<'_>, check: &mut ServiceCheck) {
     }
 }
 
-fn unjustified_backpressure(
-    run: &ServedRun<'_>,
-    refused: &Record,
-    at_ns: u64,
-) -> Option<ServiceFinding> {
+fn unjustified_backpressure(run: &Run<'_>, refused: &Record, at_ns: u64) -> Option<ServiceFinding> {
     let calls = || {
         let before = run.records.iter().filter(|one| one.call_ns <= at_ns);
         before.filter(|one| one.request.op().is_operation())

@@ -2,14 +2,14 @@
 
 use super::windows::Window;
 use super::{
-    ELECTIONS, FaultSpan, LEADER, LeaderChange, ServedRun, ServiceCheck, ServiceFinding, Strikes,
+    ELECTIONS, Exemption, Impact, LEADER, LeaderChange, Run, ServiceCheck, ServiceFinding,
 };
 use crate::words;
 
 /// Checks that the leader does not change in a steady window, unless a fault affects the previous leader (a member in
 /// a crash loop may lead briefly). A leader that has long been healthy, together with a quorum, must keep its
 /// leadership regardless of faults on other members.
-pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn uncaused(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(LEADER);
     let steady = windows.iter().filter(|window| window.steady_ns(run) < window.to_ns);
     check.examined = steady.count() as u64;
@@ -49,49 +49,51 @@ pub(super) fn uncaused(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck 
 ///
 /// # Source
 /// The Raft paper, section 5.1.
-fn is_deposed_by_term(run: &ServedRun<'_>, before: &LeaderChange, change: &LeaderChange) -> bool {
-    let mut of_members = run.faults.iter().filter(|span| span.strikes == Strikes::Members);
-    of_members.any(|span| {
-        let settled_ns = span.end_ns.saturating_add(run.settings.recovery_ns);
-        let is_back = span.end_ns <= change.at_ns && change.at_ns <= settled_ns;
-        let missed_election = span.start_ns <= before.at_ns && before.at_ns < span.end_ns;
+fn is_deposed_by_term(run: &Run<'_>, before: &LeaderChange, change: &LeaderChange) -> bool {
+    let mut of_members = run.exemptions.iter().filter(|exemption| exemption.scope.is_of_cluster());
+    of_members.any(|exemption| {
+        let settled_ns = exemption.interval.end.saturating_add(run.settings.recovery_ns);
+        let is_back = exemption.interval.end <= change.at_ns && change.at_ns <= settled_ns;
+        let missed_election =
+            exemption.interval.start <= before.at_ns && before.at_ns < exemption.interval.end;
         is_back
-            && (missed_election || may_affect_successor(run, before, span))
-            && has_higher_term(run, before, span)
+            && (missed_election || may_affect_successor(run, before, exemption))
+            && has_higher_term(run, before, exemption)
     })
 }
 
 /// Returns whether the term after the leader's was started before the fault ended, or by an affected member (which
 /// may act on delayed pre-vote responses). Returns true if candidacies were not observed.
-fn has_higher_term(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
+fn has_higher_term(run: &Run<'_>, leader: &LeaderChange, exemption: &Exemption) -> bool {
     let Some(candidacies) = run.candidacies else { return true };
     let first = candidacies.iter().find(|one| one.term > leader.term);
     first.is_some_and(|one| {
-        let mut struck = span.group.iter().chain(&span.rest);
-        one.at_ns <= span.end_ns || struck.any(|member| *member == one.member)
+        let mut struck = exemption.scope.members().iter().chain(exemption.scope.receivers());
+        one.at_ns <= exemption.interval.end || struck.any(|member| *member == one.member)
     })
 }
 
-/// Returns whether `span` hit another member while the leader was transferring leadership or was unavailable. That
+/// Returns whether `exemption` hit another member while the leader was transferring leadership or was unavailable. That
 /// member may have started a term: a transferee skips pre-vote, and pre-vote succeeds while the leader is silent.
 ///
 /// # Source
 /// Ongaro's thesis, sections 3.10 and 9.6.
-fn may_affect_successor(run: &ServedRun<'_>, leader: &LeaderChange, span: &FaultSpan) -> bool {
-    let vacates_leadership = |one: &&FaultSpan| {
-        let silences = one.strikes == Strikes::Members && !one.degrades;
-        one.group.contains(&leader.member) && (one.hands_over || silences)
+fn may_affect_successor(run: &Run<'_>, leader: &LeaderChange, exemption: &Exemption) -> bool {
+    let vacates_leadership = |one: &&Exemption| {
+        let silences = one.scope.is_of_cluster() && !one.degrades();
+        one.scope.members().contains(&leader.member)
+            && (one.cause.impact == Impact::Transfer || silences)
     };
-    let mut openings = run.faults.iter().filter(vacates_leadership);
-    !span.hands_over
-        && leader.at_ns <= span.start_ns
-        && span.group.iter().any(|member| *member != leader.member)
-        && openings.any(|one| (one.start_ns..one.end_ns).contains(&span.start_ns))
+    let mut openings = run.exemptions.iter().filter(vacates_leadership);
+    exemption.cause.impact != Impact::Transfer
+        && leader.at_ns <= exemption.interval.start
+        && exemption.scope.members().iter().any(|member| *member != leader.member)
+        && openings.any(|one| one.interval.contains(&exemption.interval.start))
 }
 
 /// Checks the number of leader changes: each fault allows a few, plus more the longer it lasts. Single-member
 /// clusters are exempt, because the member elects itself immediately on every start.
-pub(super) fn bounded(run: &ServedRun<'_>) -> ServiceCheck {
+pub(super) fn bounded(run: &Run<'_>) -> ServiceCheck {
     let mut check = ServiceCheck::new(ELECTIONS);
     if run.members == 1 {
         check.examined = run.leaders.len() as u64;
@@ -136,22 +138,25 @@ struct FaultGroup<'a> {
     to_ns: u64,
 }
 
-fn groups<'a>(run: &ServedRun<'a>) -> Vec<FaultGroup<'a>> {
-    let of_members = |span: &&FaultSpan| span.strikes == Strikes::Members;
-    let mut spans: Vec<&FaultSpan> = run.faults.iter().filter(of_members).collect();
-    spans.sort_by_key(|span| (span.start_ns, span.end_ns));
+fn groups<'a>(run: &Run<'a>) -> Vec<FaultGroup<'a>> {
+    let of_members = |exemption: &&Exemption| exemption.scope.is_of_cluster();
+    let mut exemptions: Vec<&Exemption> = run.exemptions.iter().filter(of_members).collect();
+    exemptions.sort_by_key(|exemption| (exemption.interval.start, exemption.interval.end));
     let mut groups: Vec<FaultGroup<'_>> = Vec::new();
-    for span in spans {
-        let end_ns = span.end_ns.max(span.start_ns);
+    for exemption in exemptions {
+        let end_ns = exemption.interval.end.max(exemption.interval.start);
         match groups.last_mut() {
-            Some(last) if span.start_ns <= last.to_ns.saturating_add(run.settings.recovery_ns) => {
+            Some(last)
+                if exemption.interval.start
+                    <= last.to_ns.saturating_add(run.settings.recovery_ns) =>
+            {
                 last.count += 1;
                 last.to_ns = last.to_ns.max(end_ns);
             }
             _ => groups.push(FaultGroup {
-                first: &span.what,
+                first: &exemption.cause.what,
                 count: 1,
-                from_ns: span.start_ns,
+                from_ns: exemption.interval.start,
                 to_ns: end_ns,
             }),
         }

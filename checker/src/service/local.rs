@@ -5,12 +5,12 @@
 
 use super::answered::is_refusal;
 use super::windows::Window;
-use super::{FaultSpan, LOCAL, ServedRun, ServiceCheck, ServiceFinding, Strikes};
+use super::{Exemption, LOCAL, Run, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request, Response, code_of};
 use crate::words;
 
 /// Checks every serializable read on a member that was stable earlier and has had only link faults since.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(LOCAL);
     for record in run.records {
         let Request::Range(range) = &record.request else { continue };
@@ -32,18 +32,18 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
 }
 
 /// Returns whether a fault affects the member itself in this interval, rather than only its peer links.
-fn has_own_fault(run: &ServedRun<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool {
-    let strikes = |span: &FaultSpan| {
-        span.strikes == Strikes::Members
-            && span.rest.is_empty()
-            && span.group.contains(&member)
-            && span.start_ns <= to_ns
-            && from_ns <= span.end_ns
+fn has_own_fault(run: &Run<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool {
+    let strikes = |exemption: &Exemption| {
+        exemption.scope.is_of_cluster()
+            && exemption.scope.receivers().is_empty()
+            && exemption.scope.members().contains(&member)
+            && exemption.interval.start <= to_ns
+            && from_ns <= exemption.interval.end
     };
-    run.faults.iter().any(strikes)
+    run.exemptions.iter().any(strikes)
 }
 
-fn unanswered(run: &ServedRun<'_>, record: &Record, cut_ns: u64) -> Option<ServiceFinding> {
+fn unanswered(run: &Run<'_>, record: &Record, cut_ns: u64) -> Option<ServiceFinding> {
     let (code, message) = match &record.response {
         Some(Response::Error(error)) => (error.code.as_str(), error.message.as_str()),
         _ => ("", "no response"),

@@ -7,13 +7,15 @@
 //! counts as a fault that affects all members. A client-side fault affects no member, and exempts only the calls and
 //! streams that it targets ([`clients`]).
 //!
-//! The checks are a pure function of records, faults, leader changes and settings, independent of the server.
+//! The checks are a pure function of records, [exemptions](Exemption), leader changes and settings, independent of the server.
 
 mod answered;
 mod broken_links;
 mod clients;
 mod crowd;
 mod elections;
+mod exemption;
+mod fault_span;
 mod local;
 mod pending;
 mod recovery;
@@ -27,6 +29,9 @@ mod windows;
 use std::collections::BTreeMap;
 
 use crate::history::Record;
+
+pub use exemption::{Cause, Exemption, Impact, Scope};
+pub use fault_span::{FaultSpan, ServedRun, Strikes, service};
 
 /// Check name: every operation on a healthy, recovered quorum gets a definite response.
 pub const ANSWERED: &str = "service.answered";
@@ -62,7 +67,10 @@ pub const RULES: [(&str, &str); 11] = [
     (LEADER, "a stable, fault-free quorum keeps its leader"),
     (ELECTIONS, "leader changes are bounded by the number and duration of faults"),
     (RECOVERY, "writes succeed again soon after a quorum is restored"),
-    (PENDING, "a write in flight during an election completes or is rejected soon afterwards"),
+    (
+        PENDING,
+        "a write in flight during an election or a connection reset completes or is rejected soon afterwards, and `too many requests` needs a real backlog",
+    ),
     (STALE, "serializable reads on a stable, fault-free quorum have bounded staleness"),
     (LOCAL, "a partitioned member still serves serializable reads"),
     (TERM, "responses from a stable, fault-free quorum carry the leader's term or a later one"),
@@ -90,44 +98,6 @@ pub struct ServiceSettings {
     pub change_every_ns: u64,
     /// Whether members are known to queue at least 1,000 pending writes and 64 MiB before applying backpressure.
     pub has_waiting_room: bool,
-}
-
-/// The interval during which an injected fault was active, and what it affected.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FaultSpan {
-    /// The fault's description in messages, such as `kill of m2`.
-    pub what: String,
-    /// The affected members or, for a link fault, the members on one side of the links.
-    pub group: Vec<u64>,
-    /// Whether the fault affects the members themselves or their clients.
-    pub strikes: Strikes,
-    /// For a link fault, the members on the other side; empty for a fault on the members themselves.
-    pub rest: Vec<u64>,
-    /// Whether the affected members keep working, only slower. An affected leader may then keep its leadership and
-    /// slow down the whole cluster.
-    pub degrades: bool,
-    /// Whether the fault starts by resetting peer connections, which both ends notice immediately.
-    pub breaks: bool,
-    /// Whether the fault asks an affected leader to transfer its leadership.
-    pub hands_over: bool,
-    /// The start time (ns).
-    pub start_ns: u64,
-    /// The end time (ns); `u64::MAX` if the fault lasted until the end of the run.
-    pub end_ns: u64,
-}
-
-/// What a fault affects at the members in [`FaultSpan::group`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Strikes {
-    /// The members, or links between them.
-    #[default]
-    Members,
-    /// Client calls to the members.
-    Calls,
-    /// Client watch streams to the members.
-    Streams,
-    /// All client traffic to the members.
-    Clients,
 }
 
 /// An election won by a member.
@@ -165,15 +135,15 @@ pub struct Call {
 
 /// The inputs of the availability checks for one run.
 #[derive(Clone, Copy, Debug)]
-pub struct ServedRun<'a> {
+pub struct Run<'a> {
     /// The history recorded by the clients.
     pub records: &'a [Record],
     /// The calls, by the id of their record.
     pub calls: &'a BTreeMap<u64, Call>,
     /// The number of members; they are numbered from 1.
     pub members: u64,
-    /// The injected faults.
-    pub faults: &'a [FaultSpan],
+    /// What suspends the checks.
+    pub exemptions: &'a [Exemption],
     /// The leader changes, sorted by time.
     pub leaders: &'a [LeaderChange],
     /// The first candidacy of each term, sorted by time; `None` if the members' Raft state was not observed.
@@ -206,21 +176,30 @@ pub struct ServiceFinding {
     pub at_ns: u64,
 }
 
-/// Runs all availability checks on a run.
-pub fn service(told: &ServedRun<'_>) -> Vec<ServiceCheck> {
-    let leaders = without_obsolete(told.leaders);
-    let run = &ServedRun { leaders: &leaders, ..*told };
+/// The result of the availability checks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Availability {
+    /// Each check with its finding.
+    pub checks: Vec<ServiceCheck>,
+    /// The share of the run, per member, that lay outside steady windows.
+    pub exempt_permille: u32,
+}
+
+/// Runs the availability checks.
+pub fn check(given: &Run<'_>) -> Availability {
+    let leaders = without_obsolete(given.leaders);
+    let run = &Run { leaders: &leaders, ..*given };
     let windows = windows::windows(run);
     let mut checks = answered::checks(run, &windows);
     checks.push(streams::check(run, &windows));
     checks.push(elections::uncaused(run, &windows));
-    checks.push(elections::bounded(told));
+    checks.push(elections::bounded(given));
     checks.push(recovery::check(run, &windows));
     checks.push(pending::check(run, &windows));
     checks.push(stale::check(run, &windows));
     checks.push(terms::check(run, &windows));
     checks.push(local::check(run, &windows));
-    checks
+    Availability { checks, exempt_permille: windows::exempt_permille(run, &windows) }
 }
 
 /// Drops leaders whose term was already obsolete when they won it. A paused candidate may receive its votes after
@@ -252,7 +231,7 @@ impl ServiceCheck {
     }
 }
 
-impl ServedRun<'_> {
+impl Run<'_> {
     /// Returns when a call ended for its client (ns).
     fn ended_ns(&self, record: &Record) -> Option<u64> {
         record.return_ns.or_else(|| self.calls.get(&record.id).map(|call| call.ended_ns))

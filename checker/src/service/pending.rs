@@ -2,14 +2,14 @@
 
 use super::recovery::writes;
 use super::windows::Window;
-use super::{LeaderChange, PENDING, ServedRun, ServiceCheck, ServiceFinding, broken_links};
+use super::{LeaderChange, PENDING, Run, ServiceCheck, ServiceFinding, broken_links};
 use crate::history::Record;
 use crate::words;
 
 /// Checks every write in flight when a leader was elected, provided that its member, the leader and a quorum had long
 /// been healthy and stayed so. Faults on other members are no exemption. Right after a partition heals, data may
 /// still await retransmission, so only the recovery check applies then.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(PENDING);
     let bound_ns = run.settings.pending_ns;
     for (place, change) in run.leaders.iter().enumerate() {
@@ -54,12 +54,12 @@ impl<'w> WindowSequence<'w> {
     }
 
     /// Returns whether a member had been healthy for the recovery timeout at `from_ns`, and stayed healthy.
-    fn keeps(&self, run: &ServedRun<'_>, member: u64, from_ns: u64) -> bool {
+    fn keeps(&self, run: &Run<'_>, member: u64, from_ns: u64) -> bool {
         self.0[0].is_stable(run, member, from_ns) && self.0.iter().all(|window| window.has(member))
     }
 
     /// Returns whether a quorum satisfies `keeps`. A member that just returned must catch up first, so it is excluded.
-    fn keeps_quorum(&self, run: &ServedRun<'_>, from_ns: u64) -> bool {
+    fn keeps_quorum(&self, run: &Run<'_>, from_ns: u64) -> bool {
         let settled = (1..=run.members).filter(|member| self.keeps(run, *member, from_ns));
         settled.count() as u64 > run.members / 2
     }
@@ -77,7 +77,7 @@ pub(super) struct Trigger<'w> {
 
 impl Trigger<'_> {
     /// Checks every write that was in flight on a stable member at the time of the event.
-    pub(super) fn look(&self, run: &ServedRun<'_>, check: &mut ServiceCheck) {
+    pub(super) fn look(&self, run: &Run<'_>, check: &mut ServiceCheck) {
         let due_ns = self.at_ns.saturating_add(run.settings.pending_ns);
         for record in run.records.iter().filter(|record| writes(record)) {
             let Some(ended_ns) = run.ended_ns(record) else { continue };
@@ -91,7 +91,7 @@ impl Trigger<'_> {
         }
     }
 
-    fn finding(&self, run: &ServedRun<'_>, record: &Record, ended_ns: u64) -> ServiceFinding {
+    fn finding(&self, run: &Run<'_>, record: &Record, ended_ns: u64) -> ServiceFinding {
         let reason = format!(
             "{} on m{}, called at {}, was still pending until {}, {} after {}; the \
              limit is {}",

@@ -2,12 +2,12 @@
 
 use super::answered::is_refusal;
 use super::windows::Window;
-use super::{RECOVERY, ServedRun, ServiceCheck, ServiceFinding};
+use super::{RECOVERY, Run, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request};
 use crate::words;
 
 /// Checks that a write succeeds within the recovery timeout of each long enough window, if clients attempt any.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(RECOVERY);
     for window in windows {
         let by_ns = window.steady_ns(run);
@@ -50,7 +50,7 @@ pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
     check
 }
 
-fn finding(run: &ServedRun<'_>, window: &Window, record: &Record) -> ServiceFinding {
+fn finding(run: &Run<'_>, window: &Window, record: &Record) -> ServiceFinding {
     let by_ns = window.steady_ns(run);
     let reason = format!(
         "no write on a healthy member succeeded by {}, {}; one attempt was {} on m{}, \

@@ -2,7 +2,7 @@
 
 use super::answered::steady;
 use super::windows::Window;
-use super::{STALE, ServedRun, ServiceCheck, ServiceFinding};
+use super::{Run, STALE, ServiceCheck, ServiceFinding};
 use crate::history::{Outcome, Record, Request, Response, is_local, makes_revision};
 use crate::words;
 
@@ -15,7 +15,7 @@ struct AcknowledgedWrite<'a> {
 }
 
 /// Checks that a serializable read includes every write acknowledged more than the latency limit before its call.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(STALE);
     let mut made: Vec<AcknowledgedWrite<'_>> = run
         .records

@@ -1,12 +1,12 @@
 //! Checks that, once the cluster has recovered, a watch stream to a healthy member closes only by client request.
 
 use super::windows::Window;
-use super::{STREAM, ServedRun, ServiceCheck, ServiceFinding};
+use super::{Run, STREAM, ServiceCheck, ServiceFinding};
 use crate::history::{Request, Response};
 use crate::words;
 
 /// Checks every stream closure. A closure without a recorded error was initiated by the client.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(STREAM);
     for record in run.records {
         let Request::WatchEnd(_) = &record.request else { continue };

@@ -2,12 +2,12 @@
 
 use super::answered::steady;
 use super::windows::Window;
-use super::{ServedRun, ServiceCheck, ServiceFinding, TERM};
+use super::{Run, ServiceCheck, ServiceFinding, TERM};
 use crate::history::Response;
 use crate::words;
 
 /// Compares the term in each response header with the last election before the call.
-pub(super) fn check(run: &ServedRun<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(TERM);
     for (record, _) in steady(run, windows) {
         let header = record.response.as_ref().and_then(Response::header);

@@ -659,3 +659,29 @@ fn too_many_requests_needs_many_requests() {
     assert!(broken(0) && broken(10));
     assert!(!broken(40), "abandoned writes may still be queued");
 }
+
+#[test]
+fn the_exempt_share_counts_the_start_the_fault_and_the_recovery() {
+    let share = |exemptions: &[Exemption]| {
+        let (calls, leaders) = (&BTreeMap::new(), &[LeaderChange { at_ns: 0, member: 1, term: 2 }]);
+        let (end_ns, settings) = (100_000 * MS, settings());
+        check(&Run {
+            records: &[],
+            calls,
+            members: 3,
+            exemptions,
+            leaders,
+            candidacies: None,
+            end_ns,
+            settings,
+        })
+        .exempt_permille
+    };
+    assert_eq!(share(&[]), 50, "the first five seconds");
+    let kill = |members| {
+        Exemption::of_members(members, 20_000 * MS..55_000 * MS, "kill".into(), Impact::Outage)
+    };
+    assert_eq!(share(&[kill(vec![1, 2])]), 450, "no quorum for 35 s, and 5 s to recover");
+    assert_eq!(share(&[kill(vec![2])]), 250, "5 s at each of three edges, and one member for 30 s");
+    assert_eq!(Exemption::from(&FaultSpan::from(&kill(vec![2]))), kill(vec![2]));
+}

@@ -1,6 +1,6 @@
 //! Splits a run into windows: intervals in which the same quorum is healthy, meaning unaffected by any fault.
 
-use super::{FaultSpan, LeaderChange, ServedRun, Strikes};
+use super::{Exemption, LeaderChange, Run};
 use crate::words;
 
 /// A bit set of members; member 1 is bit 0.
@@ -29,7 +29,7 @@ impl Window {
     }
 
     /// Returns whether a member is stable at `at_ns`: healthy for at least the recovery timeout.
-    pub(super) fn is_stable(&self, run: &ServedRun<'_>, member: u64, at_ns: u64) -> bool {
+    pub(super) fn is_stable(&self, run: &Run<'_>, member: u64, at_ns: u64) -> bool {
         let place = member.checked_sub(1).and_then(|place| usize::try_from(place).ok());
         let since_ns = place.and_then(|place| self.able_since_ns.get(place));
         let settled = |since_ns: &u64| since_ns.saturating_add(run.settings.recovery_ns) <= at_ns;
@@ -38,12 +38,7 @@ impl Window {
 
     /// Returns whether, at `at_ns`, the leader had led and it and a quorum had been healthy for at least the recovery
     /// timeout, so that no other member could win an election.
-    pub(super) fn kept_quorum(
-        &self,
-        run: &ServedRun<'_>,
-        leader: &LeaderChange,
-        at_ns: u64,
-    ) -> bool {
+    pub(super) fn kept_quorum(&self, run: &Run<'_>, leader: &LeaderChange, at_ns: u64) -> bool {
         let settled = (1..=run.members).filter(|one| self.is_stable(run, *one, at_ns)).count();
         let led_ns = at_ns.saturating_sub(leader.at_ns);
         self.is_stable(run, leader.member, at_ns)
@@ -52,12 +47,12 @@ impl Window {
     }
 
     /// Returns the time at which the window becomes steady: its start plus the recovery timeout (ns).
-    pub(super) fn steady_ns(&self, run: &ServedRun<'_>) -> u64 {
+    pub(super) fn steady_ns(&self, run: &Run<'_>) -> u64 {
         self.from_ns.saturating_add(run.settings.recovery_ns)
     }
 
     /// Returns whether an interval falls entirely within the steady part of the window.
-    pub(super) fn covers(&self, run: &ServedRun<'_>, from_ns: u64, to_ns: u64) -> bool {
+    pub(super) fn covers(&self, run: &Run<'_>, from_ns: u64, to_ns: u64) -> bool {
         from_ns >= self.steady_ns(run) && to_ns <= self.to_ns
     }
 
@@ -72,13 +67,18 @@ impl Window {
 }
 
 /// Returns the windows of a run, sorted by time.
-pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
-    let of_members = run.faults.iter().filter(|span| span.strikes == Strikes::Members);
-    let spans: Vec<FaultSpan> = of_members.map(lasting).collect();
+pub(super) fn windows(run: &Run<'_>) -> Vec<Window> {
+    let of_members = run.exemptions.iter().filter(|exemption| exemption.scope.is_of_cluster());
+    let exemptions: Vec<Exemption> = of_members.map(lasting).collect();
     let mut edges: Vec<u64> = vec![0, run.end_ns];
-    edges.extend(spans.iter().flat_map(|span| [span.start_ns, span.end_ns]));
-    let degraded =
-        |at: u64| spans.iter().any(|span| span.degrades && span.start_ns <= at && at < span.end_ns);
+    edges.extend(
+        exemptions.iter().flat_map(|exemption| [exemption.interval.start, exemption.interval.end]),
+    );
+    let degraded = |at: u64| {
+        exemptions.iter().any(|exemption| {
+            exemption.degrades() && exemption.interval.start <= at && at < exemption.interval.end
+        })
+    };
     edges.extend(run.leaders.iter().map(|one| one.at_ns).filter(|at| degraded(*at)));
     edges.retain(|edge| *edge <= run.end_ns);
     edges.sort_unstable();
@@ -86,14 +86,16 @@ pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
     let mut windows: Vec<Window> = Vec::new();
     for edge in edges.windows(2) {
         let (from_ns, to_ns) = (edge[0], edge[1]);
-        let holding = spans.iter().filter(|span| span.start_ns <= from_ns && from_ns < span.end_ns);
-        let holding: Vec<&FaultSpan> = holding.collect();
+        let holding = exemptions.iter().filter(|exemption| {
+            exemption.interval.start <= from_ns && from_ns < exemption.interval.end
+        });
+        let holding: Vec<&Exemption> = holding.collect();
         let Some(able) = able(run.members, &holding) else { continue };
         if has_unhealthy_leader(run, from_ns, able, &holding) {
             continue;
         }
         let whole = u64::from(able.count_ones()) == run.members;
-        let since = since(&spans, from_ns);
+        let since = since(&exemptions, from_ns);
         let before = windows.last().filter(|before| before.to_ns == from_ns);
         let able_since_ns = (1..=run.members)
             .map(|member| match before {
@@ -109,18 +111,18 @@ pub(super) fn windows(run: &ServedRun<'_>) -> Vec<Window> {
 }
 
 /// Extends an instantaneous fault to 1 ns, so that it still starts a new window.
-fn lasting(span: &FaultSpan) -> FaultSpan {
-    let end_ns = span.end_ns.max(span.start_ns.saturating_add(1));
-    FaultSpan { end_ns, ..span.clone() }
+fn lasting(exemption: &Exemption) -> Exemption {
+    let end_ns = exemption.interval.end.max(exemption.interval.start.saturating_add(1));
+    Exemption { interval: exemption.interval.start..end_ns, ..exemption.clone() }
 }
 
 /// Describes the event at the window boundary `at_ns`.
-fn since(spans: &[FaultSpan], at_ns: u64) -> String {
-    let over = spans.iter().find(|span| span.end_ns == at_ns);
-    let begun = spans.iter().find(|span| span.start_ns == at_ns);
+fn since(exemptions: &[Exemption], at_ns: u64) -> String {
+    let over = exemptions.iter().find(|exemption| exemption.interval.end == at_ns);
+    let begun = exemptions.iter().find(|exemption| exemption.interval.start == at_ns);
     match (over, begun) {
-        (_, Some(begun)) => format!("the {} began", begun.what),
-        (Some(over), None) => format!("the {} ended", over.what),
+        (_, Some(begun)) => format!("the {} began", begun.cause.what),
+        (Some(over), None) => format!("the {} ended", over.cause.what),
         (None, None) if at_ns == 0 => "the run started".to_owned(),
         (None, None) => "an election".to_owned(),
     }
@@ -128,16 +130,17 @@ fn since(spans: &[FaultSpan], at_ns: u64) -> String {
 
 /// Returns the largest quorum with no fault on its members or on the links between them. Returns `None` if there is
 /// none, or if several are equally large, because it is then unknown which one will serve.
-fn able(members: u64, holding: &[&FaultSpan]) -> Option<Members> {
+fn able(members: u64, holding: &[&Exemption]) -> Option<Members> {
     let everybody: Members = (1..=members).filter_map(bit).fold(0, |all, bit| all | bit);
     let quorum = (members / 2 + 1) as u32;
     let set = |some: &[u64]| some.iter().filter_map(|one| bit(*one)).fold(0, |all, bit| all | bit);
-    let struck = holding.iter().filter(|span| span.rest.is_empty());
-    let unstruck = everybody & !struck.fold(0, |all, span| all | set(&span.group));
+    let struck = holding.iter().filter(|exemption| exemption.scope.receivers().is_empty());
+    let unstruck =
+        everybody & !struck.fold(0, |all, exemption| all | set(exemption.scope.members()));
     let links: Vec<(Members, Members)> = holding
         .iter()
-        .filter(|span| !span.rest.is_empty())
-        .map(|span| (set(&span.group), set(&span.rest)))
+        .filter(|exemption| !exemption.scope.receivers().is_empty())
+        .map(|exemption| (set(exemption.scope.members()), set(exemption.scope.receivers())))
         .collect();
     let divided = |some: Members| {
         links.iter().any(|(from, to)| {
@@ -158,12 +161,7 @@ fn able(members: u64, holding: &[&FaultSpan]) -> Option<Members> {
 }
 
 /// Returns whether the leader is outside the healthy quorum, and no active fault forces it to lose leadership.
-fn has_unhealthy_leader(
-    run: &ServedRun<'_>,
-    at_ns: u64,
-    able: Members,
-    holding: &[&FaultSpan],
-) -> bool {
+fn has_unhealthy_leader(run: &Run<'_>, at_ns: u64, able: Members, holding: &[&Exemption]) -> bool {
     let before = run.leaders.partition_point(|one| one.at_ns <= at_ns);
     let leader = before.checked_sub(1).map(|last| run.leaders[last].member);
     let Some(leader) = leader.filter(|leader| bit(*leader).is_some_and(|bit| able & bit == 0))
@@ -171,23 +169,30 @@ fn has_unhealthy_leader(
         return false;
     };
     let on = |side: &[u64]| side.contains(&leader);
-    let struck = |span: &&&FaultSpan| on(&span.group) || on(&span.rest);
-    let degrading: Vec<bool> = holding.iter().filter(struck).map(|span| span.degrades).collect();
+    let struck =
+        |exemption: &&&Exemption| on(exemption.scope.members()) || on(exemption.scope.receivers());
+    let degrading: Vec<bool> =
+        holding.iter().filter(struck).map(|exemption| exemption.degrades()).collect();
     // A slow leader also keeps its leadership during a partition that leaves it a quorum.
     !degrading.contains(&false)
         || degrading.contains(&true) && reaches_quorum(run.members, leader, holding)
 }
 
 /// Returns whether the leader has two-way links, however slow, to enough members to form a quorum.
-fn reaches_quorum(members: u64, leader: u64, holding: &[&FaultSpan]) -> bool {
-    let parts = |span: &FaultSpan, other: u64| {
-        if span.rest.is_empty() {
-            return span.group.contains(&leader) || span.group.contains(&other);
+fn reaches_quorum(members: u64, leader: u64, holding: &[&Exemption]) -> bool {
+    let parts = |exemption: &Exemption, other: u64| {
+        if exemption.scope.receivers().is_empty() {
+            return exemption.scope.members().contains(&leader)
+                || exemption.scope.members().contains(&other);
         }
-        let cuts = |from: u64, to: u64| span.group.contains(&from) && span.rest.contains(&to);
+        let cuts = |from: u64, to: u64| {
+            exemption.scope.members().contains(&from) && exemption.scope.receivers().contains(&to)
+        };
         other != leader && (cuts(leader, other) || cuts(other, leader))
     };
-    let is_reached = |other: &u64| holding.iter().all(|span| span.degrades || !parts(span, *other));
+    let is_reached = |other: &u64| {
+        holding.iter().all(|exemption| exemption.degrades() || !parts(exemption, *other))
+    };
     (1..=members).filter(is_reached).count() as u64 > members / 2
 }
 
@@ -204,4 +209,15 @@ fn names(some: Members) -> String {
         Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
         _ => all.concat(),
     }
+}
+
+/// The share of the run, per member, that lies outside the steady part of every window.
+pub(super) fn exempt_permille(run: &Run<'_>, windows: &[Window]) -> u32 {
+    let steady = |window: &Window| {
+        u128::from(window.to_ns.saturating_sub(window.steady_ns(run)))
+            * u128::from(window.able.count_ones())
+    };
+    let all = u128::from(run.end_ns) * u128::from(run.members);
+    let checked = (1000 * windows.iter().map(steady).sum::<u128>()).checked_div(all);
+    1000 - checked.unwrap_or(0) as u32
 }

@@ -92,7 +92,7 @@ pub(crate) fn relative(record: &Record, to: &Record) -> String {
 }
 
 /// Formats a count with a pluralized noun: `1 write`, `9 writes`.
-pub(crate) fn count(number: usize, one: &str) -> String {
+pub fn count(number: usize, one: &str) -> String {
     let more = if number == 1 { "" } else { "s" };
     format!("{number} {one}{more}")
 }

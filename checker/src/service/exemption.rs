@@ -1,0 +1,106 @@
+//! Exemptions from the availability checks.
+
+use std::ops::Range;
+
+/// Suspends the availability checks for one scope, during one interval, for one cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exemption {
+    /// What is exempt.
+    pub scope: Scope,
+    /// When (ns). The end is `u64::MAX` if the cause lasts to the end of the run.
+    pub interval: Range<u64>,
+    /// Why.
+    pub cause: Cause,
+}
+
+/// What an exemption covers. Members are numbered from 1.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// These members.
+    Members(Vec<u64>),
+    /// The links from some members to others.
+    Links {
+        /// The senders.
+        from: Vec<u64>,
+        /// The receivers.
+        to: Vec<u64>,
+    },
+    /// Client calls to these members.
+    Calls(Vec<u64>),
+    /// Client watch streams to these members.
+    Streams(Vec<u64>),
+    /// All client traffic to these members.
+    Clients(Vec<u64>),
+}
+
+/// The reason for an exemption.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    /// Its description in messages, such as `kill of m2`.
+    pub what: String,
+    /// Its effect on the scope.
+    pub impact: Impact,
+    /// The id of the plan's fault, if it is one.
+    pub fault: Option<u32>,
+}
+
+/// How a cause affects its scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Impact {
+    /// The scope does not work.
+    Outage,
+    /// An outage that starts by resetting peer connections, which both ends notice at once.
+    Reset,
+    /// The scope works, but slowly. A slow leader may keep its leadership and slow down the whole cluster.
+    Slowdown,
+    /// A slowdown in which a leader is asked to transfer its leadership.
+    Transfer,
+}
+
+impl Exemption {
+    /// An exemption of members for a cause that is no fault of the plan.
+    pub fn of_members(
+        members: Vec<u64>,
+        interval: Range<u64>,
+        what: String,
+        impact: Impact,
+    ) -> Exemption {
+        Exemption {
+            scope: Scope::Members(members),
+            interval,
+            cause: Cause { what, impact, fault: None },
+        }
+    }
+
+    /// Whether the scope still works, although slowly.
+    pub(super) fn degrades(&self) -> bool {
+        matches!(self.cause.impact, Impact::Slowdown | Impact::Transfer)
+    }
+}
+
+impl Scope {
+    /// The links between two groups; without receivers, the senders themselves.
+    pub fn links(from: Vec<u64>, to: Vec<u64>) -> Scope {
+        if to.is_empty() { Scope::Members(from) } else { Scope::Links { from, to } }
+    }
+
+    /// Whether it covers members or their links, rather than clients.
+    pub(super) fn is_of_cluster(&self) -> bool {
+        matches!(self, Scope::Members(_) | Scope::Links { .. })
+    }
+
+    /// The members that it names; of links, the senders.
+    pub(super) fn members(&self) -> &[u64] {
+        let (Scope::Members(members)
+        | Scope::Links { from: members, .. }
+        | Scope::Calls(members)
+        | Scope::Streams(members)
+        | Scope::Clients(members)) = self;
+        members
+    }
+
+    /// The receivers of links.
+    pub(super) fn receivers(&self) -> &[u64] {
+        if let Scope::Links { to, .. } = self { to } else { &[] }
+    }
+}
