@@ -18,10 +18,9 @@ mod upgrade;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anstream::{eprintln, print, println};
-use clap::{Parser, Subcommand};
-
 use all::Part;
+use anstream::{eprintln, println};
+use clap::{Parser, Subcommand};
 
 /// Every check of the project.
 #[derive(Parser)]
@@ -33,13 +32,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Rules that no standard tool checks: file sizes, module layers, dependency edges, planted bugs
+    /// Rules that no standard tool checks: file sizes, import cycles, planted bugs, links
     Tidy,
-    /// Prints the module layers that the imports imply, in the form of ci/layers.toml
-    #[command(alias = "floors")]
-    Layers,
-    /// Prints the 100 sentences in comments that lean on pronouns most, and how many each crate has
-    Prose,
     /// rustfmt, tidy, clippy for the plain and the simulated build, ruff and mypy
     Lint,
     /// Everything that `cargo test` runs
@@ -91,8 +85,6 @@ fn main() -> ExitCode {
     let root = workspace_root();
     let ok = match arguments.verb {
         Verb::Tidy => tidy::run(&root),
-        Verb::Layers => print_layers(&root),
-        Verb::Prose => print_prose(&root),
         Verb::Lint => Part::Lint.run(&root),
         Verb::Test => Part::Test.run(&root),
         Verb::Soak { item, seeds } => {
@@ -127,39 +119,6 @@ fn tune(root: &std::path::Path) -> bool {
 fn workspace_root() -> PathBuf {
     let own = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     own.parent().expect("ci lies in the workspace").to_path_buf()
-}
-
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
-fn print_layers(root: &std::path::Path) -> bool {
-    let (text, findings) = tidy::floors(root);
-    print!("{text}");
-    for finding in &findings {
-        eprintln!("{finding}");
-    }
-    findings.is_empty()
-}
-
-#[allow(clippy::print_stdout, reason = "a command for people")]
-fn print_prose(root: &std::path::Path) -> bool {
-    let mut crates = std::collections::BTreeMap::new();
-    let hardest = tidy::hard_sentences(root, 100);
-    for sentence in &hardest {
-        println!(
-            "{:>3} % {}:{} {}",
-            sentence.density / 10,
-            sentence.path,
-            sentence.line,
-            sentence.text
-        );
-        let folder = sentence.path.split('/').next().unwrap_or_default().to_owned();
-        *crates.entry(folder).or_insert(0) += 1;
-    }
-    let shares: Vec<String> = crates
-        .iter()
-        .map(|(name, count)| format!("{name} {count} ({} %)", count * 100 / hardest.len()))
-        .collect();
-    println!("the {} hardest: {}", hardest.len(), shares.join(", "));
-    true
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 //!
 //! `mettle-check --html` fills the page from a check's result. The simulator's reports add faults, leaders and seeds.
 
+pub mod junit;
 pub mod lanes;
 mod page;
 pub mod scene;

@@ -1,5 +1,6 @@
 //! Planted bugs that a night must catch: proof that the judge still sees.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
@@ -7,7 +8,6 @@ use serde::Deserialize;
 
 use super::clock::Clock;
 use super::record::Canary;
-use super::seeds::stir;
 use super::{screen, steps};
 
 /// How many each night has at least.
@@ -41,7 +41,7 @@ struct Row {
 }
 
 /// Wakes the canaries of a night one by one.
-pub(super) fn run(root: &Path, seed: u64, clock: &Clock) -> Vec<Canary> {
+pub(super) fn run(root: &Path, seed: &str, clock: &Clock) -> Vec<Canary> {
     let mut canaries = Vec::new();
     for bug in drawn(seed) {
         if canaries.len() >= LEAST && clock.share() > SHARE {
@@ -54,11 +54,15 @@ pub(super) fn run(root: &Path, seed: u64, clock: &Clock) -> Vec<Canary> {
 }
 
 /// The bugs that may be canaries, in the order in which a night takes them.
-fn drawn(seed: u64) -> Vec<Bug> {
+fn drawn(seed: &str) -> Vec<Bug> {
     let may = |bug: &Bug| bug.has_own_scenario() || QUICK.contains(&bug.name());
     let (mut own, mut quick): (Vec<Bug>, Vec<Bug>) =
         Bug::all().filter(may).partition(|bug| bug.has_own_scenario());
-    let lot = |bug: &Bug| bug.name().bytes().fold(seed, |lot, byte| stir(lot ^ u64::from(byte)));
+    let lot = |bug: &Bug| {
+        let mut hasher = DefaultHasher::new();
+        (seed, bug.name()).hash(&mut hasher);
+        hasher.finish()
+    };
     own.sort_by_key(lot);
     quick.sort_by_key(lot);
     let rest = own.split_off(OWN.min(own.len()));
@@ -80,7 +84,8 @@ fn wake(root: &Path, bug: Bug) -> Canary {
     match steps::sim::<Hunted>(root, &words) {
         Ok(Hunted { bugs }) => {
             for Row { caught, checker, seeds, complaint } in bugs {
-                (canary.caught, canary.checker) = (caught, checker);
+                (canary.caught, canary.checker) =
+                    (caught, checker.map(|it| mettle_scenarios::checks::id(&it).to_owned()));
                 (canary.seeds, canary.complaint) = (seeds, complaint);
             }
         }
@@ -95,7 +100,7 @@ mod tests {
 
     #[test]
     fn quick_bugs_are_in_the_table_and_have_no_scenario() {
-        let names: Vec<String> = drawn(1).into_iter().map(|bug| bug.to_string()).collect();
+        let names: Vec<String> = drawn("1").into_iter().map(|bug| bug.to_string()).collect();
         assert!(QUICK.iter().all(|quick| names.iter().any(|name| name == quick)), "{names:?}");
         assert!(names.len() >= LEAST);
     }
@@ -106,9 +111,9 @@ mod tests {
             let first = drawn(seed).into_iter().take(LEAST);
             first.map(|bug| bug.to_string()).collect()
         };
-        assert_eq!(names(1), names(1));
-        assert_ne!(names(1), names(2));
-        let own = drawn(1).iter().take(LEAST).filter(|it| it.has_own_scenario()).count();
+        assert_eq!(names("1"), names("1"));
+        assert_ne!(names("1"), names("2"));
+        let own = drawn("1").iter().take(LEAST).filter(|it| it.has_own_scenario()).count();
         assert_eq!(own, OWN);
     }
 }

@@ -1,103 +1,121 @@
-//! Failures that say the same are one group: the checker, and the clause that the sweep gives.
+//! Merges the buckets of a sweep that have the same check and message, whatever their faults.
 
+use mettle_checker::words::count;
+use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 
-use super::small::Small;
+use super::FOLDER;
 
-/// Failures that say the same and had the same kinds of faults, as the JSON of a sweep lists them.
-#[derive(Clone, Debug, Default, Deserialize)]
+/// Failures with the same check, message and kinds of faults, as `sweep --json` lists them.
+#[derive(Deserialize)]
 pub(super) struct Bucket {
-    pub(super) checker: String,
-    pub(super) clause: String,
-    pub(super) count: u64,
-    pub(super) first: Failure,
+    checker: String,
+    clause: String,
+    count: u64,
+    first: Failure,
+    /// A [`Small`], or the reason why there is none.
+    #[serde(default)]
+    shrunk: serde_json::Value,
 }
 
-/// The example of a bucket.
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(super) struct Failure {
-    pub(super) seed: u64,
-    pub(super) verdict: String,
-    pub(super) reason: String,
-    pub(super) report: Option<String>,
-    pub(super) repro: String,
+#[derive(Deserialize)]
+struct Failure {
+    seed: u64,
+    verdict: String,
+    reason: String,
+    report: Option<String>,
+    repro: String,
 }
 
-/// Failures that say the same.
+/// Failures with the same check and message, and one example.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Group {
     pub(super) verdict: String,
     pub(super) checker: String,
-    /// The clause of their buckets.
+    /// The message without its numbers.
     pub(super) sentence: String,
     pub(super) count: u64,
     pub(super) first_seed: u64,
-    /// What the first of them said.
     pub(super) reason: String,
-    /// The command that makes the first of them again.
+    /// The command that reproduces the example.
     pub(super) repro: String,
-    /// The report of the first, below the folder of nights.
+    /// The example's report, relative to the nightly page.
     pub(super) report: Option<String>,
-    /// What is left of the first when it is made small.
     #[serde(default)]
     pub(super) small: Option<Small>,
 }
 
+/// The shrunk example of a group.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Small {
+    pub(super) left: Left,
+    /// Whether each remaining fault and operation is known to be needed.
+    pub(super) complete: bool,
+    /// Its report, relative to the nightly page.
+    pub(super) report: String,
+    pub(super) repro: String,
+}
+
+/// The size of a shrunk run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Left {
+    faults: usize,
+    operations: usize,
+}
+
+impl Small {
+    /// Its size, as in `1 fault, 2 operations`.
+    pub(super) fn words(&self) -> String {
+        let end = if self.complete { "" } else { ", and perhaps fewer" };
+        format!(
+            "{}, {}{end}",
+            count(self.left.faults, "fault"),
+            count(self.left.operations, "operation")
+        )
+    }
+}
+
 impl Group {
-    /// Whether the judge could not decide, which is no failure of the server.
+    /// Whether the verdict is unknown, which is no failure of the server.
     pub(super) fn is_undecided(&self) -> bool {
         self.verdict == "unknown"
     }
 }
 
-/// Adds a bucket to its group; answers the group if the bucket is its first.
-pub(super) fn add<'a>(groups: &'a mut Vec<Group>, bucket: &Bucket) -> Option<&'a mut Group> {
-    let Bucket { checker, clause, count, first } = bucket;
-    let same = |group: &&mut Group| {
-        (&group.verdict, &group.checker, &group.sentence) == (&first.verdict, checker, clause)
-    };
-    if let Some(group) = groups.iter_mut().find(same) {
-        group.count += count;
-        return None;
+/// The groups of these buckets. The example of each is a shrunk one if possible, or else one with a report.
+pub(super) fn of(mut buckets: Vec<Bucket>) -> Vec<Group> {
+    buckets.sort_by_key(|it| (!it.shrunk.is_object(), it.first.report.is_none(), it.first.seed));
+    let mut groups: Vec<Group> = Vec::new();
+    for Bucket { checker, clause: sentence, count, first, shrunk } in buckets {
+        let Failure { seed: first_seed, verdict, reason, report, repro } = first;
+        let checker = checks::id(&checker).to_owned();
+        let is_same = |it: &&mut Group| {
+            (&it.verdict, &it.checker, &it.sentence) == (&verdict, &checker, &sentence)
+        };
+        if let Some(group) = groups.iter_mut().find(is_same) {
+            group.count += count;
+            continue;
+        }
+        let small = serde_json::from_value(shrunk)
+            .ok()
+            .map(|it: Small| Small { report: link(&it.report), ..it });
+        let report = report.as_deref().map(link);
+        groups.push(Group {
+            verdict,
+            checker,
+            sentence,
+            count,
+            first_seed,
+            reason,
+            repro,
+            report,
+            small,
+        });
     }
-    groups.push(Group {
-        verdict: first.verdict.clone(),
-        checker: checker.clone(),
-        sentence: clause.clone(),
-        count: *count,
-        first_seed: first.seed,
-        reason: first.reason.clone(),
-        repro: first.repro.clone(),
-        report: None,
-        small: None,
-    });
-    groups.last_mut()
+    groups
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn bucket(seed: u64, checker: &str, clause: &str) -> Bucket {
-        let object = serde_json::json!({
-            "checker": checker, "clause": clause, "faults": [format!("fault {seed}")], "count": 2,
-            "first": {
-                "seed": seed, "verdict": "broken", "reason": format!("revision {seed} is gone"),
-                "report": null, "repro": format!("--seed {seed}"),
-            },
-        });
-        serde_json::from_value(object).unwrap()
-    }
-
-    #[test]
-    fn the_first_bucket_of_a_group_stands_for_it() {
-        let mut groups = Vec::new();
-        assert!(add(&mut groups, &bucket(5, "header", "is gone")).is_some());
-        assert!(add(&mut groups, &bucket(6, "header", "is gone")).is_none());
-        assert!(add(&mut groups, &bucket(7, "session", "is gone")).is_some());
-        assert!(add(&mut groups, &bucket(8, "header", "came back")).is_some());
-        let counts: Vec<_> = groups.iter().map(|it| (it.count, it.first_seed)).collect();
-        assert_eq!(counts, [(4, 5), (2, 7), (2, 8)]);
-        assert_eq!(groups[0].repro, "--seed 5");
-    }
+/// A path from the workspace root, as a link from the nightly page.
+fn link(path: &str) -> String {
+    path.strip_prefix(FOLDER).map_or_else(|| format!("../../{path}"), |rest| rest[1..].to_owned())
 }

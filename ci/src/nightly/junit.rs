@@ -1,72 +1,52 @@
-//! A night as JUnit's XML, which every build server shows.
+//! The JUnit file of a nightly run: a test case for each part, each planted bug and each group of failures.
 
-use std::fmt::Write as _;
+use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
 use super::record::{Night, Outcome, Part};
 
-/// The file: a test case for each part, each canary and each group of failures.
 pub(super) fn text(night: &Night) -> String {
     let mut cases = Vec::new();
+    let mut add = |class: &str, name, status| {
+        cases.push(Case { class: class.to_owned(), name, seconds: None, status });
+    };
+    let failure = |text| Status::Failure(Problem { kind: "nightly".to_owned(), text });
     if let Some(why) = night.cut_short() {
-        cases.push(("night", "comes to its end".to_owned(), Some(why), false));
+        add("nightly", "completes".to_owned(), failure(why));
     }
     let gaps = night.sweep.gaps();
-    let gaps = (!gaps.is_empty()).then(|| gaps.join("\n"));
-    if night.groups.is_empty() || gaps.is_some() {
-        cases.push(("sweep", "fresh seeds".to_owned(), gaps, false));
+    if !gaps.is_empty() {
+        add("sweep", "fresh seeds".to_owned(), failure(gaps.join("\n")));
+    } else if night.groups.is_empty() {
+        add("sweep", "fresh seeds".to_owned(), Status::Pass);
     }
     for group in &night.groups {
         let text = format!("{} times, first: {}\n{}", group.count, group.reason, group.repro);
-        cases.push(("sweep", format!("{}: {}", group.checker, group.sentence), Some(text), false));
+        add("sweep", format!("{}: {}", group.checker, group.sentence), failure(text));
     }
     for canary in &night.canaries {
-        let why = canary.complaint.clone().unwrap_or_else(|| "not caught".to_owned());
-        let text = (!canary.caught).then(|| format!("{why}\n{}", canary.repro));
-        cases.push(("planted bugs", format!("{}: {}", canary.bug, canary.wrong), text, false));
+        let why = canary.complaint.as_deref().unwrap_or("not caught");
+        let status =
+            if canary.caught { Status::Pass } else { failure(format!("{why}\n{}", canary.repro)) };
+        add("planted bugs", format!("{}: {}", canary.bug, canary.wrong), status);
     }
-    let parts = night.plans.iter().map(|part| ("kept plans", part));
+    let plans = night.plans.iter().map(|part| ("saved plans", part));
     let slow_tier = night.slow_tier.iter().map(|part| ("cargo ci all", part));
-    for (suite, part) in parts.chain([("processes", &night.processes)]).chain(slow_tier) {
-        let Part { name, outcome, note, repro } = part;
-        let text = (*outcome == Outcome::Fail).then(|| format!("{note}\n{repro}"));
-        cases.push((suite, name.clone(), text, *outcome == Outcome::Skipped));
-    }
-    let failures = cases.iter().filter(|(_, _, text, _)| text.is_some()).count();
-    let mut xml = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuite name=\"nightly {}\" tests=\"{}\" failures=\"{failures}\" time=\"{:.0}\">\n",
-        night.date,
-        cases.len(),
-        night.seconds,
-    );
-    for (suite, name, text, is_skipped) in cases {
-        let inner = match text {
-            Some(text) => format!("<failure>{}</failure>", escaped(&text)),
-            None if is_skipped => "<skipped/>".to_owned(),
-            None => String::new(),
+    for (class, Part { name, outcome, note, repro }) in
+        plans.chain([("processes", &night.processes)]).chain(slow_tier)
+    {
+        let status = match outcome {
+            Outcome::Pass => Status::Pass,
+            Outcome::Fail => failure(format!("{note}\n{repro}")),
+            Outcome::Skipped => Status::Skipped,
         };
-        let name = escaped(&name);
-        let _ =
-            writeln!(xml, "  <testcase classname=\"{suite}\" name=\"{name}\">{inner}</testcase>");
+        add(class, name.clone(), status);
     }
-    xml + "</testsuite>\n"
-}
-
-/// Text as XML and HTML hold it. Control characters, which XML has no way to write, are left out.
-pub(super) fn escaped(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '&' => safe += "&amp;",
-            '<' => safe += "&lt;",
-            '>' => safe += "&gt;",
-            '"' => safe += "&quot;",
-            '\n' | '\t' => safe.push(letter),
-            _ if letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}') => {}
-            _ => safe.push(letter),
-        }
-    }
-    safe
+    let name = format!("nightly {}", night.date);
+    junit::document(
+        &name,
+        night.commit.as_deref().unwrap_or("unknown commit"),
+        &[Suite { name: name.clone(), cases }],
+    )
 }
 
 #[cfg(test)]
@@ -81,12 +61,10 @@ mod tests {
         night.sweep.pass = 1;
         let text = text(&night);
         assert!(text.contains("tests=\"3\" failures=\"1\""), "{text}");
-        assert!(text.contains("name=\"R2: a &lt; b\"><failure>not caught"), "{text}");
+        assert!(
+            text.contains("name=\"R2: a &lt; b\">\n      <failure") && text.contains(">not caught"),
+            "{text}"
+        );
         assert!(text.contains("<skipped/>"), "{text}");
-    }
-
-    #[test]
-    fn control_characters_are_left_out() {
-        assert_eq!(escaped("a\u{0}\u{1b}\"b\"\n"), "a&quot;b&quot;\n");
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use mettle_checker::words::xml as escaped;
+
 use super::groups::Group;
-use super::junit::escaped;
 use super::record::{Night, Outcome, Part};
 
 /// The trend shows so many nights.
@@ -227,8 +228,8 @@ fn list(title: &str, names: &BTreeSet<String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::nightly::groups::Small;
     use crate::nightly::record::Canary;
-    use crate::nightly::small::Small;
 
     fn night(date: &str, verdict: &str) -> Night {
         Night { date: date.into(), verdict: verdict.into(), ..Night::default() }

@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
-use super::steps::{self, Sweeper};
-use super::{FOLDER, screen};
+use super::{FOLDER, screen, steps};
 
 /// The command that runs each plan of a planted bug with its bug and without.
 const PLANTED: [&str; 2] = ["planted", "--kept"];
@@ -28,7 +27,7 @@ struct Row {
 pub(super) fn run(root: &Path) -> Vec<Part> {
     let mut parts = regressions(root);
     screen::progress("kept plans of planted bugs");
-    parts.push(planted(steps::answer(root, &Sweeper::Cargo("sim"), &PLANTED)));
+    parts.push(planted(steps::answer(root, &PLANTED)));
     parts
 }
 

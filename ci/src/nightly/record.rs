@@ -1,6 +1,6 @@
 //! What a night came to: the object that is kept from night to night.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +56,6 @@ pub(super) struct Sweep {
     pub(super) core_seconds: f64,
     pub(super) sim_seconds: f64,
     pub(super) peak_mb: f64,
-    /// How often each fault struck, and how often that had an effect.
-    pub(super) faults: BTreeMap<String, (u64, u64)>,
     /// What no run reached.
     pub(super) unreached: Unreached,
 }
@@ -131,7 +129,9 @@ impl Sweep {
         let absent = unreached.demanded.iter().filter(|_| *seeds >= DEMANDED_FROM);
         let absent = absent.map(|what| format!("none of {seeds} seeds had {what}"));
         let rules = unreached.rules.iter().filter(|_| *seeds >= DEMANDED_FROM);
-        let rules = rules.map(|name| format!("none of {seeds} seeds had a case for {name}"));
+        let rules = rules.map(|name| {
+            format!("none of {seeds} seeds had a case for {}", mettle_scenarios::checks::id(name))
+        });
         let calls = unreached.methods.iter().filter(|_| *seeds >= DEMANDED_FROM);
         let calls = calls.map(|path| format!("none of {seeds} seeds called {path}"));
         none.into_iter().chain(idle).chain(absent).chain(rules).chain(calls).collect()
@@ -169,11 +169,11 @@ impl Night {
 
     /// Which night it is, and how to make it again.
     pub(super) fn title(&self) -> String {
-        let Night { date, hours, seed_base, first_seed, .. } = self;
+        let Night { date, hours, seed_base, .. } = self;
         let commit = self.commit.as_ref().map_or(String::new(), |it| format!(" of {it}"));
         let shard = self.shard.as_ref().map_or(String::new(), |it| format!(" --shard {it}"));
         format!(
-            "night {date}{commit}: seeds from {first_seed}\n  \
+            "nightly run {date}{commit}\n  \
              again: cargo ci nightly --hours {hours} --seed-base {seed_base}{shard}"
         )
     }

@@ -44,7 +44,7 @@ impl Sweeper {
         })
     }
 
-    fn command(&self, root: &Path) -> Command {
+    pub(super) fn command(&self, root: &Path) -> Command {
         match self {
             Sweeper::Cargo(word) => {
                 let mut command = cargo(root);
@@ -90,26 +90,15 @@ pub(super) fn commit(root: &Path) -> Option<String> {
 
 /// What `cargo sim … --json` printed.
 pub(super) fn sim<T: DeserializeOwned>(root: &Path, words: &[&str]) -> Result<T, String> {
-    simulator(root, &Sweeper::Cargo("sim"), words)
-}
-
-/// What one of the builds of the simulator printed as JSON. A command that found something fails
-/// and prints all the same.
-pub(super) fn simulator<T: DeserializeOwned>(
-    root: &Path,
-    sweeper: &Sweeper,
-    words: &[&str],
-) -> Result<T, String> {
-    answer(root, sweeper, words).map(|(object, _)| object)
+    answer(root, words).map(|(object, _)| object)
 }
 
 /// The JSON of a command, and whether its exit code was 0.
 pub(super) fn answer<T: DeserializeOwned>(
     root: &Path,
-    sweeper: &Sweeper,
     words: &[&str],
 ) -> Result<(T, bool), String> {
-    let output = sweeper.command(root).args(words).arg("--json").output();
+    let output = cargo(root).arg("sim").args(words).arg("--json").output();
     let output = output.map_err(|cause| format!("the simulator cannot be started: {cause}"))?;
     let object = serde_json::from_slice(&output.stdout)
         .map_err(|_| format!("cargo sim {} gave no result: {}", words.join(" "), end(&output)))?;

@@ -1,19 +1,15 @@
-//! Rules that no compiler knows, each a function from the tree to findings.
+//! Project rules that no standard tool checks. Dependency rules are in `deny.toml`.
 
-mod edges;
+mod cycles;
+mod links;
 mod locks;
 mod planted;
-mod prose;
-mod rooms;
-mod signatures;
 mod source;
-mod words;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use anstream::{eprintln, println};
-pub(crate) use prose::Sentence;
 
 /// A broken rule: the place, the problem, and the remedy.
 #[derive(Debug, PartialEq, Eq)]
@@ -56,7 +52,7 @@ pub(crate) fn run(root: &Path) -> bool {
         eprintln!("{finding}");
     }
     if findings.is_empty() {
-        println!("tidy: nothing to say");
+        println!("tidy: ok");
     } else {
         eprintln!("tidy: {} findings", findings.len());
     }
@@ -66,29 +62,12 @@ pub(crate) fn run(root: &Path) -> bool {
 /// All rules over the whole tree.
 fn all(root: &Path) -> Vec<Finding> {
     let sources = sources(root);
-    let mut findings = Vec::new();
-    for source in &sources {
-        findings.extend(source::check(source));
-        findings.extend(words::check(source));
-        findings.extend(signatures::check(source));
-        findings.extend(prose::check(source));
-    }
-    findings.extend(words::names_in_architecture(root, &sources));
-    findings.extend(rooms::check(root, &sources));
-    findings.extend(edges::check(root));
+    let mut findings: Vec<Finding> = sources.iter().flat_map(source::check).collect();
+    findings.extend(cycles::check(&sources));
+    findings.extend(links::check(root));
     findings.extend(planted::check(&sources));
     findings.extend(locks::check(root, &sources));
     findings
-}
-
-/// The floors of every crate as its imports have them, and the circles that leave a crate without.
-pub(crate) fn floors(root: &Path) -> (String, Vec<Finding>) {
-    rooms::print(&sources(root))
-}
-
-/// The sentences in comments that lean on pronouns most.
-pub(crate) fn hard_sentences(root: &Path, count: usize) -> Vec<Sentence> {
-    prose::densest(&sources(root), count)
 }
 
 /// Every Rust file of ours, sorted.

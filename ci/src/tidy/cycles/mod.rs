@@ -1,17 +1,9 @@
-//! Rooms and floors: which room of a crate may import which.
-//!
-//! A *room* is a direct child of a crate's `src/`: a folder, or a file. A *floor* is a layer of
-//! `ci/layers.toml`. A room imports rooms of lower floors only. So the list
-//! excludes every circle between rooms, and a reader can start at the ground.
+//! The top-level modules of a crate import each other without cycles.
 
-mod floors;
 mod imports;
 mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-
-use floors::{FILE, Floors};
 
 use super::{Finding, Source};
 
@@ -21,55 +13,12 @@ type Place = (String, usize);
 /// The arrows of a crate: from a room to a room, with the first place that draws each.
 type Arrows = BTreeMap<(String, String), Place>;
 
-/// Checks the arrows of every crate against its listed layers.
-pub(super) fn check(root: &Path, sources: &[Source]) -> Vec<Finding> {
-    let text = std::fs::read_to_string(root.join(FILE)).unwrap_or_default();
-    let mut findings = Vec::new();
-    let listed = floors::listed(&text, &mut findings);
-    for layout in layout::crates(sources) {
-        let arrows = match arrows(&layout) {
-            Ok(arrows) => arrows,
-            Err(finding) => {
-                findings.push(finding);
-                continue;
-            }
-        };
-        let rooms = layout.rooms();
-        findings.extend(circles(&layout.name, &rooms, &arrows));
-        match listed.get(&layout.name) {
-            Some(floors) => findings.extend(against(&layout.name, floors, &rooms, &arrows)),
-            // A crate of one or two files has no floors to speak of.
-            None if rooms.len() <= 2 => {}
-            None => findings.push(Finding {
-                place: FILE.into(),
-                what: format!(
-                    "the modules of {} are not listed: `cargo ci layers` prints them",
-                    layout.name
-                ),
-            }),
-        }
-    }
-    findings
-}
-
-/// The floors of every crate as its imports have them, in the form of the table; circles and
-/// files that cannot be parsed are findings.
-pub(crate) fn print(sources: &[Source]) -> (String, Vec<Finding>) {
-    let (mut text, mut findings) = (String::new(), Vec::new());
-    for layout in layout::crates(sources) {
-        let rooms = layout.rooms();
-        match arrows(&layout) {
-            Ok(arrows) => {
-                let found = circles(&layout.name, &rooms, &arrows);
-                if found.is_empty() && rooms.len() > 2 {
-                    text.push_str(&floors::block_of(&layout.name, &rooms, &arrows));
-                }
-                findings.extend(found);
-            }
-            Err(finding) => findings.push(finding),
-        }
-    }
-    (text, findings)
+pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
+    let of_crate = |layout: layout::Crate<'_>| match arrows(&layout) {
+        Ok(arrows) => circles(&layout.name, &layout.rooms(), &arrows),
+        Err(unparsed) => vec![unparsed],
+    };
+    layout::crates(sources).into_iter().flat_map(of_crate).collect()
 }
 
 /// The arrows between the rooms of a crate.
@@ -114,7 +63,7 @@ fn circles(name: &str, rooms: &BTreeSet<String>, arrows: &Arrows) -> Vec<Finding
         findings.push(Finding {
             place: name.to_owned(),
             what: format!(
-                "the rooms {} import each other in a circle: {}",
+                "the modules {} import each other in a cycle: {}",
                 circle.join(", "),
                 ties.join(", ")
             ),
@@ -138,34 +87,6 @@ fn reach<'a>(room: &str, arrows: &'a Arrows) -> BTreeSet<&'a str> {
 fn targets<'a>(room: &str, arrows: &'a Arrows) -> impl Iterator<Item = &'a str> {
     let room = room.to_owned();
     arrows.keys().filter(move |(from, _)| *from == room).map(|(_, to)| to.as_str())
-}
-
-/// Arrows that do not lead down, rooms without a floor, and floors without a room.
-fn against(name: &str, floors: &Floors, rooms: &BTreeSet<String>, arrows: &Arrows) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for room in rooms.iter().filter(|room| !floors.contains_key(*room)) {
-        findings.push(Finding {
-            place: FILE.into(),
-            what: format!("the module `{room}` of {name} has no layer"),
-        });
-    }
-    for room in floors.keys().filter(|room| !rooms.contains(*room)) {
-        findings
-            .push(Finding { place: FILE.into(), what: format!("{name} has no module `{room}`") });
-    }
-    for ((from, to), (path, line)) in arrows {
-        let (Some(above), Some(below)) = (floors.get(from), floors.get(to)) else { continue };
-        if below >= above {
-            findings.push(Finding {
-                place: format!("{path}:{line}"),
-                what: format!(
-                    "module `{from}` (layer {above}) imports `{to}` (layer {below}): move what \
-                     both need to a lower layer"
-                ),
-            });
-        }
-    }
-    findings
 }
 
 #[cfg(test)]
