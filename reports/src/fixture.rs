@@ -6,7 +6,6 @@ use mettle_checker::history::{
     ErrorAnswer, Header, History, KeyValue, Origin, PutRequest, PutResponse, RangeRequest,
     RangeResponse, Record, Request, Response,
 };
-
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{
     ClusterSettings, DiskSettings, Floor, Latency, LimitSettings, NetworkSettings, ServiceSettings,
@@ -90,6 +89,9 @@ pub(crate) fn passed() -> RunSummary {
         system: None,
         build: None,
         notes: Vec::new(),
+        check: None,
+        directed_tests: Vec::new(),
+        exempt_permille: None,
     };
     RunSummary {
         commands: commands(&verdict),
@@ -155,6 +157,7 @@ pub(crate) fn plan() -> Plan {
         traffic: Traffic { deadline_ns: 1000 * MILLISECOND, ..Traffic::default() },
         faults: vec![],
         dropped: vec![],
+        directed_tests: Some(vec![]),
         service: ServiceSettings::default(),
         floor: Floor { ok_operations: 1, ..Floor::default() },
         tape: None,

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use mettle_checker::{GUARANTEES, service};
+use mettle_scenarios::checks;
 use serde::Serialize;
 
 use crate::verdict::Verdict;
@@ -15,6 +15,8 @@ const OBSERVED: &str = "observe.";
 pub struct Examined<'a> {
     /// Its name, as a finding has it.
     pub name: &'a str,
+    /// Its id.
+    pub id: &'a str,
     /// What it asks.
     pub question: String,
     /// How many operations, responses, entries or moments it looked at.
@@ -30,6 +32,7 @@ pub fn examined(verdict: &Verdict) -> Vec<Examined<'_>> {
     let mut all: Vec<Examined<'_>> = looked
         .map(|(name, examined)| Examined {
             name,
+            id: checks::id(name),
             question: question(name),
             examined: *examined,
             found: verdict.findings.iter().filter(|finding| finding.checker == *name).count(),
@@ -45,12 +48,8 @@ pub(crate) fn is_observed(checker: &str) -> bool {
 }
 
 fn question(name: &str) -> String {
-    let of_history = GUARANTEES.iter().map(|one| (one.name, one.question));
-    let mut known = of_history.chain(service::RULES);
-    match known.find(|(known, _)| *known == name) {
-        Some((_, question)) => question.to_owned(),
-        None => name.strip_prefix(OBSERVED).unwrap_or(name).replace('_', " "),
-    }
+    let own = || name.strip_prefix(OBSERVED).unwrap_or(name).replace('_', " ");
+    crate::checks::meaning(name).map_or_else(own, str::to_owned)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //!
 //! Nothing here knows how a run was made: all comes in as plain values.
 
+pub mod checks;
 pub mod commands;
 #[cfg(test)]
 mod fixture;

@@ -7,13 +7,14 @@ mod tests;
 use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
-use mettle_checker::CHECKERS;
 use mettle_checker::history::History;
+use mettle_checker::service::ANSWERED;
+use mettle_checker::{CHECKERS, words};
+use mettle_scenarios::checks::id;
 
 use crate::guarantees::{self, is_observed};
 use crate::summary::{RunSummary, operation};
 use crate::verdict::{FaultCount, Finding, Moment, Status, Verdict};
-use mettle_checker::words;
 
 /// So many lines of a sentence are printed.
 const REASON_LINES: usize = 6;
@@ -26,7 +27,7 @@ const MOMENT: usize = 16;
 /// Where the value of a row begins.
 const VALUE: usize = 13;
 /// The way from a failure to its fix.
-const GUIDE: &str = "ci/nightly/README.md";
+const GUIDE: &str = "docs/nightly.md";
 
 const PLAIN: Style = Style::new();
 
@@ -109,7 +110,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
-    page.end(verdict.verdict, &first.checker);
+    page.end(verdict.verdict, id(&first.checker));
     page.text
 }
 
@@ -121,7 +122,7 @@ pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
     let report = summary.report.as_deref().map(words::printable);
     let mut parts = vec![page.text.trim_end()];
     if let Some(first) = summary.verdict.findings.first() {
-        parts.push(&first.checker);
+        parts.push(id(&first.checker));
         parts.extend(report.as_deref());
     }
     parts.join("  ")
@@ -139,7 +140,11 @@ fn seen_by_clients(findings: &[Finding]) -> Option<&Finding> {
 /// Who found it, how often, and the first line of what was found.
 fn brief(finding: &Finding, count: usize) -> String {
     let times = if count > 1 { format!(" ×{count}") } else { String::new() };
-    format!("{}{times}: {}", finding.checker, finding.reason.lines().next().unwrap_or_default())
+    format!(
+        "{}{times}: {}",
+        id(&finding.checker),
+        finding.reason.lines().next().unwrap_or_default()
+    )
 }
 
 fn capitals(verdict: Status) -> &'static str {
@@ -206,7 +211,7 @@ impl Page<'_> {
         let style = self.screen.palette.verdict(finding.verdict);
         let at = finding.at_ns.map_or_else(String::new, |at| format!(" at {}", words::time(at)));
         self.line("");
-        self.styled(&[(PLAIN, "  "), (style, &finding.checker), (PLAIN, &at)]);
+        self.styled(&[(PLAIN, "  "), (style, id(&finding.checker)), (PLAIN, &at)]);
         let width = self.screen.width - 2;
         let reason = finding.reason.lines().flat_map(|line| words::folded(line, width));
         let reason: Vec<String> = reason.collect();
@@ -300,36 +305,36 @@ impl Page<'_> {
         let time = if is_real { took } else { format!("{simulated:.1} s simulated in {took}") };
         self.row("time", &time);
         let operations = verdict.operations;
-        let has_faults = verdict.faults.iter().any(|fault| fault.armed > 0);
-        let because = if has_faults { ", as faults do" } else { "" };
-        self.row(
-            "operations",
-            &format!(
-                "{} ok, {} refused, {} of unknown outcome{because}",
-                operations.ok, operations.fail, operations.unknown
-            ),
-        );
+        let (ok, fail, unknown) = (operations.ok, operations.fail, operations.unknown);
+        self.row("operations", &format!("{ok} ok, {fail} failed, {unknown} of unknown outcome"));
         let faults = verdict.faults.iter().map(|fault| {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
             let what = match (fired, skipped) {
-                (0, 0) => "never due".to_owned(),
-                (0, _) if *armed == 0 => "skipped: drawn, and impossible here".to_owned(),
-                (0, _) => "skipped: nobody to strike".to_owned(),
-                (_, 0) => format!("{effect} felt"),
-                _ => format!("{effect} felt, {skipped} skipped"),
+                (0, 0) => "never triggered".to_owned(),
+                (0, _) if *armed == 0 => "skipped: impossible in this cluster".to_owned(),
+                (0, _) => "skipped: no target".to_owned(),
+                (_, 0) => format!("{effect} with effect"),
+                _ => format!("{effect} with effect, {skipped} skipped"),
             };
             format!("{} {fired} of {armed} ({what})", name.replace('_', " "))
         });
         if !verdict.faults.is_empty() {
             self.row("faults", &faults.collect::<Vec<_>>().join(", "));
         }
+        if !verdict.directed_tests.is_empty() {
+            self.row("directed", &verdict.directed_tests.join(", "));
+        }
         let reached = verdict.probes.values().filter(|count| **count > 0).count();
-        let paths = if is_real { String::new() } else { format!(", {reached} rare paths reached") };
-        self.row("leaders", &format!("{} elected{paths}", verdict.leaders));
-        let held = guarantees::examined(verdict);
-        let looked: u64 = held.iter().map(|one| one.examined).sum();
-        let guarantees = format!("all {} guarantees, which looked at {looked} things", held.len());
-        self.row("held", &guarantees);
+        let probes = if is_real { String::new() } else { format!(", {reached} probes reached") };
+        self.row("leaders", &format!("{} elected{probes}", verdict.leaders));
+        let exempt = verdict.exempt_permille.filter(|_| verdict.examined.contains_key(ANSWERED));
+        let exempt = exempt.map_or_else(String::new, |permille| {
+            format!(
+                "; {} % of the run was exempt from the availability checks",
+                permille.div_ceil(10)
+            )
+        });
+        self.row("checks", &format!("{} passed{exempt}", guarantees::examined(verdict).len()));
         let build = verdict.build.as_ref().map(|build| format!("build {build}"));
         match (is_real, build) {
             (false, Some(build)) => self.row("hash", &format!("{} ({build})", verdict.trace_hash)),

@@ -65,6 +65,9 @@ pub struct Verdict {
     pub verdict: Status,
     /// Who found it; nothing for a pass.
     pub checker: Option<String>,
+    /// The id of that check, such as `raft.vote_durable`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
     /// What was found, in a sentence or a few; nothing for a pass.
     pub reason: Option<String>,
     /// All that was found, the one that counts first.
@@ -105,6 +108,12 @@ pub struct Verdict {
     /// Findings that do not count, since they concern promises that this system does not make.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Finding>,
+    /// The directed tests that ran.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub directed_tests: Vec<String>,
+    /// The share of the run, per member, that was exempt from the availability checks. Older reports lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exempt_permille: Option<u32>,
 }
 
 /// A line of how a finding came to be.

@@ -4,6 +4,8 @@
 //! does, with every choice made. The simulator's planner draws one from the other.
 
 pub mod catalog;
+pub mod checks;
+pub mod directed;
 pub mod fault;
 pub mod file;
 pub mod invocation;

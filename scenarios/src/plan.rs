@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::LoadError;
+use crate::directed::DirectedTest;
 use crate::error::{Complaint, excerpt};
 use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
@@ -69,6 +70,10 @@ pub struct Plan {
     /// The words of faults that a swarm drew and that are impossible in this run. They count as skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<String>,
+    /// The directed tests that run after the traffic. An older plan has no list: its seed draws them from the basic
+    /// tests, or from all if `service.trials` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directed_tests: Option<Vec<DirectedTest>>,
     /// What is asked of the service.
     #[serde(default)]
     pub service: ServiceSettings,

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use toml::de::DeTable;
 
+use crate::directed::Selection;
 use crate::error::{Complaint, LoadError};
 use crate::fault::{FaultRule, Story};
 use crate::number::Number;
@@ -22,6 +23,8 @@ use crate::swarm::Swarm;
 use crate::tape::Tape;
 use crate::time::Draw;
 
+#[cfg(test)]
+pub(crate) use schema::keys;
 pub use schema::schema;
 
 /// How many seeds a scenario fixes for `cargo ci all scenarios`.
@@ -62,6 +65,8 @@ pub struct Scenario {
     pub swarm: Option<Swarm>,
     /// The faults.
     pub faults: Vec<FaultRule>,
+    /// The directed tests that run after the traffic.
+    pub directed_tests: Selection,
     /// What is asked of the service.
     pub service: ServiceSettings,
     /// What a run must reach.
@@ -148,7 +153,7 @@ fn read(
     let why = root.required("why")?;
     let Cluster { members, settings: cluster, converge_ns } = Cluster::load(&root)?;
     let network =
-        Keys::read(root.section("network", "[network]")?.as_ref(), NetworkSettings::read)?;
+        Keys::read(root.section("network", "[network]")?.as_ref(), NetworkSettings::read_keys)?;
     let TrafficTable { duration_ns, drawn, traffic } =
         Keys::read(root.section("traffic", "[traffic]")?.as_ref(), Traffic::read)?;
     let unrestricted = root.flag("unrestricted")?.unwrap_or(false);
@@ -164,16 +169,17 @@ fn read(
         members,
         cluster,
         converge_ns,
-        limits: Keys::read(root.section("limits", "[limits]")?.as_ref(), LimitSettings::read)?,
+        limits: Keys::read(root.section("limits", "[limits]")?.as_ref(), LimitSettings::read_keys)?,
         network,
-        disk: Keys::read(root.section("disk", "[disk]")?.as_ref(), DiskSettings::read)?,
+        disk: Keys::read(root.section("disk", "[disk]")?.as_ref(), DiskSettings::read_keys)?,
         service: Keys::read(root.section("service", "[service]")?.as_ref(), ServiceSettings::read)?,
-        floor: Keys::read(root.section("floor", "[floor]")?.as_ref(), FloorRule::read)?,
+        floor: Keys::read(root.section("floor", "[floor]")?.as_ref(), FloorRule::read_keys)?,
         duration_ns,
         traffic,
         tape: None,
         swarm: swarm.map(|section| Keys::read(Some(&section), Swarm::read)).transpose()?,
         faults,
+        directed_tests: Selection::read(&root)?,
         warnings: Vec::new(),
     };
     scenario.tape = taped::read(&root, &scenario, drawn)?;

@@ -135,7 +135,7 @@ pub(crate) struct ReplayArgs {
     /// A report folder, as `run`, `sweep` and `shrink` write them
     pub(crate) report_dir: PathBuf,
     /// With --before-violation: before what this checker found, such as linearizability
-    #[arg(long, value_name = "NAME", requires = "before_violation")]
+    #[arg(long, value_name = "NAME", requires = "before_violation", value_parser = check)]
     pub(crate) checker: Option<String>,
     /// One JSON object on standard output, everything else on standard error
     #[arg(long)]
@@ -158,7 +158,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(value_name = "REPORT_DIR_OR_PLAN")]
     pub(crate) plan: PathBuf,
     /// Keep to what this checker found, such as linearizability [default: what was found first]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = check)]
     pub(crate) checker: Option<String>,
     /// Runs at a time [default: one for each core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -187,7 +187,7 @@ pub(crate) struct WhyArgs {
     pub(crate) report_dir: PathBuf,
     /// Ask about what this checker found, such as linearizability [default: what the run was made small
     /// for, or what was found first]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = check)]
     pub(crate) checker: Option<String>,
     /// Answer after so long, with what is known by then
     #[arg(long, value_name = "SECONDS", default_value_t = 110)]
@@ -307,6 +307,12 @@ fn moment(text: &str) -> Result<u64, String> {
 fn member(text: &str) -> Result<u8, String> {
     let number = text.strip_prefix('m').and_then(|number| number.parse().ok());
     number.filter(|number| *number > 0).ok_or_else(|| "write a member, such as m2".to_owned())
+}
+
+/// Takes the id or the long name of a check.
+#[allow(clippy::unnecessary_wraps, reason = "the signature of a clap parser")]
+fn check(name: &str) -> Result<String, String> {
+    Ok(mettle_scenarios::checks::in_verdict(name))
 }
 
 #[cfg(test)]

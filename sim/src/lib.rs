@@ -18,7 +18,7 @@ pub use mettle_harness::{
     invariant, machine, member, net, observe, outcome, planner, recorder, run, run_context,
     sabotage, stream, system, target, trace, traffic, workload,
 };
-use mettle_harness::{child, rule_names, seen};
+use mettle_harness::{child, seen};
 #[cfg(madsim)]
 pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};

@@ -7,6 +7,8 @@ use mettle_checker::history::History;
 use mettle_checker::words::row::of_history;
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
+use mettle_scenarios::checks::id;
+use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::{Plan, fault as table};
 use serde::Serialize;
 
@@ -62,7 +64,7 @@ pub(super) fn collect<'a>(
     let operations = verdict.operations;
     let findings = verdict.findings.iter().map(|finding| Finding {
         verdict: finding.verdict.name(),
-        checker: &finding.checker,
+        checker: id(&finding.checker),
         reason: &finding.reason,
         at_ns: finding.at_ns,
         records: &finding.records,
@@ -81,7 +83,7 @@ pub(super) fn collect<'a>(
         title: plan.title.clone(),
         subtitle: format!("{} · seed {}{planted}{system}{build}", verdict.scenario, verdict.seed),
         verdict: verdict.verdict.name(),
-        checker: verdict.checker.as_deref(),
+        checker: verdict.checker.as_deref().map(id),
         repro: verdict.with_build(&commands.again),
         figures: figures(verdict, scene.end),
         operations: [operations.ok, operations.fail, operations.unknown],
@@ -100,7 +102,8 @@ fn fault(span: &FaultSpan) -> Fault<'_> {
     Fault {
         id: span.id,
         name: &span.name,
-        family: row.map(|(family, _)| family.name),
+        family: DirectedTest::with_id(span.id)
+            .map_or(row.map(|(family, _)| family.name), |_| Some("directed")),
         meanwhile: match row.map(|(_, kind)| kind.meanwhile) {
             None | Some(table::Meanwhile::Running) => Meanwhile::Running,
             Some(table::Meanwhile::Frozen) => Meanwhile::Frozen,
@@ -121,6 +124,13 @@ fn figures(verdict: &Verdict, end_ns: u64) -> Vec<(String, String, String)> {
     all.extend(verdict.faults.iter().map(|fault| {
         let fired = format!("{}/{}", fault.fired, fault.armed);
         figure(&fault.name.replace('_', " "), fired, format!(" fired · effect {}", fault.effect))
+    }));
+    all.extend(verdict.exempt_permille.map(|permille| {
+        figure(
+            "exempt",
+            format!("{} %", permille.div_ceil(10)),
+            " from availability checks".to_owned(),
+        )
     }));
     let hash: String = verdict.trace_hash.chars().take(16).collect();
     all.push(figure("event hash", hash, "…".to_owned()));

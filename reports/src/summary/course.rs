@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use mettle_checker::history::{Outcome, Record};
 use mettle_checker::words;
+use mettle_scenarios::directed::DirectedTest;
 
 use crate::timeline::{FaultSpan, Timeline};
 use crate::verdict::{Finding, Moment};
@@ -94,6 +95,9 @@ fn fault(span: &FaultSpan) -> String {
     let name = span.name.replace('_', " ");
     let until = span.end_ns.filter(|end| *end > span.start_ns);
     let until = until.map_or_else(String::new, |end| format!(", until {}", words::time(end)));
+    if DirectedTest::with_id(span.id).is_some() {
+        return format!("directed test {}{until}", span.name);
+    }
     format!("{name} {}{until}", span.target)
 }
 

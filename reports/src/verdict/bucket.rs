@@ -23,7 +23,7 @@ pub struct Bucket {
 
 impl fmt::Display for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.checker, self.clause)
+        write!(f, "{}: {}", mettle_scenarios::checks::id(&self.checker), self.clause)
     }
 }
 

@@ -23,6 +23,7 @@ fn defaults() -> Value {
     json!({
         "plants": [],
         "faults": [],
+        "directed_tests": [],
         "cluster": ClusterSettings::<u64>::default(),
         "limits": LimitSettings::shipped(),
         "network": NetworkSettings::<u64>::default(),

@@ -4,6 +4,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
+use crate::directed::{self, DirectedTest, Selection};
 use crate::fault;
 use crate::reader::{Asked, Form, Keys, definitions, table};
 use crate::settings::{
@@ -15,24 +16,25 @@ use crate::swarm::Swarm;
 const WIDTH: usize = 100;
 
 /// The keys of a scenario, each with what may be written there.
-pub(super) fn keys() -> Vec<Asked> {
+pub(crate) fn keys() -> Vec<Asked> {
     let settings = |key, keys| Asked::of(key, Form::Table(keys));
     vec![
         Asked::needed("title", Form::Text),
         Asked::needed("why", Form::Text),
         Asked::of("seeds", Form::Defined("seeds")),
         Asked::of("unrestricted", Form::Flag).usually("false".to_owned()),
+        Asked::of(directed::KEY, Form::Defined(directed::KEY)),
         settings("swarm", Keys::forms(Swarm::read)),
         Asked::needed("cluster", Form::Table(Keys::forms(Cluster::read))),
-        settings("limits", Keys::forms(LimitSettings::read)),
-        settings("network", Keys::forms(NetworkSettings::read)),
-        settings("disk", Keys::forms(DiskSettings::read)),
+        settings("limits", Keys::forms(LimitSettings::read_keys)),
+        settings("network", Keys::forms(NetworkSettings::read_keys)),
+        settings("disk", Keys::forms(DiskSettings::read_keys)),
         settings("traffic", Keys::forms(Traffic::read)),
         Asked::of("operation", Form::Defined("operations")),
         Asked::of("watch", Form::Defined("watches")),
         Asked::of("fault", Form::Defined("faults")),
         settings("service", Keys::forms(ServiceSettings::read)),
-        settings("floor", Keys::forms(FloorRule::read)),
+        settings("floor", Keys::forms(FloorRule::read_keys)),
     ]
 }
 
@@ -51,6 +53,8 @@ pub fn schema() -> String {
         named.map(|(name, schema)| (name.to_owned(), schema)).collect();
     all.extend(fault::definitions());
     all.insert("seeds".to_owned(), seeds);
+    let tests = json!({ "type": "array", "items": { "enum": DirectedTest::NAMES } });
+    all.insert(directed::KEY.to_owned(), json!({ "anyOf": [{ "enum": Selection::WORDS }, tests] }));
     let mut schema = table(&keys());
     schema["$schema"] = "http://json-schema.org/draft-07/schema#".into();
     schema["title"] = "A scenario of Mettle's simulator".into();

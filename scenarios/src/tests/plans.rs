@@ -138,6 +138,7 @@ fn plan(seed: u64, network: Latency, faults: Vec<PlannedFault>) -> Plan {
         traffic: Traffic { pace_ns: 1, keys: 2, progress_every_ns: 0, ..Traffic::default() },
         faults,
         dropped: Vec::new(),
+        directed_tests: Some(vec![crate::directed::DirectedTest::LongRead]),
         service: ServiceSettings::default(),
         floor: Floor {
             ok_operations: 1,

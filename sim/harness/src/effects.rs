@@ -1,15 +1,17 @@
 //! Counts for each fault of the plan: armed, fired, and whether anything observable changed.
 
-mod strike;
+mod exemptions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use mettle_checker::service;
+use mettle_checker::service::{self, Exemption, Impact, Scope};
 use mettle_reports::timeline::FaultSpan;
 #[cfg(madsim)]
 use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::FaultCount;
+use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{DiskEffect, DiskHandle};
@@ -25,12 +27,23 @@ pub struct Ledger(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     spans: Vec<FaultSpan>,
-    /// What the judge of the service is told, with the place of the span that it belongs to.
-    strikes: Vec<(usize, service::FaultSpan)>,
+    /// Each exemption, with what ends it if it is still open.
+    exemptions: Vec<(Option<Until>, Exemption)>,
+    /// The index in `spans` of the directed test that is running.
+    test: Option<usize>,
     fired: BTreeMap<u32, u64>,
     skipped: BTreeSet<u32>,
     struck: BTreeMap<u32, Vec<Member>>,
     effects: BTreeMap<u32, Vec<Effect>>,
+}
+
+/// The event that ends an open exemption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Until {
+    /// The fault with this index in `spans` is healed.
+    Healed(usize),
+    #[cfg(madsim)]
+    Promoted(Member),
 }
 
 /// Names one stretch of time in which a fault held.
@@ -95,8 +108,8 @@ impl Ledger {
         *state.fired.entry(id).or_default() += 1;
         state.struck.insert(id, resolved.group.clone());
         let place = state.spans.len();
-        let strikes = strike::spans(planned, resolved, now_ns);
-        state.strikes.extend(strikes.into_iter().map(|strike| (place, strike)));
+        let earned = exemptions::of(planned, resolved, now_ns).into_iter();
+        state.exemptions.extend(earned.map(|it| (Some(Until::Healed(place)), it)));
         state.spans.push(FaultSpan {
             id,
             name: planned.fault.word().to_owned(),
@@ -107,86 +120,130 @@ impl Ledger {
         Span(place)
     }
 
-    /// It is over.
+    /// Records that a fault is healed.
     pub fn healed(&self, span: Span, now_ns: u64) {
-        let mut state = self.state();
-        state.spans[span.0].end_ns = Some(now_ns);
-        for (_, strike) in state.strikes.iter_mut().filter(|(place, _)| *place == span.0) {
-            strike.end_ns = now_ns;
-        }
+        self.state().spans[span.0].end_ns = Some(now_ns);
+        self.each_until(Until::Healed(span.0), |exemption| exemption.interval.end = now_ns);
     }
 
-    /// Clients notice what the fault did to their connections only at this time.
+    /// Extends a fault's exemption of clients to the time at which they notice their dead connections.
     pub fn noticed(&self, span: Span, at_ns: u64) {
-        let mut state = self.state();
-        let of_clients = |(place, strike): &&mut (usize, service::FaultSpan)| {
-            *place == span.0 && strike.strikes == service::Strikes::Clients
-        };
-        for (_, strike) in state.strikes.iter_mut().filter(of_clients) {
-            strike.end_ns = strike.end_ns.max(at_ns);
+        self.each_until(Until::Healed(span.0), |Exemption { scope, interval, .. }| {
+            if matches!(scope, Scope::Clients(_)) {
+                interval.end = interval.end.max(at_ns);
+            }
+        });
+    }
+
+    fn each_until(&self, until: Until, mut change: impl FnMut(&mut Exemption)) {
+        for (_, exemption) in
+            self.state().exemptions.iter_mut().filter(|(own, _)| *own == Some(until))
+        {
+            change(exemption);
         }
     }
 
-    /// The run froze these members by itself for a while.
-    pub fn froze(&self, members: &[Member], from_ns: u64, to_ns: u64) {
-        let span = service::FaultSpan { end_ns: to_ns, ..strike::frozen(members, from_ns) };
-        self.state().strikes.push((usize::MAX, span));
+    fn exempt(&self, members: &[Member], interval: Range<u64>, what: String, impact: Impact) {
+        let exemption = Exemption::of_members(exemptions::numbers(members), interval, what, impact);
+        self.state().exemptions.push((None, exemption));
     }
 
-    /// A member is down for a while, and gets another program.
+    /// Opens the interval of a directed test in the timeline.
+    pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
+        let mut state = self.state();
+        state.test = Some(state.spans.len());
+        let (id, name) = (test.id(), test.name().to_owned());
+        state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
+    }
+
+    /// Closes that interval. A test that took no time was skipped, and is removed.
+    pub(crate) fn test_ended(&self, now_ns: u64) {
+        let mut state = self.state();
+        let Some(index) = state.test.take() else { return };
+        state.spans[index].end_ns = Some(now_ns);
+        if state.spans[index].start_ns == now_ns && index + 1 == state.spans.len() {
+            state.spans.pop();
+        }
+    }
+
+    /// Exempts members that the current directed test disturbed.
+    pub fn froze(&self, members: &[Member], from_ns: u64, to_ns: u64) {
+        let test = {
+            let state = self.state();
+            state.test.map(|index| format!("directed test {}", state.spans[index].name))
+        };
+        self.exempt(
+            members,
+            from_ns..to_ns,
+            test.unwrap_or_else(|| "freeze".to_owned()),
+            Impact::Outage,
+        );
+    }
+
+    /// Exempts a member that is down while its version changes.
     #[cfg(madsim)]
     pub fn restarted(&self, member: Member, from_ns: u64, to_ns: u64) {
-        let span = service::FaultSpan { end_ns: to_ns, ..strike::restarted(member, from_ns) };
-        self.state().strikes.push((usize::MAX, span));
+        self.exempt(
+            &[member],
+            from_ns..to_ns,
+            format!("version change of {member}"),
+            Impact::Outage,
+        );
     }
 
-    /// The run itself asked something of a member after which another may lead: `defragmentation of m2`.
+    /// Exempts a member during a maintenance call after which another member may lead.
     pub fn asked(&self, what: &str, member: Member, from_ns: u64, to_ns: u64) {
-        let span = service::FaultSpan { end_ns: to_ns, ..strike::asked(what, member, from_ns) };
-        self.state().strikes.push((usize::MAX, span));
+        self.exempt(&[member], from_ns..to_ns, format!("{what} of {member}"), Impact::Transfer);
     }
 
-    /// Enters when the tail of a disk's latency held its member up for so long that no server could answer in time.
+    /// Exempts members while the tail latency of their disks exceeded what any server could hide.
     #[cfg(madsim)]
     pub fn stalled(&self, disks: &DiskHandle, members: u32) {
         for member in Member::all(members) {
             for stall in disks.with(member, |volume, _| volume.stalls().to_vec()) {
-                let span = strike::stalled(member, stall.start);
-                let span = service::FaultSpan { end_ns: stall.end, ..span };
-                self.state().strikes.push((usize::MAX, span));
+                self.exempt(&[member], stall, format!("disk stall of {member}"), Impact::Slowdown);
             }
         }
     }
 
-    /// Enters when the disk of a leader became full. The leader works in the room that a fault leaves, and the others
-    /// need their time for an election from that moment on.
+    /// Exempts a leader at the moment its disk becomes full. The fault leaves it some space, so the time for an election
+    /// counts from that moment.
     #[cfg(madsim)]
     pub fn filled(&self, disks: &DiskHandle, members: u32, leaders: &[Leadership]) {
         for member in Member::all(members) {
             for at_ns in disks.with(member, |volume, _| volume.filled()) {
                 let leader = leaders.iter().rfind(|leader| leader.at_ns <= at_ns);
                 if leader.is_some_and(|leader| leader.member == u32::from(member)) {
-                    self.state().strikes.push((usize::MAX, strike::filled(member, at_ns)));
+                    self.exempt(
+                        &[member],
+                        at_ns..at_ns,
+                        format!("full disk of {member}"),
+                        Impact::Outage,
+                    );
                 }
             }
         }
     }
 
-    /// A member is part of the cluster from now on, and does not vote yet.
+    /// Exempts a learner, which is part of no quorum, until its promotion.
     #[cfg(madsim)]
     pub fn learns(&self, member: Member, from_ns: u64) {
-        self.state().strikes.push((usize::MAX, strike::learner(member, from_ns)));
+        let what = format!("time of {member} as a learner");
+        let exemption = Exemption::of_members(
+            exemptions::numbers(&[member]),
+            from_ns..u64::MAX,
+            what,
+            Impact::Outage,
+        );
+        self.state().exemptions.push((Some(Until::Promoted(member)), exemption));
     }
 
-    /// The member votes.
+    /// Ends the exemption of a learner.
     #[cfg(madsim)]
     pub fn votes(&self, member: Member, now_ns: u64) {
-        let learner = strike::learner(member, 0);
-        for (_, strike) in &mut self.state().strikes {
-            if strike.what == learner.what && strike.end_ns == u64::MAX {
-                strike.end_ns = now_ns;
-            }
-        }
+        self.each_until(Until::Promoted(member), |it| {
+            it.interval.end = it.interval.end.min(now_ns)
+        });
     }
 
     /// Something that counts as an effect, or may turn out to.
@@ -219,9 +276,14 @@ impl Ledger {
         self.state().spans.clone()
     }
 
-    /// Whom faults struck, as the judge of the service is told.
+    /// The exemptions from the availability checks so far.
+    pub fn exemptions(&self) -> Vec<Exemption> {
+        self.state().exemptions.iter().map(|(_, exemption)| exemption.clone()).collect()
+    }
+
+    /// [`Ledger::exemptions`] in their earlier form.
     pub fn strikes(&self) -> Vec<service::FaultSpan> {
-        self.state().strikes.iter().map(|(_, strike)| strike.clone()).collect()
+        self.exemptions().iter().map(Into::into).collect()
     }
 
     /// The count for each fault of the plan. `started` says whether a member has read its disk since.

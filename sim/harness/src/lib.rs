@@ -23,7 +23,6 @@ pub mod observe;
 pub mod outcome;
 pub mod planner;
 pub mod recorder;
-pub mod rule_names;
 pub mod run;
 pub mod run_context;
 pub mod sabotage;

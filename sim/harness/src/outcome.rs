@@ -5,7 +5,7 @@ mod still;
 use std::collections::BTreeMap;
 
 use mettle_checker::history;
-use mettle_checker::service::{Call, Candidacy, FaultSpan};
+use mettle_checker::service::{Call, Candidacy, Exemption, FaultSpan};
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::{FaultCount, Operations};
 use mettle_scenarios::tape::Tape;
@@ -45,7 +45,9 @@ pub struct Outcome {
     pub faults: Vec<FaultCount>,
     /// What happened when, as the page shows it.
     pub timeline: Timeline,
-    /// Whom faults struck, as the judge of the service is told.
+    /// The exemptions from the availability checks.
+    pub exemptions: Vec<Exemption>,
+    /// Those of the faults, in their earlier form.
     pub strikes: Vec<FaultSpan>,
     /// Who began each term, if anybody looked inside the members.
     pub candidacies: Option<Vec<Candidacy>>,

@@ -2,10 +2,12 @@
 //!
 //! In a plain build the members are real processes (see `machine`); who works with a run does not ask.
 
+use mettle_scenarios::checks;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+pub use mettle_scenarios::checks::HANDED_OVER;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
 use tonic::Status;
@@ -30,9 +32,6 @@ use crate::stream::FaultId;
 use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
 use crate::traffic::Taping;
-
-/// The rule about the answer to an order to hand over.
-pub const HANDED_OVER: &str = "a leader that says yes has handed over";
 
 /// The run's parts; clones are handles to the same ones.
 #[derive(Clone)]
@@ -93,6 +92,11 @@ impl RunContext {
         faults.any(|fault| fault.damages() && !matches!(fault, Fault::Operator(_)))
     }
 
+    /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
+    pub fn exempt_since(&self, members: &[Member], from_ns: u64) {
+        self.ledger.froze(members, from_ns, self.environment.now_ns());
+    }
+
     /// A rule has a case: something that could break the rule.
     pub fn looked(&self, rule: &'static str) {
         self.recorder.looked(rule);
@@ -119,9 +123,12 @@ impl RunContext {
         if !is_judged || elections >= 2 {
             return Ok(());
         }
-        self.looked(HANDED_OVER);
+        self.looked(checks::HANDED_OVER);
         if self.observer.leader() != Some(heir) {
-            self.broken(HANDED_OVER, format!("{leader} said yes, and {heir} has not been elected"));
+            self.broken(
+                checks::HANDED_OVER,
+                format!("{leader} said yes, and {heir} has not been elected"),
+            );
         }
         Ok(())
     }

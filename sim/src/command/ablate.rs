@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use mettle_reports::verdict::Status;
-use mettle_scenarios::Plan;
+use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::planted::Bug;
+use mettle_scenarios::{Plan, checks};
 use serde::Serialize;
 
 use super::hunt::{caught, hunt, plan_with};
@@ -76,20 +77,16 @@ fn row(args: &HuntArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, Harne
     (row.seed, row.checker) = (Some(catch.seed), Some(catch.checker));
     let plan = plan_with(bug, &scenario, catch.seed);
     let mut checkers = |words: &[Option<&'static str>]| {
-        let mut found = vec![None; words.len()];
-        parent::each(
-            words,
-            args.jobs(),
-            |word| parent::run(&RunJob::new(only(&plan, *word))).verdict,
-            |place, verdict| {
-                match verdict.map(caught) {
-                    Ok(catch) => found[place] = catch.map(|catch| catch.checker),
-                    Err(why) => errors.push(format!("{bug} with {:?}: {why}", words[place])),
-                }
-                true
-            },
-        );
-        found
+        let run = |word: Option<&str>| parent::run(&RunJob::new(only(&plan, word))).verdict;
+        let checker = |(verdict, word): (Result<_, _>, _)| {
+            let verdict = verdict.map_err(|why| errors.push(format!("{bug} with {word:?}: {why}")));
+            Some(caught(verdict.ok()?)?.checker)
+        };
+        parent::all(words.iter().copied(), args.jobs(), run)
+            .into_iter()
+            .zip(words)
+            .map(checker)
+            .collect::<Vec<_>>()
     };
     row.without_faults = checkers(&[None]).pop().flatten();
     if row.without_faults.is_none() {
@@ -102,6 +99,7 @@ fn row(args: &HuntArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, Harne
 /// What the rules of a plan begin with, each once.
 fn words(plan: &Plan) -> Vec<&'static str> {
     let mut words: Vec<_> = rules(plan).into_values().collect();
+    words.extend(planner::directed_tests(plan).iter().map(|test| test.name()));
     words.sort_unstable();
     words.dedup();
     words
@@ -122,13 +120,14 @@ fn rules(plan: &Plan) -> BTreeMap<u32, &'static str> {
 fn only(plan: &Plan, word: Option<&str>) -> Plan {
     let rules = rules(plan);
     let mut plan = plan.clone();
+    plan.directed_tests = Some(Vec::from_iter(word.and_then(DirectedTest::named)));
     plan.faults.retain(|planned| rules.get(&planner::rule_of(planned.id)).copied() == word);
     plan
 }
 
 fn line(row: &Row) -> String {
     let seed = row.seed.map_or_else(|| "-".to_owned(), |seed| seed.to_string());
-    let checker = row.checker.as_deref().unwrap_or("NOT CAUGHT");
+    let checker = row.checker.as_deref().map_or("NOT CAUGHT", checks::id);
     let with = |is_enough: bool| {
         let faults = row.alone.iter().filter(|(_, checker)| checker.is_some() == is_enough);
         faults.map(|(word, _)| *word).collect::<Vec<_>>().join(" ")

@@ -74,22 +74,19 @@ pub(super) fn caught(verdict: Verdict) -> Option<Catch> {
 
 /// Looks for the first seed, from 1 on, in which the bug is caught.
 pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> Hunt {
-    let seeds: Vec<u64> = (1..=most).collect();
     let mut hunt = Hunt::default();
-    parent::each(
-        &seeds,
+    let run = |seed| {
+        (seed, parent::run(&RunJob::new(plan_with(bug, scenario, seed))).verdict.map(caught))
+    };
+    parent::in_order(
+        1..=most,
         jobs,
-        |seed| parent::run(&RunJob::new(plan_with(bug, scenario, *seed))).verdict,
-        |place, verdict| {
-            match verdict.map(caught) {
-                // Later seeds may end first; those begun before go on and may still be earlier.
-                Ok(Some(catch)) if hunt.caught.as_ref().is_none_or(|it| catch.seed < it.seed) => {
-                    hunt.caught = Some(catch);
-                }
-                Ok(_) => {}
-                Err(why) => {
-                    hunt.errors.insert(seeds[place], why);
-                }
+        run,
+        |(_, end)| matches!(end, Ok(Some(_))),
+        |(seed, end)| {
+            match end {
+                Ok(catch) => hunt.caught = catch,
+                Err(why) => drop(hunt.errors.insert(seed, why)),
             }
             hunt.caught.is_none()
         },
@@ -132,13 +129,10 @@ pub(super) fn first_catch(
             verdict => verdict.map(|verdict| caught(verdict).map(|catch| catch.checker)),
         }
     };
-    let mut ends = BTreeMap::new();
-    parent::each(numbers.clone(), jobs, checker_of, |place, end| {
-        ends.extend(end.transpose().map(|end| (place as u64, end)));
-        ends.is_empty()
-    });
-    let Some((place, checker)) = ends.pop_first() else { return Ok(None) };
-    let (checker, plan) = (checker?, plan_of(numbers.start + place));
+    let found =
+        parent::first(numbers, jobs, |number| Some((number, checker_of(number).transpose()?)));
+    let Some((number, checker)) = found else { return Ok(None) };
+    let (checker, plan) = (checker?, plan_of(number));
     let clean = parent::run(&RunJob::new(plan.clone())).verdict?;
     Ok(Some(Reseeded { plan, checker, clean }))
 }
@@ -166,34 +160,21 @@ impl CleanRuns {
     ) -> Option<(u64, String)> {
         let clean = self.0.entry(scenario.name.clone()).or_default();
         if clean.failed.is_none() && clean.seeds < most {
-            let seeds: Vec<u64> = (clean.seeds + 1..=most).collect();
-            clean.failed = first_failure(scenario, &seeds, jobs);
+            let failure = |seed| Some((seed, failure(scenario, seed)?));
+            clean.failed = parent::first(clean.seeds + 1..=most, jobs, failure);
             clean.seeds = most;
         }
         clean.failed.clone().filter(|(seed, _)| *seed <= most)
     }
 }
 
-fn first_failure(scenario: &Scenario, seeds: &[u64], jobs: usize) -> Option<(u64, String)> {
-    let mut failed: Option<(u64, String)> = None;
-    parent::each(
-        seeds,
-        jobs,
-        |seed| parent::run(&RunJob::new(planner::plan(scenario, *seed, &[]))).verdict,
-        |place, verdict| {
-            let why = match verdict {
-                Ok(verdict) if verdict.verdict == Status::Pass => return true,
-                Ok(verdict) => {
-                    let word = verdict.verdict.name();
-                    format!("{word}: {}", verdict.reason.unwrap_or_default())
-                }
-                Err(why) => format!("error: {why}"),
-            };
-            if failed.as_ref().is_none_or(|(first, _)| seeds[place] < *first) {
-                failed = Some((seeds[place], why));
-            }
-            false
-        },
-    );
-    failed
+/// Why the server fails a seed without a planted bug, if it does.
+pub(super) fn failure(scenario: &Scenario, seed: u64) -> Option<String> {
+    match parent::run(&RunJob::new(planner::plan(scenario, seed, &[]))).verdict {
+        Ok(verdict) if verdict.verdict == Status::Pass => None,
+        Ok(verdict) => {
+            Some(format!("{}: {}", verdict.verdict.name(), verdict.reason.unwrap_or_default()))
+        }
+        Err(why) => Some(format!("error: {why}")),
+    }
 }

@@ -35,7 +35,7 @@ impl Size {
     /// The faults of a plan, and the operations on its tape.
     pub(super) fn of(plan: &Plan) -> Size {
         let operations = plan.tape.as_ref().map_or(0, |tape| tape.steps.len());
-        Size { faults: plan.faults.len(), operations }
+        Size { faults: plan.faults.len() + crate::planner::directed_tests(plan).len(), operations }
     }
 }
 
@@ -81,20 +81,11 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
         console.say(&format!("{bug} has no saved plan: the unit test {test} covers it"));
     }
     let bar = console::spinner("{spinner} {pos} plans tried");
-    let mut rows = Vec::new();
-    parent::each(
-        &plans,
-        args.hunt.jobs(),
-        |(bug, path)| tried(*bug, path),
-        |place, row| {
-            bar.inc(1);
-            rows.push((place, row));
-            true
-        },
-    );
+    let mut rows = parent::all(&plans, args.hunt.jobs(), |(bug, path)| {
+        bar.inc(1);
+        tried(*bug, path)
+    });
     bar.finish_and_clear();
-    rows.sort_by_key(|(place, row)| (row.bug, *place));
-    let mut rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
     for row in rows.iter_mut().filter(|row| args.renew && !row.is_regressed) {
         // One plan that cannot be renewed does not stop the others.
         if let Err(error) = rewrite(args, row, console) {

@@ -5,8 +5,8 @@
 //! otherwise the scenario proves nothing.
 
 use mettle_reports::verdict::Status;
-use mettle_scenarios::Scenario;
 use mettle_scenarios::planted::Bug;
+use mettle_scenarios::{Scenario, checks};
 use serde::Serialize;
 
 use super::hunt::{Catch, CleanRuns, Hunt, hunt};
@@ -126,7 +126,9 @@ fn complaint(bug: Bug, catch: &Catch) -> Option<String> {
     let remedy =
         "remedy: find out what its own checker missed, or correct scenarios/src/planted.toml";
     if !bug.checkers().contains(&&checker[..]) {
-        let named = bug.checkers().join(", ");
+        let named =
+            bug.checkers().iter().map(|name| checks::id(name)).collect::<Vec<_>>().join(", ");
+        let checker = checks::id(checker);
         return Some(format!(
             "{bug} is caught by {checker}, its row names {named}\n  reason: {reason}\n  {remedy}"
         ));
@@ -145,7 +147,7 @@ fn line(row: &Row) -> String {
         Some(false) => "NO",
         None => "-",
     };
-    let checker = row.checker.as_deref().unwrap_or("NOT CAUGHT");
+    let checker = row.checker.as_deref().map_or("NOT CAUGHT", checks::id);
     format!(
         "       {:<4} {:<30} {seeds:>5} {:>7.1}  {clean:<5}  {checker:<38} {}",
         row.bug.name(),

@@ -91,7 +91,11 @@ fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessEr
     }
     let found = asked(recorded, args.checker.as_deref(), &args.report_dir)?;
     let at_ns = found.at_ns.ok_or(HarnessError::NoViolation)?;
-    warn(&format!("before {}: {}", found.checker, found.reason.lines().next().unwrap_or_default()));
+    warn(&format!(
+        "before {}: {}",
+        mettle_scenarios::checks::id(&found.checker),
+        found.reason.lines().next().unwrap_or_default()
+    ));
     moment::before(&args.report_dir.join("trace.ndjson"), at_ns).map(Some)
 }
 

@@ -82,7 +82,7 @@ pub(super) fn folder_of(report: &Path) -> &Path {
 
 /// The page of a report, open at what a checker found.
 pub(super) fn page_at(report: &Path, checker: &str) -> String {
-    format!("{}/index.html#finding={checker}", report.display())
+    format!("{}/index.html#finding={}", report.display(), mettle_scenarios::checks::id(checker))
 }
 
 /// The way from one folder to another, for a link: `../../shrunk/x`.

@@ -64,7 +64,7 @@ pub(super) fn why(folder: &Path) -> String {
 
 /// The same command about what this checker found.
 pub(super) fn about(command: &str, checker: &str) -> String {
-    format!("{command} --checker {checker}")
+    format!("{command} --checker {}", mettle_scenarios::checks::id(checker))
 }
 
 /// All that can be done with a report. `again` makes its run again.

@@ -11,6 +11,6 @@ mod program;
 
 pub(crate) use interrupt::Interrupt;
 pub(crate) use mettle_harness::child::{Answer, Judged, Strike};
-pub(crate) use pool::{cores, each};
+pub(crate) use pool::{all, cores, each, first, in_order};
 pub(crate) use process::{Cost, RunEnd, RunJob, Says, listed, run, run_judged};
 pub(crate) use program::{Program, myself, words_of_a_test};

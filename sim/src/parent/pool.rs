@@ -1,5 +1,9 @@
-//! Several runs at a time: real threads that each wait for one child process.
+//! The engine of every command that makes many runs: threads that each wait for one child process.
+//!
+//! `sweep` takes results as they come. The searches for planted bugs, `ablate` and library tests need them in order, so
+//! that their results do not depend on the number of jobs.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, mpsc};
 
 /// How many runs at a time when nobody says.
@@ -44,9 +48,82 @@ pub(crate) fn each<I, R: Send>(
     });
 }
 
+/// Like [`each`], but `done` gets the results in the order of the items, and none after it has returned false.
+///
+/// `is_last` tells from a result alone that no later item will be needed, so none is begun while earlier ones finish.
+pub(crate) fn in_order<I, R: Send>(
+    items: I,
+    jobs: usize,
+    work: impl Fn(I::Item) -> R + Sync,
+    is_last: impl Fn(&R) -> bool,
+    mut done: impl FnMut(R) -> bool,
+) where
+    I: IntoIterator<IntoIter: Send>,
+{
+    let (mut waiting, mut next, mut goes_on) = (BTreeMap::new(), 0, true);
+    each(items, jobs, work, |index, result| {
+        let needs_more = !is_last(&result);
+        waiting.insert(index, result);
+        while goes_on && let Some(result) = waiting.remove(&next) {
+            goes_on = done(result);
+            next += 1;
+        }
+        goes_on && needs_more
+    });
+}
+
+/// The result of the first item that has one.
+pub(crate) fn first<I, R: Send>(
+    items: I,
+    jobs: usize,
+    work: impl Fn(I::Item) -> Option<R> + Sync,
+) -> Option<R>
+where
+    I: IntoIterator<IntoIter: Send>,
+{
+    let mut first = None;
+    in_order(items, jobs, work, Option::is_some, |result| {
+        first = result;
+        first.is_none()
+    });
+    first
+}
+
+/// The results of all items, in order.
+pub(crate) fn all<I, R: Send>(items: I, jobs: usize, work: impl Fn(I::Item) -> R + Sync) -> Vec<R>
+where
+    I: IntoIterator<IntoIter: Send>,
+{
+    let mut results = Vec::new();
+    in_order(
+        items,
+        jobs,
+        work,
+        |_| false,
+        |result| {
+            results.push(result);
+            true
+        },
+    );
+    results
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_first_result_is_that_of_the_first_item_even_if_it_ends_last() {
+        let later_has_ended = std::sync::Barrier::new(2);
+        let work = |item: u32| {
+            if item < 2 {
+                later_has_ended.wait();
+            }
+            Some(item)
+        };
+        assert_eq!(first(0..100, 2, work), Some(0));
+        assert_eq!(all(0..5, 3, |item| 2 * item), [0, 2, 4, 6, 8]);
+    }
 
     #[test]
     fn every_item_is_worked_on_once() {

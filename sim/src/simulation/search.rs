@@ -11,11 +11,10 @@ use mettle_scenarios::{Plan, Scenario};
 
 use super::Simulation;
 use super::failure::{Failure, Smallest};
-use crate::command;
 use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
-use crate::planner;
+use crate::{command, planner};
 
 /// Reports of tests, below the folder that cargo builds in.
 const FOLDER: &str = "simulations";
@@ -72,31 +71,20 @@ fn first(
 ) -> Result<Option<Failing>, HarnessError> {
     let mut scenario = scenario(&simulation.source, program.probes)?;
     scenario.warnings.iter().for_each(|warning| warn(&format!("warning: {warning}")));
-    if !simulation.custom.is_mettle() {
-        scenario.service.trials &= simulation.custom.service_rules;
-        if scenario.traffic.compact_every_ns == Traffic::<Draw>::default().compact_every_ns {
-            scenario.traffic.compact_every_ns = Draw::exactly(0);
-        }
+    if !simulation.custom.is_mettle()
+        && scenario.traffic.compact_every_ns == Traffic::<Draw>::default().compact_every_ns
+    {
+        scenario.traffic.compact_every_ns = Draw::exactly(0);
     }
     let plan = |seed| planner::plan(&scenario, seed, &[]);
-    let mut ends: Vec<(usize, Result<Verdict, HarnessError>)> = Vec::new();
-    parent::each(
-        simulation.seeds.clone(),
-        parent::cores(),
-        |seed| parent::run(&RunJob::by(program, plan(seed))).verdict,
-        |place, verdict| {
-            let is_pass = verdict.as_ref().is_ok_and(|it| it.verdict == Status::Pass);
-            if !is_pass {
-                ends.push((place, verdict));
-            }
-            is_pass
-        },
-    );
-    // Those that had begun have ended, so this is the first of all.
-    let Some((place, verdict)) = ends.into_iter().min_by_key(|(place, _)| *place) else {
+    let failure = |seed| {
+        let verdict = parent::run(&RunJob::by(program, plan(seed))).verdict;
+        (!verdict.as_ref().is_ok_and(|it| it.verdict == Status::Pass)).then_some((seed, verdict))
+    };
+    let Some((seed, verdict)) = parent::first(simulation.seeds.clone(), parent::cores(), failure)
+    else {
         return Ok(None);
     };
-    let seed = simulation.seeds.start + place as u64;
     verdict.map_err(|cause| cause.of_run(&format!("{FOLDER}: seed {seed}")))?;
     failing(program, plan(seed), folder)
 }
@@ -126,7 +114,11 @@ impl Failing {
         let reason = verdict.reason.clone().unwrap_or_default();
         let small = folder.join("smallest");
         let shrunk = command::shrink_of_test(plan, &checker, &small, program, simulation.patience);
-        let head = format!("seed {} fails: {checker}: {reason}", verdict.seed);
+        let head = format!(
+            "seed {} fails: {}: {reason}",
+            verdict.seed,
+            mettle_scenarios::checks::id(&checker)
+        );
         let (report, smallest, page) = match shrunk {
             Ok(shrunk) => {
                 let command::Left { faults, operations, .. } = shrunk.left;

@@ -16,14 +16,14 @@ use mettle_checker::service::ServiceCheck;
 use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
 use mettle_reports::summary::course;
 use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
-use mettle_scenarios::Plan;
+use mettle_scenarios::directed::DirectedTest;
+use mettle_scenarios::{Plan, checks};
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
 use super::scope::Scope;
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
 use crate::outcome::{Convergence, Outcome};
-use crate::rule_names::{self, anomaly};
 use crate::sabotage::sabotaged;
 use crate::seen::seen;
 
@@ -34,6 +34,8 @@ pub(super) struct Judged<'a> {
     pub(super) judgement: &'a Report,
     /// Of its service.
     pub(super) service: &'a [ServiceCheck],
+    /// The share of the run that was exempt from the availability checks.
+    pub(super) exempt_permille: Option<u32>,
     /// The history.
     pub(super) records: &'a [Record],
     /// Whether members tell facts that the observer needs.
@@ -50,7 +52,7 @@ pub(super) fn verdict(
     outcome: &Outcome,
     judged: &Judged<'_>,
 ) -> Result<Verdict, HarnessError> {
-    let Judged { judgement, service, records, scope, system, .. } = judged;
+    let Judged { judgement, service, exempt_permille, records, scope, system, .. } = judged;
     if let Some(panic) = outcome.panic.as_ref().filter(|panic| panic.member.is_none()) {
         let (location, message) = (panic.location.clone(), panic.message.clone());
         return Err(HarnessError::Panic { location, message });
@@ -76,6 +78,7 @@ pub(super) fn verdict(
         findings.into_iter().partition(|it| scope.counts(&it.checker));
     let mut examined = examined(outcome, judged);
     examined.retain(|check, _| scope.counts(check));
+    let directed = outcome.timeline.faults.iter().filter_map(|span| DirectedTest::with_id(span.id));
     let first = findings.first();
     Ok(Verdict {
         version: VERSION,
@@ -84,6 +87,7 @@ pub(super) fn verdict(
         plants: plan.plants.iter().map(ToString::to_string).collect(),
         verdict: first.map_or(Status::Pass, |finding| finding.verdict),
         checker: first.map(|finding| finding.checker.clone()),
+        check: first.map(|finding| checks::id(&finding.checker).to_owned()),
         reason: first.map(|finding| finding.reason.clone()),
         sim_seconds: outcome.timeline.end_ns as f64 / 1e9,
         operations: outcome.operations,
@@ -100,12 +104,15 @@ pub(super) fn verdict(
         system: Some((*system).to_owned()),
         build: Some(Build::current()),
         notes,
+        directed_tests: directed.map(|test| test.name().to_owned()).collect(),
+        exempt_permille: *exempt_permille,
     })
 }
 
 /// Begins a failure with the name of its anomaly.
 fn name(finding: &mut Finding) {
-    if let Some(name) = anomaly::of(&finding.checker).filter(|_| finding.verdict != Status::Unknown)
+    if let Some(name) = mettle_reports::checks::anomaly(&finding.checker)
+        .filter(|_| finding.verdict != Status::Unknown)
     {
         finding.reason = format!("{name}: {}", finding.reason);
     }
@@ -192,11 +199,7 @@ fn observed(outcome: &Outcome) -> Vec<Finding> {
         .iter()
         .map(|violation| Finding {
             at_ns: Some(violation.at_ns),
-            ..finding(
-                Status::Broken,
-                &rule_names::checker(violation.rule),
-                violation.reason.clone(),
-            )
+            ..finding(Status::Broken, &checks::long_name(violation.rule), violation.reason.clone())
         })
         .collect();
     findings.extend(outcome.timeline.stops.iter().filter(|exit| !exit.explained).map(|exit| {
@@ -300,7 +303,7 @@ fn examinable(plan: &Plan, name: &str) -> bool {
 fn unheard(outcome: &Outcome) -> impl Iterator<Item = Finding> {
     let unheard = ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
     unheard.map(|rule| {
-        let reason = format!("the observer's rule `{rule}` looked at nothing");
+        let reason = format!("the check {} had no case", checks::id(&checks::long_name(rule)));
         finding(Status::Unknown, "examined", reason)
     })
 }
@@ -313,7 +316,7 @@ fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
 /// How much each rule looked at.
 fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
     let observer =
-        outcome.examined.iter().map(|(rule, examined)| (rule_names::checker(rule), *examined));
+        outcome.examined.iter().map(|(rule, examined)| (checks::long_name(rule), *examined));
     let history = judged.judgement.checks.iter().map(|check| (check.name, check.examined));
     let service = judged.service.iter().map(|check| (check.name, check.examined));
     let judges = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));

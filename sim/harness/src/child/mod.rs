@@ -29,7 +29,6 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::invariant::{Broken, Evidence, Invariant, Told};
 use crate::machine::{Real, Servers};
 use crate::outcome::{Convergence, Outcome, Violation};
-use crate::rule_names;
 use crate::stream::Fork;
 use crate::trace::{Keep, Look, Trace};
 pub use answer::{Answer, Judged, Strike};
@@ -186,17 +185,19 @@ fn check(
     let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
     let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
     // The service rules need to know the faults.
-    let service = if has_epochs || is_shared {
-        Vec::new()
-    } else {
-        served::service_of(plan, outcome, history)
-    };
+    let availability =
+        (!has_epochs && !is_shared).then(|| served::service_of(plan, outcome, history));
+    let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
+    let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
         Some(real) => (if real.promises { Scope::All } else { Scope::Etcd }, real.system()),
         None if custom.is_mettle() || custom.service_rules => (Scope::All, custom.system_name()),
         None => (Scope::Safety, custom.system_name()),
     };
-    let is_broken = outcome.violations.iter().any(|it| scope.counts(&rule_names::checker(it.rule)))
+    let is_broken = outcome
+        .violations
+        .iter()
+        .any(|it| scope.counts(&mettle_scenarios::checks::long_name(it.rule)))
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let mut options = options(plan, args.steps.min(most));
@@ -224,6 +225,7 @@ fn check(
     let judged = judge::Judged {
         judgement: &judgement,
         service: &service,
+        exempt_permille,
         records: &history.records,
         tells_facts: !outcome.is_from_outside
             && !has_epochs

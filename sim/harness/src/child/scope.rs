@@ -1,8 +1,8 @@
 //! Which checks count for a system. The findings of the others become notes.
 
 use mettle_checker::CHECKERS;
-
-use crate::rule_names::anomaly::{self, UNAVAILABILITY};
+use mettle_reports::checks::anomaly;
+use mettle_scenarios::checks::Anomaly;
 
 /// Checks of a history that go beyond etcd's documentation.
 const BEYOND_ETCD: [&str; 2] = ["session", "watch.live"];
@@ -23,7 +23,7 @@ impl Scope {
         // Without these, a run in which nothing worked would pass.
         let is_basic = matches!(check, "floor" | "examined" | "converge");
         let is_of_service =
-            check.starts_with("service.") || anomaly::of(check) == Some(UNAVAILABILITY);
+            check.starts_with("service.") || anomaly(check) == Some(Anomaly::Unavailability.name());
         match self {
             _ if is_basic => true,
             Scope::All => true,

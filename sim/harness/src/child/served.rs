@@ -1,10 +1,11 @@
 //! Hands the service of a run to its judge: records, calls, faults, leaders, and what is asked.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use mettle_checker::history::History;
 use mettle_checker::service::{
-    FaultSpan, LeaderChange, ServedRun, ServiceCheck, ServiceSettings, service,
+    self, Availability, Exemption, Impact, LeaderChange, Run, ServiceSettings,
 };
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
@@ -29,32 +30,33 @@ const MIB_NS: u64 = 100 * MILLISECOND_NS;
 const WINDOWS: u64 = 4;
 
 /// Judges the service of a run.
-pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Vec<ServiceCheck> {
+pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Availability {
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
-    let mut spans: Vec<FaultSpan> = outcome.strikes.clone();
+    let mut exemptions = outcome.exemptions.clone();
     let settings = settings(plan);
     let is_short = plan.unrestricted && too_few_are_left(plan.members, stops);
     let end = |stop: &Stop| {
-        let strikes = [&spans[..], &helpers_away(plan.members, stop, stops)].concat();
-        stopped(stop, &strikes, settings.recovery_ns, is_short)
+        let mut obstacles = helpers_away(plan.members, stop, stops);
+        obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
+        stopped(stop, &obstacles, settings.recovery_ns, is_short)
     };
     let late: Vec<Stop> =
         outcome.newcomers.iter().filter_map(|one| joins_late(one, *end_ns)).collect();
-    let ends: Vec<FaultSpan> = stops.iter().chain(&late).map(end).collect();
-    spans.extend(ends);
-    spans.extend(too_slow(plan));
+    let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
+    exemptions.extend(ends);
+    exemptions.extend(too_slow(plan));
     let leaders: Vec<LeaderChange> = leaders
         .iter()
         .map(|one| LeaderChange { at_ns: one.at_ns, member: one.member.into(), term: one.term })
         .collect();
     if sabotaged!("the service is not judged") {
-        return Vec::new();
+        return Availability::default();
     }
-    service(&ServedRun {
+    service::check(&Run {
         records: &history.records,
         calls: &outcome.calls,
         members: plan.members.into(),
-        faults: &spans,
+        exemptions: &exemptions,
         leaders: &leaders,
         candidacies: outcome.candidacies.as_deref(),
         end_ns: *end_ns,
@@ -66,16 +68,18 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> V
 ///
 /// # Source
 /// etcd's tuning guide: the election timeout should be at least ten round trips.
-fn too_slow(plan: &Plan) -> Option<FaultSpan> {
+fn too_slow(plan: &Plan) -> Option<Exemption> {
     let latency = plan.network.latency;
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
     let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
-    is_slow.then(|| FaultSpan {
-        what: "election timeout below ten round trips".to_owned(),
-        group: (1..=u64::from(plan.members)).collect(),
-        degrades: true,
-        end_ns: u64::MAX,
-        ..FaultSpan::default()
+    let what = "election timeout below ten round trips".to_owned();
+    is_slow.then(|| {
+        Exemption::of_members(
+            (1..=plan.members.into()).collect(),
+            0..u64::MAX,
+            what,
+            Impact::Slowdown,
+        )
     })
 }
 
@@ -89,15 +93,9 @@ fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
 
 /// When others were down that ended too often, if the rest is no majority of the others: a member that has lost its log
 /// asks a majority of them whether it may begin anew.
-fn helpers_away(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<FaultSpan> {
+fn helpers_away(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     let away = stops.iter().filter(|other| other.last && other.member != stop.member);
-    let away: Vec<FaultSpan> = away
-        .map(|other| FaultSpan {
-            start_ns: other.at_ns,
-            end_ns: other.back_ns.unwrap_or(u64::MAX),
-            ..FaultSpan::default()
-        })
-        .collect();
+    let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
     let others = members as usize - 1;
     if others.saturating_sub(away.len()) > others / 2 { Vec::new() } else { away }
 }
@@ -119,14 +117,14 @@ fn joins_late(newcomer: &Newcomer, end_ns: u64) -> Option<Stop> {
 /// A member that ended by itself does not serve until it has started again and, if it lost its log or its
 /// state, has got that back from the others: soon after nothing strikes the others any more. Whether
 /// its end had a cause is a finding of its own.
-fn stopped(stop: &Stop, strikes: &[FaultSpan], recovery_ns: u64, is_short: bool) -> FaultSpan {
+fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bool) -> Exemption {
     let start_ns = stop.at_ns + RESTART_NS;
     let owed_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
     let mut free_ns = start_ns;
-    while let Some(later) = strikes
+    while let Some(later) = obstacles
         .iter()
-        .filter(|span| span.start_ns < owed_ns(free_ns) && span.end_ns > free_ns)
-        .map(|span| span.end_ns)
+        .filter(|span| span.start < owed_ns(free_ns) && span.end > free_ns)
+        .map(|span| span.end)
         .max()
     {
         free_ns = later;
@@ -134,13 +132,8 @@ fn stopped(stop: &Stop, strikes: &[FaultSpan], recovery_ns: u64, is_short: bool)
     let back_ns = stop.back_ns.unwrap_or(start_ns);
     let is_lost = stop.last || is_short && stop.back_ns.is_none();
     let end_ns = if is_lost { u64::MAX } else { back_ns.clamp(start_ns, owed_ns(free_ns)) };
-    FaultSpan {
-        what: format!("end of m{}", stop.member),
-        group: vec![stop.member.into()],
-        start_ns: stop.at_ns,
-        end_ns,
-        ..FaultSpan::default()
-    }
+    let what = format!("exit of m{}", stop.member);
+    Exemption::of_members(vec![stop.member.into()], stop.at_ns..end_ns, what, Impact::Outage)
 }
 
 fn settings(plan: &Plan) -> ServiceSettings {
@@ -173,13 +166,12 @@ mod tests {
 
     const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
-    fn strike(start_s: u64, end_s: u64) -> FaultSpan {
-        let (start_ns, end_ns) = (start_s * SECOND_NS, end_s * SECOND_NS);
-        FaultSpan { start_ns, end_ns, ..FaultSpan::default() }
+    fn strike(start_s: u64, end_s: u64) -> Range<u64> {
+        start_s * SECOND_NS..end_s * SECOND_NS
     }
 
     /// Until when a member that ended at 10 s is excused, in milliseconds.
-    fn excused_ms(back_s: u64, strikes: &[FaultSpan]) -> u64 {
+    fn excused_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
         let stop = Stop {
             member: 2,
             at_ns: 10 * SECOND_NS,
@@ -188,7 +180,7 @@ mod tests {
             last: false,
             explained: true,
         };
-        stopped(&stop, strikes, 5 * SECOND_NS, false).end_ns / MILLISECOND_NS
+        stopped(&stop, obstacles, 5 * SECOND_NS, false).interval.end / MILLISECOND_NS
     }
 
     #[test]

@@ -8,6 +8,7 @@ use mettle_checker::history::{
     ErrorAnswer, Request, StreamRef, WatchCancelRequest, WatchCreateRequest,
 };
 use mettle_platform::timeout;
+use mettle_scenarios::checks;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -124,12 +125,6 @@ fn ended(code: &str, message: &str) -> ErrorAnswer {
 /// The error with which etcd ends `hasleader` streams when there is no leader.
 const NO_LEADER: &str = "etcdserver: no leader";
 
-/// Name of the rule that only `hasleader` streams may fail with [`NO_LEADER`].
-const NO_LEADER_RULE: &str = "only who asks for a leader is told of none";
-
-/// Name of the rule that cancels take effect. It needs no timeout, as a stream's requests are answered in order.
-const CANCEL_RULE: &str = "watches end when cancelled";
-
 /// Capacity of the queue of outgoing watch requests.
 const REQUEST_QUEUE_LEN: usize = 64;
 
@@ -237,7 +232,7 @@ impl OpenStream<'_> {
     fn over(self, error: Option<ErrorAnswer>) -> Vec<Heard> {
         let lacks_leader = error.as_ref().is_some_and(|error| error.message == NO_LEADER);
         if !self.needs_leader {
-            self.client.recorder.looked(NO_LEADER_RULE);
+            self.client.recorder.looked(checks::NO_LEADER_UNASKED);
         }
         if lacks_leader && !self.needs_leader {
             let reason = format!(
@@ -245,7 +240,7 @@ impl OpenStream<'_> {
                 self.member
             );
             let at_ns = self.now_ns();
-            self.client.recorder.broken(Breach { rule: NO_LEADER_RULE, reason, at_ns });
+            self.client.recorder.broken(Breach { rule: checks::NO_LEADER_UNASKED, reason, at_ns });
         }
         self.client.recorder.stream_over(self.on(), self.now_ns(), error);
         self.watching.heard
@@ -293,7 +288,7 @@ impl OpenStream<'_> {
         }
         self.watching.on_response(&answer);
         if cfg!(madsim) && self.watching.follows_a_cancel(&answer) {
-            recorder.looked(CANCEL_RULE);
+            recorder.looked(checks::WATCH_CANCEL);
         }
         recorder.arrived(self.on(), self.now_ns(), answer);
         // etcd does not guarantee this order, so the rule applies only in simulation.
@@ -302,7 +297,7 @@ impl OpenStream<'_> {
             let reason = format!(
                 "{member} ignored the cancel request for watcher {id} but responded to a later request"
             );
-            recorder.broken(Breach { rule: CANCEL_RULE, reason, at_ns: self.now_ns() });
+            recorder.broken(Breach { rule: checks::WATCH_CANCEL, reason, at_ns: self.now_ns() });
         }
         let open = self.watching.heard.iter().any(|heard| heard.over == WatchOver::Broken);
         if open { Step::Answer } else { Step::LastOver }

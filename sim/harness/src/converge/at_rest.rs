@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::join;
+use mettle_scenarios::checks;
 
 use super::{MILLISECOND_NS, RETRY_NS};
 use crate::member::Member;
 use crate::observe::Left;
 use crate::run_context::RunContext;
-
-/// A member at rest holds nothing for what is over: no message, no proposal, no entry, no watcher of a client
-/// that left.
-const NOTHING_LEFT: &str = "nothing is left over at rest";
 
 /// How long it may take after the quiet time until all is given back: a client that left has to be noticed.
 const PATIENCE_NS: u64 = 2_000 * MILLISECOND_NS;
@@ -38,14 +35,14 @@ pub(super) async fn look(
         lacks_peers: members.len() < run.plan.members as usize,
     };
     if !members.is_empty() {
-        run.looked(NOTHING_LEFT);
+        run.looked(checks::NOTHING_LEFT);
     }
     loop {
         let leftovers = run.observer.leftovers();
         let mut left = members.iter().filter_map(|member| leftovers.of(*member, of(*member)));
         let Some(reason) = left.next() else { return };
         if run.environment.now_ns() >= left_ns + PATIENCE_NS {
-            return run.broken(NOTHING_LEFT, reason);
+            return run.broken(checks::NOTHING_LEFT, reason);
         }
         run.sleep(Duration::from_nanos(RETRY_NS / 2)).await;
     }

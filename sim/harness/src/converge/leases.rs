@@ -1,15 +1,12 @@
 //! Leases while a whole cluster is at rest: members tell what hangs on one, and nothing hangs on those that are
 //! over.
 
-use std::time::Duration;
-
-use futures_util::future::join;
 use mettle_checker::history::{
     Blob, LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, Request,
     RequestOp, Response, TxnRequest,
 };
+use mettle_scenarios::checks;
 
-use super::core::FREEZE;
 use super::{Attempt, MILLISECOND_NS, RETRY_NS};
 use crate::client::Client;
 use crate::member::Member;
@@ -24,34 +21,13 @@ const OVER_WITHIN_NS: u64 = 12 * SECOND_NS;
 /// What a new lease holds is asked for until so long before its end.
 const SPARED_NS: u64 = 2 * SECOND_NS;
 
-/// The rule about members that were away.
-const AS_IT_IS: &str = "a lease is told as it is";
-
-/// The rule about the time that is left.
-const LESS_IS_LEFT: &str = "a lease that nobody renews runs out";
-
 /// By then a lease without renewals has clearly less time left than it was granted.
 const PASSED_NS: u64 = 3 * SECOND_NS;
-
-/// A member is away so often.
-const TIMES_AWAY: u32 = 5;
-
-/// Puts that a member misses: it takes them up later than it gets the question.
-const MISSED: u32 = 3;
-
-/// By then the question waits at the member that stands still.
-const ASKED_BEFORE: Duration = Duration::from_millis(6);
 
 impl Attempt<'_> {
     /// Members tell what hangs on leases, until all leases are over.
     pub(super) async fn leases(&self, client: &mut Client) -> Result<(), String> {
         self.lease_is_told(client).await?;
-        // From outside nobody knows at once who leads, and a leader of etcd does not ask whether it still does.
-        if cfg!(madsim) {
-            self.lease_is_told_as_it_is(client).await?;
-        }
-        #[cfg(madsim)]
-        Box::pin(super::last_moment::renew(self.run, client, &self.members())).await;
         self.leases_are_over(client).await
     }
 
@@ -104,80 +80,24 @@ impl Attempt<'_> {
             if self.run.observer.leader_changes() != changes {
                 continue;
             }
-            self.run.looked(LESS_IS_LEFT);
+            self.run.looked(checks::LEASE_COUNTS_DOWN);
             if told.ttl > told.granted_ttl - passed_s + 1 {
                 let reason = format!(
                     "{member} says that {} s of {} s are left to the lease {id:x}, {passed_s} s after its grant",
                     told.ttl, told.granted_ttl
                 );
-                return self.run.broken(LESS_IS_LEFT, reason);
+                return self.run.broken(checks::LEASE_COUNTS_DOWN, reason);
             }
         }
     }
 
     /// A new lease, whose id the member chooses.
-    async fn granted(&self, client: &mut Client, member: Member) -> Result<i64, String> {
+    pub(super) async fn granted(&self, client: &mut Client, member: Member) -> Result<i64, String> {
         let grant = LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 };
         match self.answer(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
             other => Err(format!("{member} answered a grant with {other:?}")),
         }
-    }
-
-    /// Keys come to a lease while a member stands still. That member is asked for them before it can have heard of them,
-    /// and must not answer from what it has.
-    async fn lease_is_told_as_it_is(&self, client: &mut Client) -> Result<(), String> {
-        let (run, members) = (self.run, self.members());
-        let leader = run.observer.leader().filter(|leader| members.contains(leader));
-        let away = members.iter().copied().find(|member| Some(*member) != leader);
-        let (Some(leader), Some(away)) = (leader, away) else { return Ok(()) };
-        if members.len() <= run.plan.members as usize / 2 + 1 {
-            // Without it nobody could write.
-            return Ok(());
-        }
-        let id = self.granted(client, leader).await?;
-        for time in 0..TIMES_AWAY {
-            let from_ns = run.environment.now_ns();
-            run.cluster.pause(away, FREEZE);
-            let last = self.put_with(client, leader, id, time).await;
-            let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
-            let goes_on = async {
-                run.sleep(ASKED_BEFORE).await;
-                run.cluster.resume(away, FREEZE);
-            };
-            let (called, ()) = join(client.call(away, asked, self.call_ns()), goes_on).await;
-            run.ledger.froze(&[away], from_ns, run.environment.now_ns());
-            let Some(Response::LeaseTimeToLive(told)) = called.response() else { continue };
-            let Some(key) = last.filter(|_| told.ttl > 0) else { continue };
-            run.looked(AS_IT_IS);
-            if !told.keys.contains(&key) {
-                let reason = format!(
-                    "{away} does not say that {key:?} hangs on the lease {id:x}, which was acknowledged before"
-                );
-                run.broken(AS_IT_IS, reason);
-                return Ok(());
-            }
-        }
-        Ok(())
-    }
-
-    /// Puts keys with a lease; answers the last one, if it is certain.
-    async fn put_with(
-        &self,
-        client: &mut Client,
-        at: Member,
-        lease: i64,
-        time: u32,
-    ) -> Option<Blob> {
-        let mut last = None;
-        for number in 0..MISSED {
-            let key = Blob::from(format!("converge.away.{time}.{number}"));
-            let value = Blob::from(format!("away.{lease:x}.{time}.{number}"));
-            let put = PutRequest { key: key.clone(), value, lease, ..PutRequest::default() };
-            let called = client.call(at, Request::Put(put), self.call_ns()).await;
-            last = called.error().is_none().then_some(key);
-        }
-        last
     }
 
     /// What a member does not say of a lease with one key.

@@ -1,65 +1,55 @@
-//! The converge phase: after the last fault, is the cluster whole again?
+//! The converge phase: checks that the cluster recovers after the last fault.
 //!
-//! First a core of the cluster has to make progress alone ([`Core`]). Then every fault is healed and
-//! every member runs. In some runs a minority is left alone for a while (`alone`). Before the plan's deadline
+//! Every fault is healed and every member is started. Within the plan's time to converge:
 //!
-//! 1. a put through each member must succeed (progress),
-//! 2. whoever joined as a learner must have become a voter,
-//! 3. some clusters pass further trials (`trials`), after which the time to converge begins anew,
-//! 4. every member must know a lease with its keys; all leases must run out then, and their keys go,
-//! 5. all members must stand at one revision, with one compact revision and one hash,
-//! 6. the evidence watcher of each member must have delivered everything up to that revision,
-//! 7. every member must say that it serves.
+//! 1. a put through each member must succeed,
+//! 2. each learner must be promoted,
+//! 3. the plan's directed tests run (`script`), and the time starts over after each,
+//! 4. every member must list a new lease with its keys, and then all leases must expire,
+//! 5. all members must reach one revision, with one compact revision and one hash,
+//! 6. the evidence watcher of each member must deliver every event up to that revision,
+//! 7. every member must report that it is healthy.
 //!
-//! Then one more put is made, and every member's hash has to be another than before: a hash that does
-//! not show a change shows nothing. The cluster is left alone for a while, in which members tell
-//! their watchers of progress, and then the whole store of
-//! every member is read from that member alone, at the present revision and at an older one: the
-//! history has these reads, and the checker holds them against its model, whatever the hashes say. A
-//! `quiesced` record marks that time in the history: what was due at its begin has come by its end,
-//! to watchers and to readers of a member's own store. Members hold nothing then for what is over.
+//! One more put must then change every member's hash, since a hash that ignores a change proves nothing. The cluster
+//! stays idle for two seconds, which the history marks with a `quiesced` record: events that were due at its start must
+//! arrive by its end, and members must free the memory of finished work. Last, the whole store of each member is read
+//! with serializable reads, at the current and an older revision, so that the checker compares it with its model.
 //!
-//! A member that is down for good is missing, too, unless an operator has to help by design.
+//! A member that is down for good counts as missing, unless its repair needs an operator by design. If faults have
+//! damaged a quorum of disks (in an unrestricted plan), no progress is required.
 //!
-//! A cluster of which faults have damaged too many copies (in an unrestricted plan) owes no progress:
-//! its members may all have stopped rather than lie.
-//!
-//! Different hashes of equally compacted members are a broken guarantee. Anything else that is
-//! missing at the deadline is a missed convergence.
+//! Different hashes at the same compact revision are a violation. Anything else that is missing at the deadline is a
+//! failure to converge.
 
-#[cfg(madsim)]
-mod alone;
 #[cfg(madsim)]
 mod at_rest;
-mod core;
+mod bare_quorum;
+#[cfg(madsim)]
+mod directed;
 mod given_up;
 mod hashes;
-#[cfg(madsim)]
-mod last_moment;
 mod leases;
-#[cfg(madsim)]
-mod moments;
+mod maintenance_calls;
 mod notices;
 mod reads;
-#[cfg(madsim)]
-mod renewals;
-#[cfg(madsim)]
-mod trials;
+mod script;
 mod upkeep;
 
+pub use bare_quorum::Core;
 #[cfg(madsim)]
-pub use alone::Alone;
-pub use core::Core;
+pub use directed::Alone;
 
 use mettle_api::etcdserverpb::Member as Listed;
 use mettle_api::health::health_check_response::ServingStatus;
 use mettle_checker::history::{Blob, PutRequest, Request};
 
+use self::script::Script;
 use crate::client::Client;
 use crate::host::peer_url;
 use crate::member::Member;
 use crate::outcome::Convergence;
 use crate::run_context::RunContext;
+use mettle_scenarios::directed::DirectedTest;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 /// Between two attempts at what is still missing.
@@ -85,25 +75,14 @@ async fn asked(run: &RunContext, mut client: Client) -> Convergence {
     let began_ns = run.environment.now_ns();
     let deadline_ns = began_ns + run.plan.converge_ns;
     let mut attempt = Attempt { run, deadline_ns, puts: 0 };
-    for member in attempt.members() {
-        if let Err(reason) = attempt.progress(&mut client, member).await {
-            return Convergence::Missed { reason };
-        }
-    }
-    if run.plan.replaces_members()
-        && let Err(reason) = attempt.all_vote(&client).await
-    {
-        return Convergence::Missed { reason };
-    }
-    #[cfg(madsim)]
-    if let Err(reason) = attempt.trials(&mut client).await {
+    if let Err(reason) = attempt.heal(&mut client).await {
         return Convergence::Missed { reason };
     }
     if run.plan.traffic.weights.lease > 0 {
         if let Err(reason) = attempt.leases(&mut client).await {
             return Convergence::Missed { reason };
         }
-        attempt.deadline_ns = run.environment.now_ns() + run.plan.converge_ns;
+        attempt.restart_deadline();
     }
     let members = attempt.members();
     if members.is_empty() {
@@ -161,6 +140,34 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
+    /// Starts every member, waits for progress, and runs the directed tests.
+    async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
+        let tests = crate::planner::directed_tests(&self.run.plan);
+        // This test needs the members as the faults left them.
+        let (first, rest) =
+            tests.split_at(tests.partition_point(|it| *it == DirectedTest::BareQuorum));
+        self.directed(client, first).await?;
+        self.run.cluster.raise_all();
+        self.recover(client, self.members()).await?;
+        if self.run.plan.replaces_members() {
+            self.all_vote(client).await?;
+        }
+        self.directed(client, rest).await
+    }
+
+    fn restart_deadline(&mut self) {
+        self.deadline_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
+    }
+
+    /// Restarts the deadline, and waits until a put through each of these members succeeds.
+    async fn recover(&mut self, client: &mut Client, members: Vec<Member>) -> Result<(), String> {
+        self.restart_deadline();
+        for member in members {
+            self.progress(client, member).await?;
+        }
+        Ok(())
+    }
+
     fn late(&self) -> bool {
         self.run.environment.now_ns() >= self.deadline_ns
     }

@@ -4,13 +4,11 @@
 
 use futures_util::future::join_all;
 use mettle_checker::history::{Blob, WatchCreateRequest};
+use mettle_scenarios::checks;
 
 use crate::client::{Act, Client, Heard, Listen, TimedAct, WatchOver};
 use crate::member::Member;
 use crate::recorder::Breach;
-
-/// The rule.
-const RULE: &str = "progress is told";
 
 /// Who is due to hear of progress: at each member a client that asks, and one that does not if
 /// members tell it soon enough.
@@ -39,10 +37,14 @@ pub(super) async fn listen(
     let mut left = Vec::new();
     for (member, asks, heard) in heard.await {
         if heard.created && heard.over == WatchOver::Left {
-            client.recorder().looked(RULE);
+            client.recorder().looked(checks::WATCH_PROGRESS);
         }
         if let Some(reason) = complaint(member, asks, &heard, revision) {
-            client.recorder().broken(Breach { rule: RULE, reason, at_ns: client.now_ns() });
+            client.recorder().broken(Breach {
+                rule: checks::WATCH_PROGRESS,
+                reason,
+                at_ns: client.now_ns(),
+            });
         }
         left.extend((heard.created && heard.over == WatchOver::Left).then_some(member));
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use mettle_checker::service::FaultSpan;
+use mettle_checker::service::{Exemption, FaultSpan, Impact};
 
 use super::queued::Queued;
 use crate::clock::Now;
@@ -80,20 +80,26 @@ impl Stalls {
         all.iter().map(|(from_ns, to_ns)| to_ns - from_ns).sum()
     }
 
-    /// The start and the stalls as the judge of the service is told: all members went on, only worse.
-    pub fn strikes(&self, members: u32) -> Vec<FaultSpan> {
+    /// Exempts all members while the processes start and while the machine stalls.
+    pub fn exemptions(&self, members: u32) -> Vec<Exemption> {
         let all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
-        let strike = |what: &str, (start_ns, end_ns)| FaultSpan {
-            what: what.to_owned(),
-            group: (1..=u64::from(members)).collect(),
-            degrades: true,
-            start_ns,
-            end_ns,
-            ..FaultSpan::default()
+        let exempt = |what: &str, interval| {
+            Exemption::of_members(
+                (1..=members.into()).collect(),
+                interval,
+                what.to_owned(),
+                Impact::Slowdown,
+            )
         };
-        let start = strike("start of the processes", (0, self.started_ns.load(Ordering::Relaxed)));
-        let stalls = all.iter().map(|span| strike("stall of this machine", *span));
+        let start = exempt("start of the processes", 0..self.started_ns.load(Ordering::Relaxed));
+        let stalls =
+            all.iter().map(|(from_ns, to_ns)| exempt("stall of this machine", *from_ns..*to_ns));
         [start].into_iter().chain(stalls).collect()
+    }
+
+    /// [`Stalls::exemptions`] in their earlier form.
+    pub fn strikes(&self, members: u32) -> Vec<FaultSpan> {
+        self.exemptions(members).iter().map(Into::into).collect()
     }
 }
 

@@ -4,13 +4,11 @@
 
 #[cfg(madsim)]
 use mettle_scenarios::Plan;
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
 
 use super::durable::Broken;
-use super::examined::Count;
 use crate::member::Member;
-
-/// Only a fault makes a peer silent, or a stranger.
-const NO_CAUSE: &str = "members find no fault with each other before the first fault";
 
 /// The probes that only a fault explains.
 const FINDINGS: [&str; 5] = [
@@ -27,7 +25,7 @@ pub(super) struct Calm {
     /// The end of that time (ns). 0 where the network alone may keep a peer silent, and once the rule is broken.
     until_ns: u64,
     /// The probes that members have reached in that time.
-    cases: u64,
+    pub(super) cases: Cases,
 }
 
 impl Calm {
@@ -38,22 +36,17 @@ impl Calm {
         let way_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
         let is_fast = 4 * way_ns < plan.cluster.election_ms * 1_000_000;
         let first_ns = plan.faults.iter().map(|it| it.at_ns).fold(plan.duration_ns, u64::min);
-        Calm { until_ns: if is_fast { first_ns } else { 0 }, cases: 0 }
-    }
-
-    /// How many cases the rule has judged.
-    pub(super) fn cases(&self) -> [Count; 1] {
-        [(NO_CAUSE, self.cases)]
+        Calm { until_ns: if is_fast { first_ns } else { 0 }, cases: Cases::default() }
     }
 
     /// A member has reached a probe.
     pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) -> Broken {
-        self.cases += u64::from(now_ns < self.until_ns);
+        self.cases.add(checks::NO_FALSE_ALARM, now_ns < self.until_ns);
         if now_ns >= self.until_ns || !FINDINGS.contains(&probe) {
             return None;
         }
         self.until_ns = 0;
-        Some((NO_CAUSE, format!("{member} says \"{probe}\", and no fault has begun")))
+        Some((checks::NO_FALSE_ALARM, format!("{member} says \"{probe}\", and no fault has begun")))
     }
 }
 
@@ -63,12 +56,12 @@ mod tests {
 
     #[test]
     fn a_finding_before_the_first_fault_breaks_the_rule_once() {
-        let (m1, mut calm) = (Member::new(1), Calm { until_ns: 10, cases: 0 });
+        let (m1, mut calm) = (Member::new(1), Calm { until_ns: 10, cases: Cases::default() });
         assert_eq!(calm.reached(10, m1, FINDINGS[0]), None, "a fault may have begun");
         assert_eq!(calm.reached(9, m1, "learner promoted by itself"), None);
         assert!(calm.reached(9, m1, FINDINGS[0]).is_some());
         assert_eq!(calm.reached(9, m1, FINDINGS[1]), None);
-        assert_eq!(calm.cases(), [(NO_CAUSE, 2)]);
+        assert_eq!(calm.cases.counts().collect::<Vec<_>>(), [(checks::NO_FALSE_ALARM, 2)]);
     }
 
     #[test]

@@ -4,21 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{Fact, Note, Talk, Word};
 
 use super::disk_log::{Media, written};
 use super::durable::Broken;
-use super::examined::Count;
 use crate::member::Member;
-
-/// The log says durably that a process has begun, before the process takes part.
-const START_DURABLE: &str = "a start is durable before the member takes part";
-/// A process builds only on those bytes of the state's file that the medium has.
-const STATE_DURABLE: &str = "the state is opened as it is durable";
-/// A new vote is read from the medium before anybody hears of the vote (docs/decisions/0027).
-const VOTE_READ_BACK: &str = "vote given only when read back";
-/// POSIX keeps no order among unsynced removals: two of them may leave a gap in the log.
-const REMOVED_IN_TURN: &str = "segments are removed one by one";
 
 /// The last file of a log, and the place of the last durable byte there that is not zero.
 type End = (u32, usize);
@@ -28,17 +20,7 @@ type End = (u32, usize);
 pub(super) struct Care {
     is_judged: bool,
     processes: BTreeMap<Member, Process>,
-    cases: Cases,
-}
-
-/// A counter for each rule.
-#[derive(Debug, Default)]
-struct Cases {
-    start_durable: u64,
-    state_durable: u64,
-    vote_read_back: u64,
-    /// Only while a removal waits for a sync.
-    removed_in_turn: u64,
+    pub(super) cases: Cases,
 }
 
 #[derive(Debug)]
@@ -55,16 +37,6 @@ impl Care {
     /// Judges only if the system claims to take such care.
     pub(super) fn new(is_judged: bool) -> Care {
         Care { is_judged, ..Care::default() }
-    }
-
-    /// How many cases each rule has judged.
-    pub(super) fn cases(&self) -> [Count; 4] {
-        [
-            (START_DURABLE, self.cases.start_durable),
-            (STATE_DURABLE, self.cases.state_durable),
-            (VOTE_READ_BACK, self.cases.vote_read_back),
-            (REMOVED_IN_TURN, self.cases.removed_in_turn),
-        ]
     }
 
     /// A member is about to start.
@@ -103,30 +75,33 @@ impl Care {
             // The first wait for a leader is the beginning of consensus.
             Fact::Waits { .. } => {
                 let read = self.processes.get_mut(&member)?.end.take()?;
-                self.cases.state_durable += 1;
+                self.cases.add(checks::STATE_DURABLE, true);
                 if media.builds_on_cache(member) {
-                    Some((STATE_DURABLE, "builds on bytes of its state that only the cache had"))
+                    Some((
+                        checks::STATE_DURABLE,
+                        "builds on bytes of its state that only the cache had",
+                    ))
                 } else {
-                    self.cases.start_durable += u64::from(!is_damaged);
+                    self.cases.add(checks::START_DURABLE, !is_damaged);
                     (!is_damaged && end(member, media) == Some(read)).then_some((
-                        START_DURABLE,
+                        checks::START_DURABLE,
                         "begins, and its disk says nothing of this start",
                     ))
                 }
             }
             Fact::Voted { term, .. } => {
                 let before = self.processes.get_mut(&member)?.votes.remove(&term)?;
-                self.cases.vote_read_back += 1;
+                self.cases.add(checks::VOTE_READ_BACK, true);
                 (media.reads_back(member) == Some(before)).then_some((
-                    VOTE_READ_BACK,
+                    checks::VOTE_READ_BACK,
                     "gives a new vote, and has read nothing back since",
                 ))
             }
             Fact::Acknowledged { .. } => {
                 let removals = media.unsynced_removals(member);
-                self.cases.removed_in_turn += u64::from(removals > 0);
+                self.cases.add(checks::REMOVED_IN_TURN, removals > 0);
                 (removals > 1).then_some((
-                    REMOVED_IN_TURN,
+                    checks::REMOVED_IN_TURN,
                     "removed a segment before the last removal was durable",
                 ))
             }
@@ -210,17 +185,17 @@ mod tests {
     fn a_start_is_in_the_log_and_builds_on_the_medium() {
         let grown = Disk { log: &[1, 1, 0], ..disk() };
         assert_eq!(broken(WAITS, false, grown), None);
-        assert_eq!(broken(WAITS, false, disk()), Some(START_DURABLE));
+        assert_eq!(broken(WAITS, false, disk()), Some(checks::START_DURABLE));
         assert_eq!(broken(WAITS, true, disk()), None, "the disk may have swallowed the write");
         let cached = Disk { builds_on_cache: true, ..grown };
-        assert_eq!(broken(WAITS, false, cached), Some(STATE_DURABLE));
+        assert_eq!(broken(WAITS, false, cached), Some(checks::STATE_DURABLE));
     }
 
     #[test]
     fn a_new_vote_is_read_back() {
         let voted = |term| Fact::Voted { term, candidate: 2 };
         assert_eq!(broken(voted(4), false, Disk { reads_back: 1, ..disk() }), None);
-        assert_eq!(broken(voted(4), false, disk()), Some(VOTE_READ_BACK));
+        assert_eq!(broken(voted(4), false, disk()), Some(checks::VOTE_READ_BACK));
         assert_eq!(broken(voted(3), false, disk()), None, "an earlier process wrote this vote");
     }
 
@@ -228,6 +203,9 @@ mod tests {
     fn one_removal_at_a_time_waits_for_a_sync() {
         let fact = Fact::Acknowledged { term: 3, index: 1 };
         assert_eq!(broken(fact, false, Disk { removals: 1, ..disk() }), None);
-        assert_eq!(broken(fact, false, Disk { removals: 2, ..disk() }), Some(REMOVED_IN_TURN));
+        assert_eq!(
+            broken(fact, false, Disk { removals: 2, ..disk() }),
+            Some(checks::REMOVED_IN_TURN)
+        );
     }
 }

@@ -6,21 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
+
 use super::disk_log::{EntryId, Log, Media};
-use super::examined::Count;
 #[cfg(madsim)]
 use super::idle::Tail;
 use super::promises::{LogEnd, LogState, Survived};
 use super::raft::LastEntry;
 use crate::member::Member;
 use crate::system::LogReader;
-
-/// What a member holds to be committed is on the durable bytes of a quorum.
-pub const COMMITTED_DURABLE: &str = "committed on a durable quorum";
-/// A member applies only what is on its own durable bytes.
-pub const APPLIED_DURABLE: &str = "applied never ahead of durable";
-/// A log calls durable only what was synced before.
-const CALLED_DURABLE: &str = "a log calls durable only what was synced";
 
 /// How a fault damages a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +52,7 @@ pub struct Durable {
     /// Found broken once; what follows from it says no more.
     broken: bool,
     /// How often a log was asked what it calls durable.
-    cases: u64,
+    pub(super) cases: Cases,
 }
 
 impl Durable {
@@ -65,11 +60,6 @@ impl Durable {
     pub fn new(members: u32, reader: LogReader) -> Durable {
         let logs = Member::all(members).map(|member| (member, Log::new(reader))).collect();
         Durable { reader: Some(reader), logs, ..Durable::default() }
-    }
-
-    /// How many cases the rule has judged.
-    pub(super) fn cases(&self) -> [Count; 1] {
-        [(CALLED_DURABLE, self.cases)]
     }
 
     /// A fault is about to damage a member's disk: what the disk holds now was durable, and the
@@ -179,12 +169,15 @@ impl Durable {
 
     /// Whether a log calls a record durable that a power loss could still have torn.
     fn premature(&mut self) -> Broken {
-        self.cases += self.logs.values().filter(|log| log.scan.last() > 0).count() as u64;
+        self.cases.add(
+            checks::SYNC_BEFORE_DURABLE,
+            self.logs.values().filter(|log| log.scan.last() > 0).count() as u64,
+        );
         self.logs.iter().find_map(|(member, log)| {
             let record = log.scan.premature()?;
             let reason =
                 format!("record {record} in the log of {member} calls its own write durable");
-            Some((CALLED_DURABLE, reason))
+            Some((checks::SYNC_BEFORE_DURABLE, reason))
         })
     }
 
@@ -322,7 +315,7 @@ impl Durable {
         }
         self.broken = true;
         let reason = format!("{member} applied entry {index}, which its disk could still lose");
-        Some((APPLIED_DURABLE, reason))
+        Some((checks::APPLIED_DURABLE, reason))
     }
 
     /// After a log was read anew: is everything committed still where it was?
@@ -361,7 +354,7 @@ impl Durable {
             "entry {index} of term {} is committed, and durable on {on}; a quorum is {quorum}",
             entry.term
         );
-        Some((COMMITTED_DURABLE, reason))
+        Some((checks::COMMITTED_DURABLE, reason))
     }
 }
 

@@ -5,13 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
 use super::durable::Broken;
 use crate::member::Member;
-
-/// Voters and learners are those of the last committed change.
-pub(super) const MEMBERS_COMMITTED: &str = "a member goes by the members that are committed";
 
 /// The checksum of the members after each committed change, by the change's entry.
 #[derive(Debug, Default)]
@@ -32,7 +30,7 @@ impl GoesBy {
                         "{member} knows entry {commit} to be committed, and goes by other members than \
                          entry {index} names"
                     );
-                    (MEMBERS_COMMITTED, reason)
+                    (checks::MEMBERS_COMMITTED, reason)
                 })
             }
             _ => None,

@@ -208,7 +208,7 @@ impl Hook for Observer {
         }
         let member = self.member_on(madsim::plugin::node());
         self.0.plants.iter().any(|plant| {
-            plant.bug.name() == bug
+            (plant.bug.label() == bug || plant.bug.name() == bug)
                 && (plant.member.is_none() || plant.member == member.map(u32::from))
         })
     }

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
+
 use super::durable::Broken;
 use crate::member::Member;
-
-/// What an idle log said last is known to be durable by something later.
-pub(super) const IDLE_SEALED: &str = "an idle log seals its end";
 
 /// Where a log ends on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +36,7 @@ pub(super) fn judge(member: Member, tail: Tail) -> Broken {
             "nobody has written to the log of {member} for a second, and nothing in it shows that its last record \
              had been durable: damage there passes for a torn write"
         );
-        (IDLE_SEALED, reason)
+        (checks::IDLE_SEALED, reason)
     })
 }
 
@@ -54,7 +53,7 @@ mod tests {
         assert!(!idle.look(Member::new(2), open(20)));
         assert!(idle.look(m1, open(20)));
         let (rule, reason) = judge(m1, open(20)).expect("it is not sealed");
-        assert_eq!(rule, IDLE_SEALED);
+        assert_eq!(rule, checks::IDLE_SEALED);
         assert!(reason.contains("the log of m1"));
         assert_eq!(judge(m1, Tail { is_sealed: true, ..open(20) }), None);
     }

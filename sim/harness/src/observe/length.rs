@@ -1,15 +1,12 @@
 //! A log is cut once the state is durable: a member whose log grows for ever fills its disk, and takes longer
 //! to start each time.
 
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Fault;
+use mettle_scenarios::{Plan, checks};
 
 use super::durable::Broken;
 use super::promises::LogState;
 use crate::member::Member;
-
-/// Logs do not grow for ever.
-pub const LOGS_CUT: &str = "logs are cut";
 
 /// How many entries a log may hold at the end of a run.
 ///
@@ -44,7 +41,7 @@ impl Length {
                 "the log of {member} holds the entries after {} up to {}: {entries}, where {most} are many",
                 log.start, log.last
             );
-            (LOGS_CUT, reason)
+            (checks::LOGS_CUT, reason)
         })
     }
 }
@@ -58,7 +55,7 @@ mod tests {
         let log = LogState { start: 100, last: 1_100, ..LogState::default() };
         let found = |most| Length { most }.at_the_end(Member::new(1), log).map(|(rule, _)| rule);
         assert_eq!(found(Some(1_000)), None);
-        assert_eq!(found(Some(999)), Some(LOGS_CUT));
+        assert_eq!(found(Some(999)), Some(checks::LOGS_CUT));
         assert_eq!(found(None), None, "a disk was at fault");
     }
 }

@@ -38,24 +38,21 @@ mod vouched;
 mod wait;
 
 pub use disk_log::{Media, Segment};
-pub use durable::{APPLIED_DURABLE, COMMITTED_DURABLE, Damage, Durable};
-pub use examined::{ALWAYS_EXAMINED, LAST_LOOK};
+pub use durable::{Damage, Durable};
+pub use examined::ALWAYS_EXAMINED;
 #[cfg(madsim)]
 pub use hook::{Observer, Trap, Whom};
 #[cfg(madsim)]
 pub(crate) use leftovers::{Left, Leftovers};
-pub use length::LOGS_CUT;
-pub use office::LEADER_WRITES;
-pub use promises::{
-    ACKNOWLEDGED_DURABLE, APPLIED_IN_ORDER, PROMISES_KEPT, RECOVERY_WHOLE, VOTE_DURABLE,
+pub use mettle_scenarios::checks::{
+    ACKNOWLEDGED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, APPLIED_EQUAL, APPLIED_IN_ORDER,
+    COMMITTED_DURABLE, COMMITTED_EQUAL, HASHES_EQUAL, LAST_LOOK, LEADER_COMPLETE, LEADER_WRITES,
+    LOG_UP_TO_DATE, LOGS_CUT, LOGS_MATCH, ONE_LEADER, ONE_VOTE, OWN_TERM_COMMITS, PROMISES_KEPT,
+    RECOVERY_WHOLE, STATES_EQUAL, VOTE_DURABLE,
 };
-pub use raft::{LEADER_COMPLETE, LOG_UP_TO_DATE, LOGS_MATCH, OWN_TERM_COMMITS};
 #[cfg(madsim)]
 pub(crate) use replaced::Replaced;
-pub use rules::{
-    APPLIED_COMMITTED, APPLIED_EQUAL, COMMITTED_EQUAL, HASHES_EQUAL, ONE_LEADER, ONE_VOTE, Rules,
-    STATES_EQUAL,
-};
+pub use rules::Rules;
 pub use standings::Standings;
 pub use wait::Happening;
 #[cfg(not(madsim))]

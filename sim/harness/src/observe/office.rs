@@ -4,14 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{DiskFault, Fault};
+use mettle_scenarios::{Plan, checks};
 
 use super::durable::Broken;
 use crate::member::Member;
-
-/// What is committed is soon on the disk of whoever leads.
-pub const LEADER_WRITES: &str = "a leader writes what is committed";
 
 /// So many election timeouts a leader may lack what is committed. It steps down after one, counted from
 /// the moment in which others had more; its ticks may be slow, and a disk may just have finished something.
@@ -58,7 +55,7 @@ impl Office {
                 "{leader} still leads, and entry {lacked}, which was committed {} ms ago, is not on its disk",
                 lacks_ns / 1_000_000
             );
-            (LEADER_WRITES, reason)
+            (checks::LEADER_WRITES, reason)
         })
     }
 }
@@ -77,7 +74,7 @@ mod tests {
         };
         let rule = |broken: Broken| broken.map(|(rule, _)| rule);
         assert_eq!(rule(office().committed(1110, 8, 6)), None);
-        assert_eq!(rule(office().committed(1111, 8, 6)), Some(LEADER_WRITES));
+        assert_eq!(rule(office().committed(1111, 8, 6)), Some(checks::LEADER_WRITES));
         assert_eq!(rule(office().committed(1111, 8, 7)), None, "it wrote entry 7");
         let mut next = office();
         next.leads(1050, Member::new(1));

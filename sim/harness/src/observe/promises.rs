@@ -8,20 +8,11 @@
 
 use std::collections::BTreeMap;
 
-use super::durable::Broken;
-use super::examined::Count;
-use crate::member::Member;
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
 
-/// Term and vote are durable when the vote is given.
-pub const VOTE_DURABLE: &str = "vote given only when durable";
-/// Entries are durable when the member says that its log has them.
-pub const ACKNOWLEDGED_DURABLE: &str = "entries acknowledged only when durable";
-/// Term, vote and acknowledged entries never go back over a restart.
-pub const PROMISES_KEPT: &str = "promises kept over a restart";
-/// What a member reads at its start is what its log holds.
-pub const RECOVERY_WHOLE: &str = "recovery reads what survived";
-/// A member applies entry after entry, without a gap and none twice.
-pub const APPLIED_IN_ORDER: &str = "applied one by one";
+use super::durable::Broken;
+use crate::member::Member;
 
 /// What a log says, or what a member says that it read from its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,7 +56,7 @@ pub(super) struct LogEnd {
 pub(super) struct Promises {
     members: BTreeMap<Member, Promise>,
     /// The new logs, and the times that a member took part again with promises from before its start.
-    cases: u64,
+    pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
@@ -92,11 +83,6 @@ impl Promises {
         self.members.entry(member).or_default()
     }
 
-    /// How many cases the rule has judged.
-    pub(super) fn cases(&self) -> [Count; 1] {
-        [(PROMISES_KEPT, self.cases)]
-    }
-
     /// A member gave its vote; `durable` is what its disk says.
     pub(super) fn voted(&mut self, member: Member, vote: Vote, durable: LogState) -> Broken {
         let Vote { term, candidate } = vote;
@@ -113,7 +99,7 @@ impl Promises {
             "{member} gave its vote in term {term} to {candidate:016x}, and its disk says term \
              {durable_term} and a vote for {durable_vote:016x}"
         );
-        Some((VOTE_DURABLE, reason))
+        Some((checks::VOTE_DURABLE, reason))
     }
 
     /// A member told the leader of a term that its log matches up to an entry.
@@ -143,7 +129,7 @@ impl Promises {
              disk has those up to {}",
             durable.last.max(durable.start)
         );
-        Some((ACKNOWLEDGED_DURABLE, reason))
+        Some((checks::ACKNOWLEDGED_DURABLE, reason))
     }
 
     /// A fault damages a member's disk: from now on the disk says nothing of the member's promises.
@@ -174,7 +160,7 @@ impl Promises {
                  log shows that more had been durable",
                 read.last
             );
-            return Some((RECOVERY_WHOLE, reason));
+            return Some((checks::RECOVERY_WHOLE, reason));
         }
         if promise.excused {
             return None;
@@ -196,17 +182,17 @@ impl Promises {
             told(read),
             told(survived)
         );
-        Some((RECOVERY_WHOLE, reason))
+        Some((checks::RECOVERY_WHOLE, reason))
     }
 
     /// A member begins a new log; `is_damaged` says whether a fault has damaged the old one.
     pub(super) fn begins_new_log(&mut self, member: Member, is_damaged: bool) -> Broken {
-        self.cases += 1;
+        self.cases.add(checks::PROMISES_KEPT, true);
         let promise = self.of(member);
         *promise = Promise { excused: promise.excused, ..Promise::default() };
         (!is_damaged).then(|| {
             (
-                PROMISES_KEPT,
+                checks::PROMISES_KEPT,
                 format!("{member} begins a new log, and no fault has damaged the old one"),
             )
         })
@@ -215,9 +201,9 @@ impl Promises {
     /// A member takes part: it votes, leads or acknowledges.
     pub(super) fn takes_part(&mut self, member: Member) -> Broken {
         let is_back = std::mem::take(&mut self.of(member).is_back);
-        self.cases += u64::from(is_back);
+        self.cases.add(checks::PROMISES_KEPT, is_back);
         let forgot = self.of(member).forgot.take()?;
-        Some((PROMISES_KEPT, format!("{member} takes part again, and {forgot}")))
+        Some((checks::PROMISES_KEPT, format!("{member} takes part again, and {forgot}")))
     }
 
     /// A member's store stands at an entry: it was opened or replaced.
@@ -230,7 +216,7 @@ impl Promises {
         let next = self.of(member).next.replace(index + 1)?;
         (index != next).then(|| {
             let reason = format!("{member} applied entry {index}, and the next one was {next}");
-            (APPLIED_IN_ORDER, reason)
+            (checks::APPLIED_IN_ORDER, reason)
         })
     }
 }
@@ -289,8 +275,8 @@ mod tests {
         let mut promises = Promises::default();
         assert_eq!(promises.voted(M2, VOTE, log(3, 1, 0)), None);
         assert_eq!(promises.voted(M2, VOTE, log(4, 0, 0)), None, "a later term came since");
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(3, 0, 0))), Some(VOTE_DURABLE));
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(VOTE_DURABLE));
+        assert_eq!(rule(&promises.voted(M2, VOTE, log(3, 0, 0))), Some(checks::VOTE_DURABLE));
+        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
     }
 
     #[test]
@@ -299,10 +285,10 @@ mod tests {
         assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 9)), None);
         assert_eq!(promises.acknowledged(M2, end(9), log(4, 1, 5)), None, "cut by a later leader");
         let broken = promises.acknowledged(M2, end(9), log(3, 1, 8));
-        assert_eq!(rule(&broken), Some(ACKNOWLEDGED_DURABLE));
+        assert_eq!(rule(&broken), Some(checks::ACKNOWLEDGED_DURABLE));
         assert_eq!(
             rule(&promises.acknowledged(M2, end(7), log(3, 1, 7))),
-            Some(ACKNOWLEDGED_DURABLE)
+            Some(checks::ACKNOWLEDGED_DURABLE)
         );
         let snapshot = LogState { start: 20, ..log(3, 1, 0) };
         assert_eq!(promises.acknowledged(M2, end(15), snapshot), None, "the state has it");
@@ -320,7 +306,7 @@ mod tests {
         assert_eq!(after(log(3, 1, 9)), None);
         assert_eq!(after(log(4, 0, 5)), None, "a later leader may have cut it");
         for less in [log(2, 1, 9), log(3, 2, 9), log(3, 1, 8), log(0, 0, 0)] {
-            assert_eq!(after(less), Some(PROMISES_KEPT), "{less:?}");
+            assert_eq!(after(less), Some(checks::PROMISES_KEPT), "{less:?}");
         }
     }
 
@@ -331,7 +317,11 @@ mod tests {
         assert_eq!(promises.recovered(M2, log(3, 1, 9)), None);
         for other in [log(3, 1, 8), log(3, 0, 9), LogState { digest: 8, ..log(3, 1, 9) }] {
             promises.starts(M2, whole(log(3, 1, 9)));
-            assert_eq!(rule(&promises.recovered(M2, other)), Some(RECOVERY_WHOLE), "{other:?}");
+            assert_eq!(
+                rule(&promises.recovered(M2, other)),
+                Some(checks::RECOVERY_WHOLE),
+                "{other:?}"
+            );
         }
     }
 
@@ -340,7 +330,7 @@ mod tests {
         let mut promises = Promises::default();
         promises.excuse(M2);
         promises.starts(M2, Survived { log: log(3, 1, 5), is_damaged: true });
-        assert_eq!(rule(&promises.recovered(M2, log(3, 1, 5))), Some(RECOVERY_WHOLE));
+        assert_eq!(rule(&promises.recovered(M2, log(3, 1, 5))), Some(checks::RECOVERY_WHOLE));
         promises.starts(M2, whole(log(3, 1, 5)));
         assert_eq!(promises.recovered(M2, log(3, 1, 5)), None, "a torn tail looks like this too");
     }
@@ -361,7 +351,7 @@ mod tests {
         promises.excuse(M2);
         assert_eq!(promises.begins_new_log(M2, true), None);
         promises.repaired(M2);
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(VOTE_DURABLE));
+        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
     }
 
     #[test]
@@ -372,7 +362,7 @@ mod tests {
         assert_eq!(promises.begins_new_log(M2, true), None);
         assert_eq!(promises.recovered(M2, log(1, 2, 9)), None);
         assert_eq!(promises.takes_part(M2), None);
-        assert_eq!(rule(&promises.begins_new_log(M2, false)), Some(PROMISES_KEPT));
+        assert_eq!(rule(&promises.begins_new_log(M2, false)), Some(checks::PROMISES_KEPT));
     }
 
     #[test]
@@ -380,8 +370,8 @@ mod tests {
         let mut promises = Promises::default();
         assert_eq!(promises.applied(M2, 40), None, "nobody knows where it stood");
         assert_eq!(promises.applied(M2, 41), None);
-        assert_eq!(rule(&promises.applied(M2, 43)), Some(APPLIED_IN_ORDER), "a gap");
-        assert_eq!(rule(&promises.applied(M2, 43)), Some(APPLIED_IN_ORDER), "again");
+        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "a gap");
+        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "again");
         promises.stands(M2, 20);
         assert_eq!(promises.applied(M2, 21), None, "after a restart");
         promises.starts(M2, whole(LogState::default()));

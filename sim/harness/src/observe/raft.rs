@@ -6,19 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
+
 use super::disk_log::Media;
 use super::durable::{Broken, Durable};
 use super::promises::{LogEnd, Vote};
 use crate::member::Member;
-
-/// A member votes only for a candidate whose log is at least as up to date as its own.
-pub const LOG_UP_TO_DATE: &str = "votes only for a log as up to date";
-/// Whoever is elected holds all that was committed in earlier terms.
-pub const LEADER_COMPLETE: &str = "a new leader holds what is committed";
-/// A follower's log is the leader's, up to the entry that the follower acknowledges.
-pub const LOGS_MATCH: &str = "logs match up to what is acknowledged";
-/// A leader commits entries of earlier terms only with one of its own term.
-pub const OWN_TERM_COMMITS: &str = "a leader commits by entries of its term";
 
 /// The last entry of a log. Of two logs the greater one is more up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,13 +65,13 @@ impl Raft {
                  log ends with entry {} of term {}",
                 last.index, last.term, own.index, own.term
             );
-            Some((LOG_UP_TO_DATE, reason))
+            Some((checks::LOG_UP_TO_DATE, reason))
         });
         let lacks = durable.lacks_of_earlier_terms(member, term).map(|index| {
             let reason = format!(
                 "{member} leads term {term}, and its log lacks entry {index}, which is committed"
             );
-            (LEADER_COMPLETE, reason)
+            (checks::LEADER_COMPLETE, reason)
         });
         vec![newer, lacks]
     }
@@ -108,7 +101,7 @@ impl Raft {
                      and entry {index} is another one",
                     end.term, end.index
                 );
-                Some((LOGS_MATCH, reason))
+                Some((checks::LOGS_MATCH, reason))
             }
         }
     }
@@ -122,7 +115,7 @@ impl Raft {
                  entry of term {led}; a quorum is {quorum}",
                 entry.index, entry.term
             );
-            (OWN_TERM_COMMITS, reason)
+            (checks::OWN_TERM_COMMITS, reason)
         })
     }
 }

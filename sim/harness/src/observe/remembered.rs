@@ -5,12 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use super::durable::Broken;
-use super::examined::Count;
-use crate::member::Member;
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
 
-/// A heartbeat names no change of members that its sender could forget.
-const CHANGE_REMEMBERED: &str = "a change of members is told only when durable";
+use super::durable::Broken;
+use crate::member::Member;
 
 /// The changes of members that nobody has told of yet.
 #[derive(Debug, Default)]
@@ -18,15 +17,10 @@ pub(super) struct Remembered {
     /// The last change that each member has committed since its start, until the member's disk was asked about it.
     changes: BTreeMap<Member, u64>,
     /// The changes that were held against a disk.
-    cases: u64,
+    pub(super) cases: Cases,
 }
 
 impl Remembered {
-    /// How many cases the rule has judged.
-    pub(super) fn cases(&self) -> [Count; 1] {
-        [(CHANGE_REMEMBERED, self.cases)]
-    }
-
     /// A member is about to start.
     pub(super) fn starts(&mut self, member: Member) {
         self.changes.remove(&member);
@@ -47,7 +41,7 @@ impl Remembered {
         let change = self.changes.get(&member).copied().filter(|change| *change <= commit)?;
         self.changes.remove(&member);
         let durable = durable()?;
-        self.cases += 1;
+        self.cases.add(checks::CONFIG_DURABLE, true);
         if durable >= change {
             return None;
         }
@@ -55,7 +49,7 @@ impl Remembered {
             "{member} tells that the change of members in entry {change} is committed, and its disk \
              says so of the entries up to {durable}"
         );
-        Some((CHANGE_REMEMBERED, reason))
+        Some((checks::CONFIG_DURABLE, reason))
     }
 }
 

@@ -3,16 +3,12 @@
 mod on_disk;
 mod said;
 
-pub use said::{
-    APPLIED_COMMITTED, APPLIED_EQUAL, COMMITTED_EQUAL, HASHES_EQUAL, ONE_LEADER, ONE_VOTE,
-    STATES_EQUAL,
-};
-
 use std::collections::BTreeMap;
 
 use mettle_checker::service::Candidacy;
 use mettle_reports::timeline::Leadership;
-use mettle_scenarios::Plan;
+use mettle_scenarios::checks::Cases;
+use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{Fact, Talk};
 
 #[cfg(madsim)]
@@ -20,10 +16,10 @@ use super::calm::Calm;
 use super::care::Care;
 use super::disk_log::{EntryId, Media};
 use super::durable::{Broken, Damage, Durable};
-use super::examined::Examined;
+use super::examined::checks_of;
 use super::goes_by::GoesBy;
 #[cfg(madsim)]
-use super::idle::{self, IDLE_SEALED, Idle};
+use super::idle::{self, Idle};
 use super::length::Length;
 use super::office::Office;
 use super::promises::Promises;
@@ -70,7 +66,7 @@ pub struct Rules {
     idle: Idle,
     #[cfg(madsim)]
     calm: Calm,
-    examined: Examined,
+    cases: Cases,
     leaders: Vec<Leadership>,
     candidacies: Vec<Candidacy>,
     /// Who leads, in which term, and since when.
@@ -101,7 +97,9 @@ impl Rules {
 
     /// Takes in what `member` says at `now_ns`, and holds it against what lies on the disks.
     pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
-        self.examined.hear(&fact);
+        for check in checks_of(&fact) {
+            self.cases.add(check, true);
+        }
         self.safety(now_ns, member, fact, media);
         let broken = match fact {
             Fact::BecameLeader { term } => self.leader(now_ns, member, term),
@@ -215,18 +213,19 @@ impl Rules {
     pub(super) fn look_at_tail(&mut self, now_ns: u64, member: Member, media: &dyn Media) {
         let Some(tail) = self.durable.tail(media, member) else { return };
         if self.idle.look(member, tail) {
-            self.examined.count(IDLE_SEALED);
+            self.cases.add(checks::IDLE_SEALED, true);
             self.note(now_ns, idle::judge(member, tail));
         }
     }
 
     /// The run is over, and the disks are what they will be.
     pub fn end(&mut self, now_ns: u64, media: &dyn Media) {
-        self.examined.last_look(self.committed.len());
+        self.cases.add(checks::LAST_LOOK, self.committed.len() as u64);
         let broken = self.durable.at_the_end(media);
         self.note(now_ns, broken);
         let logs = self.durable.logs();
-        self.examined.lengths(if self.length.is_judged() { logs.len() } else { 0 });
+        self.cases
+            .add(checks::LOGS_CUT, if self.length.is_judged() { logs.len() as u64 } else { 0 });
         for (member, log) in logs {
             let broken = self.length.at_the_end(member, log);
             self.note(now_ns, broken);
@@ -266,16 +265,18 @@ impl Rules {
 
     /// How much each rule looked at.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
-        self.examined.counts(&[
-            &self.durable.cases(),
-            &self.promises.cases(),
-            &self.care.cases(),
-            &self.talks.cases(),
-            &self.remembered.cases(),
-            &self.spared.cases(),
+        let all = [
+            &self.cases,
+            &self.durable.cases,
+            &self.promises.cases,
+            &self.care.cases,
+            &self.talks.cases,
+            &self.remembered.cases,
+            &self.spared.cases,
             #[cfg(madsim)]
-            &self.calm.cases(),
-        ])
+            &self.calm.cases,
+        ];
+        all.into_iter().flat_map(Cases::counts).collect()
     }
 
     /// Hands over who began each term.

@@ -5,15 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use mettle_scenarios::Plan;
+use mettle_scenarios::checks::Cases;
+use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{Note, Own, Talk, Word};
 
 use super::durable::Broken;
-use super::examined::Count;
 use crate::member::Member;
-
-/// A log is not cut behind a follower that answers.
-const SPARED: &str = "a leader spares what a follower lacks";
 
 /// A follower that was heard within this time is not absent. Members of a run wait four times as long.
 const HEARD_NS: u64 = 500_000_000;
@@ -28,7 +25,7 @@ pub(super) struct Spared {
     until_ns: u64,
     leaders: BTreeMap<Member, Leader>,
     /// The cuts at which a follower had to be spared.
-    cases: u64,
+    pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
@@ -48,11 +45,6 @@ impl Spared {
         Spared { until_ns, ..Spared::default() }
     }
 
-    /// How many cases the rule has judged.
-    pub(super) fn cases(&self) -> [Count; 1] {
-        [(SPARED, self.cases)]
-    }
-
     /// Takes in what happens in a member.
     pub(super) fn hear(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) -> Broken {
         let (own, heard) = match talk {
@@ -68,7 +60,10 @@ impl Spared {
             *leader = Leader { term: own.term, first: own.first, ..Leader::default() };
         }
         let is_cut = own.first > leader.first;
-        self.cases += u64::from(is_cut && leader.served(now_ns, own).any(|last| last < own.last));
+        self.cases.add(
+            checks::FOLLOWER_ENTRIES_KEPT,
+            is_cut && leader.served(now_ns, own).any(|last| last < own.last),
+        );
         let left_behind = leader.served(now_ns, own).find(|last| last + 1 < own.first);
         leader.first = own.first;
         if let Some(heard) = heard.filter(|heard| heard.term == own.term) {
@@ -78,7 +73,7 @@ impl Spared {
         let reason = format!(
             "{member} cuts its log at entry {first}; a follower that answers has accepted up to {accepted}"
         );
-        Some((SPARED, reason))
+        Some((checks::FOLLOWER_ENTRIES_KEPT, reason))
     }
 }
 

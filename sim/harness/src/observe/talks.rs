@@ -3,7 +3,6 @@
 //! Raft heals much: a needless election or a slow search in a log costs clients only a moment. These rules see the
 //! mistake itself. They count a member's own ticks and compare no two members, so no fault excuses anything.
 
-mod cases;
 mod leading;
 mod serving;
 #[cfg(test)]
@@ -12,20 +11,15 @@ mod voting;
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
+use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{Note, Own, Talk, Word};
 
-use self::cases::Cases;
 use self::leading::Leading;
 use self::serving::Serving;
 use self::voting::Voting;
 use super::durable::Broken;
-use super::examined::Count;
 use crate::member::Member;
-
-/// A later term is entered. An earlier term gets no answer but the news of the present term (Raft, figure 2).
-const TERMS_KEPT: &str = "the later term prevails";
-/// Appends and heartbeats are answered, and a rejection says where the logs may match.
-const LEADER_ANSWERED: &str = "a follower answers its leader";
 
 /// What members have heard and said since they started.
 #[derive(Debug, Default)]
@@ -33,7 +27,7 @@ pub(super) struct Talks {
     members: BTreeMap<Member, Talker>,
     /// One finding is enough: a mistake of this kind repeats with every message.
     has_found: bool,
-    cases: Cases,
+    pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
@@ -56,11 +50,6 @@ struct Step {
 }
 
 impl Talks {
-    /// How many cases each rule has judged.
-    pub(super) fn cases(&self) -> Vec<Count> {
-        self.cases.by_rule()
-    }
-
     /// A member is about to start.
     pub(super) fn starts(&mut self, member: Member) {
         self.members.remove(&member);
@@ -163,7 +152,7 @@ fn terms(step: &Step, said: &[Note], after: u64, cases: &mut Cases) -> Broken {
         word,
         Word::PreVote(_) | Word::PreVoteGranted | Word::Vote { transfer: false, .. }
     );
-    cases.terms_kept += u64::from(is_old || term > before && !may_stay);
+    cases.add(checks::TERMS_KEPT, is_old || term > before && !may_stay);
     let wrong = if is_old && (after != before || !said.iter().all(is_news)) {
         "acts on the message"
     } else if is_old && asks && said.is_empty() {
@@ -173,7 +162,10 @@ fn terms(step: &Step, said: &[Note], after: u64, cases: &mut Cases) -> Broken {
     } else {
         return None;
     };
-    Some((TERMS_KEPT, format!("hears {word:?} of term {term} in term {before}, and {wrong}")))
+    Some((
+        checks::TERMS_KEPT,
+        format!("hears {word:?} of term {term} in term {before}, and {wrong}"),
+    ))
 }
 
 /// What is wrong with the answer to a leader.
@@ -187,9 +179,12 @@ fn answers(step: &Step, said: &[Note], cases: &mut Cases) -> Broken {
     };
     let is_due = matches!(heard.word, Word::Append { .. } | Word::Heartbeat { .. })
         && heard.term >= own.term;
-    cases.leader_answered += u64::from(is_due);
+    cases.add(checks::LEADER_ANSWERED, is_due);
     (is_due && !said.iter().any(fits)).then(|| {
         let (word, last) = (heard.word, own.last);
-        (LEADER_ANSWERED, format!("hears {word:?} with a log up to {last}, and says {said:?}"))
+        (
+            checks::LEADER_ANSWERED,
+            format!("hears {word:?} with a log up to {last}, and says {said:?}"),
+        )
     })
 }

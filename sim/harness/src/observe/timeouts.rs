@@ -2,13 +2,10 @@
 //!
 //! Other defences hide equal timeouts from clients, so the draws themselves are judged.
 
+use mettle_scenarios::checks;
+
 use super::durable::Broken;
 use crate::member::Member;
-
-/// Members do not all wait equally long, time after time.
-pub(super) const TIMEOUTS_DIFFER: &str = "election timeouts differ";
-/// A member waits for the election timeout at least, and for less than twice as long.
-pub(super) const TIMEOUTS_IN_RANGE: &str = "election timeouts are in their range";
 
 /// Fair draws break the rule in one of so many runs at most. Only the first draws of a run count, so a long
 /// run has no more chances than a short one.
@@ -33,7 +30,7 @@ impl Timeouts {
             let reason = format!(
                 "{member} waits {ticks} ticks for a leader, and the election timeout is {timeout_ticks}"
             );
-            return Some((TIMEOUTS_IN_RANGE, reason));
+            return Some((checks::TIMEOUTS_IN_RANGE, reason));
         }
         let (draws, odds) = match *self {
             Timeouts::Unheard => (1, 1),
@@ -50,7 +47,10 @@ impl Timeouts {
             return None;
         }
         *self = Timeouts::Judged;
-        Some((TIMEOUTS_DIFFER, format!("members drew {draws} timeouts, each of {ticks} ticks")))
+        Some((
+            checks::TIMEOUTS_DIFFER,
+            format!("members drew {draws} timeouts, each of {ticks} ticks"),
+        ))
     }
 }
 
@@ -67,10 +67,10 @@ mod tests {
     #[test]
     fn equal_draws_are_found_once_chance_cannot_explain_them() {
         assert!(broken(&[12; 10], 10).is_empty());
-        assert_eq!(broken(&[12; 11], 10), [TIMEOUTS_DIFFER]);
-        assert_eq!(broken(&[12; 99], 10), [TIMEOUTS_DIFFER], "the rule is broken once");
+        assert_eq!(broken(&[12; 11], 10), [checks::TIMEOUTS_DIFFER]);
+        assert_eq!(broken(&[12; 99], 10), [checks::TIMEOUTS_DIFFER], "the rule is broken once");
         assert!(broken(&[5; 15], 5).is_empty(), "fewer values need more draws");
-        assert_eq!(broken(&[5; 16], 5), [TIMEOUTS_DIFFER]);
+        assert_eq!(broken(&[5; 16], 5), [checks::TIMEOUTS_DIFFER]);
     }
 
     #[test]
@@ -83,6 +83,6 @@ mod tests {
     #[test]
     fn a_draw_lies_between_one_timeout_and_two() {
         assert!(broken(&[10, 19], 10).is_empty());
-        assert_eq!(broken(&[9, 20], 10), [TIMEOUTS_IN_RANGE; 2]);
+        assert_eq!(broken(&[9, 20], 10), [checks::TIMEOUTS_IN_RANGE; 2]);
     }
 }

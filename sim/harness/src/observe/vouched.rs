@@ -5,13 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
 use super::durable::Broken;
 use crate::member::Member;
-
-/// The commit index of a follower stays within what the leader has compared.
-pub(super) const COMMITS_COMPARED: &str = "a follower commits only what was compared";
 
 /// How far each member may commit. A leader has no bound, nor has a member before its first message.
 #[derive(Debug, Default)]
@@ -47,7 +45,7 @@ impl Vouched {
                     "{member} does not lead and commits entry {index}; the last message vouched for entries \
                      up to {bound}"
                 );
-                return Some((COMMITS_COMPARED, reason));
+                return Some((checks::COMMITS_COMPARED, reason));
             }
             _ => {}
         }

@@ -7,12 +7,14 @@
 
 mod capacity;
 mod chosen;
+mod directed;
 mod moments;
 mod taped;
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::Scenario;
+use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Start, Target};
 use mettle_scenarios::plan::{self, Plan, PlannedFault};
 use mettle_scenarios::planted::Plant;
@@ -23,6 +25,9 @@ use mettle_scenarios::settings::{
 use crate::planner::chosen::{dropped, rules};
 use crate::sabotage::sabotaged;
 use crate::stream::Streams;
+
+pub(crate) use directed::can_run;
+pub use directed::directed_tests;
 
 /// Ids of one rule's faults lie below this distance from the next rule's.
 const IDS_PER_RULE: u32 = 1000;
@@ -56,7 +61,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     let mut plants = plants.to_vec();
     plants.sort_unstable();
     plants.dedup();
-    Plan {
+    let plan = Plan {
         version: plan::VERSION,
         scenario: scenario.name.clone(),
         title: scenario.title.clone(),
@@ -75,8 +80,15 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         floor,
         faults,
         dropped: dropped(scenario, members, streams),
+        directed_tests: None,
         tape: scenario.tape.clone(),
-    }
+    };
+    // A program may set `trials` on a scenario that it has loaded.
+    let selection = match &scenario.directed_tests {
+        Selection::None if scenario.service.trials => &Selection::All,
+        selection => selection,
+    };
+    Plan { directed_tests: Some(directed::draw(&plan, selection)), ..plan }
 }
 
 /// Of more numbers than these only those that say most are told.

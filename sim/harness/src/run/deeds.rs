@@ -1,6 +1,7 @@
 //! What an operation of the traffic came to, for the floor of the run.
 
 use mettle_checker::history::{Request, RequestOp};
+use mettle_scenarios::checks;
 use mettle_scenarios::tape::Aim;
 
 use crate::client::Called;
@@ -12,18 +13,15 @@ const LARGE_TXN: usize = 64;
 /// A value of more bytes is a large one.
 const LARGE_VALUE: usize = 64 << 10;
 
-/// The rule that a malformed request is refused.
-const REFUSED: &str = "malformed requests are refused";
-
 /// Counts what the operation came to, and holds a malformed one to its refusal.
 pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, called: &Called) {
     let Operation { request, patience, aim, .. } = operation;
     match (&called.ending, aim) {
         (CallResult::Answered(_), Aim::Refusal) => {
-            recorder.looked(REFUSED);
+            recorder.looked(checks::MALFORMED_REJECTED);
             let op = request.op().name();
             let reason = format!("a {op} that etcd refuses was answered: {}", shown(request));
-            recorder.broken(Breach { rule: REFUSED, reason, at_ns });
+            recorder.broken(Breach { rule: checks::MALFORMED_REJECTED, reason, at_ns });
         }
         (CallResult::Answered(_), aim) => {
             if *aim == Aim::LaterPage {
@@ -37,7 +35,7 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
             }
         }
         (CallResult::Refused(error), Aim::Refusal) if error.code == "InvalidArgument" => {
-            recorder.looked(REFUSED);
+            recorder.looked(checks::MALFORMED_REJECTED);
             recorder.count(Count::MalformedRefused);
         }
         (CallResult::Refused(error), _) if patience.hurried && error.code == "DeadlineExceeded" => {
@@ -89,7 +87,6 @@ mod tests {
     use mettle_checker::history::{
         Blob, ErrorAnswer, Outcome, PutRequest, PutResponse, Response, TxnRequest,
     };
-
     use mettle_scenarios::tape::StepName;
 
     use super::*;
@@ -124,7 +121,7 @@ mod tests {
         assert!(recorder.take_breaches().is_empty());
         count(&recorder, 7, &malformed, &answered());
         let [breach] = &recorder.take_breaches()[..] else { panic!("one rule is broken") };
-        assert_eq!((breach.rule, breach.at_ns), (REFUSED, 7));
+        assert_eq!((breach.rule, breach.at_ns), (checks::MALFORMED_REJECTED, 7));
         assert!(breach.reason.starts_with("a put that etcd refuses was answered: "));
     }
 

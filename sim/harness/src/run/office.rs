@@ -8,12 +8,12 @@
 
 use std::time::Duration;
 
+use mettle_scenarios::checks;
+
 use crate::host::Host;
 use crate::member::Member;
 use crate::recorder::Breach;
 use crate::run_context::RunContext;
-
-const RULE: &str = "a leader hears a quorum";
 
 /// So many election timeouts a leader may go without hearing a quorum; one is for a slow tick.
 const TIMEOUTS: u64 = 3;
@@ -37,10 +37,14 @@ pub(super) async fn watch(run: RunContext) {
                 continue;
             }
             if run.plan.members > 1 {
-                run.looked(RULE);
+                run.looked(checks::ISOLATED_LEADER);
             }
             if let Some(reason) = silence(&run, member, term, now_ns - long_ns) {
-                run.recorder.broken(Breach { rule: RULE, reason, at_ns: now_ns });
+                run.recorder.broken(Breach {
+                    rule: checks::ISOLATED_LEADER,
+                    reason,
+                    at_ns: now_ns,
+                });
                 return;
             }
         }

@@ -1,13 +1,12 @@
 //! Sound questions in other forms than the traffic's are asked while faults happen. The form changes no guarantee.
 
+use mettle_scenarios::checks;
+
 use super::wrong_questions::is_verdict;
 use crate::client::{Client, Form, REFLECTION};
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
-
-const FRESH: &str = "a read is linearizable in every form";
-const LISTED: &str = "reflection lists what is served";
 
 /// Services that every etcd has.
 const SERVICES: [&str; 6] = ["Auth", "Cluster", "KV", "Lease", "Maintenance", "Watch"];
@@ -34,9 +33,12 @@ async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
         Ok(Some(told)) => (told < least)
             .then(|| format!("answers at revision {told}, and {least} had been seen before")),
     };
-    run.looked(FRESH);
+    run.looked(checks::READ_FORMS);
     if let Some(wrong) = wrong {
-        run.broken(FRESH, format!("{member} is asked in the form {form:?}, and {wrong}"));
+        run.broken(
+            checks::READ_FORMS,
+            format!("{member} is asked in the form {form:?}, and {wrong}"),
+        );
     }
 }
 
@@ -45,9 +47,9 @@ async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
         Err(status) if !is_verdict(status.code()) => return,
         told => told.unwrap_or_default(),
     };
-    run.looked(LISTED);
+    run.looked(checks::REFLECTION);
     let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));
     if let Some(missing) = services.find(|name| !listed.contains(name)) {
-        run.broken(LISTED, format!("{member} does not list {missing} at {path}"));
+        run.broken(checks::REFLECTION, format!("{member} does not list {missing} at {path}"));
     }
 }

@@ -11,10 +11,8 @@ use mettle_scenarios::Plan;
 use super::{clients, listed};
 use crate::atlas::Atlas;
 use crate::consequences::consequences;
-use crate::converge::{self, Core};
 use crate::custom::Custom;
 use crate::effects::Ledger;
-use crate::fault;
 use crate::host::ClientNumber;
 use crate::machine::{Cluster, Environment, Observer, Server, Stalls};
 use crate::member::Member;
@@ -24,6 +22,7 @@ use crate::run_context::RunContext;
 use crate::stream::Streams;
 use crate::trace::Trace;
 use crate::traffic::Taping;
+use crate::{converge, fault};
 
 /// How often members are asked how they stand.
 const LOOK: Duration = Duration::from_millis(100);
@@ -98,11 +97,11 @@ async fn stages(
         task.await.map_err(io::Error::other)?;
     }
     run.sleep_until(run.plan.duration_ns).await;
-    let convergence = converged(&run).await;
+    let convergence = converge::run(&run, run.client(ClientNumber::CONVERGER)).await;
     let end_ns = run.environment.now_ns();
     run.cluster.end_all();
     let mut outcome = outcome(&run, convergence, end_ns);
-    outcome.strikes.extend(stalls.strikes(run.plan.members));
+    outcome.exemptions.extend(stalls.exemptions(run.plan.members));
     let stalled_ms = stalls.total_ns() / 1_000_000;
     outcome.consequences.insert("machine stalled_ms".to_owned(), stalled_ms);
     Ok(outcome)
@@ -121,20 +120,6 @@ async fn look(run: RunContext, member: Member, stalls: Stalls) {
         }
         run.sleep(LOOK).await;
     }
-}
-
-/// Heals a core of the cluster, then all of it, and asks each time whether it serves.
-async fn converged(run: &RunContext) -> Convergence {
-    let mut client = run.client(ClientNumber::CONVERGER);
-    if let Some(core) = Core::raise(run) {
-        let progress = core.progress(run, &mut client).await;
-        core.release(run);
-        if let Err(reason) = progress {
-            return Convergence::Missed { reason };
-        }
-    }
-    run.cluster.raise_all();
-    converge::run(run, client).await
 }
 
 fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
@@ -168,6 +153,7 @@ fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
         tape: run.taping.take(),
         probes: BTreeMap::new(),
         consequences: consequences(&plan.faults, &|id| net.effect(id), &environment.disk),
+        exemptions: ledger.exemptions(),
         strikes: ledger.strikes(),
         timeline,
         convergence,

@@ -6,6 +6,8 @@ use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::health::health_check_response::ServingStatus;
+use mettle_scenarios::checks;
+use rules::Rules;
 use tonic::{Code, Status};
 
 use super::choices::drawn;
@@ -16,13 +18,10 @@ use crate::member::Member;
 use crate::recorder::Count;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
-use rules::{DOWNGRADE, Rules, STATUS};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// The rule about terms in answers.
-#[cfg(madsim)]
-const TERM: &str = "a term is told only when durable";
 
 /// No etcd has ever had this version.
 const NO_VERSION: &str = "1.7.0";
@@ -52,7 +51,7 @@ async fn ask_sound(run: &RunContext, client: &Client) {
                 let (action, within) = (DowngradeAction::Validate, run.plan.traffic.deadline_ns);
                 let told = client.downgrade(member, action, NO_VERSION, within).await;
                 if told.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
-                    run.looked(DOWNGRADE);
+                    run.looked(checks::DOWNGRADE_TARGET);
                 }
                 told.map(|_| Answer::GoesBack)
             }
@@ -89,10 +88,10 @@ fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
     };
     let told = header.map_or(0, |header| header.raft_term);
     let Some(durable) = run.observer.durable_term(member).filter(|_| told > 0) else { return };
-    run.looked(TERM);
+    run.looked(checks::TERM_DURABLE);
     if durable < told {
         let reason = format!("{member} answers in term {told}, and its disk holds term {durable}");
-        run.broken(TERM, reason);
+        run.broken(checks::TERM_DURABLE, reason);
     }
 }
 
@@ -139,7 +138,7 @@ async fn question(
             if told < known && life == run.cluster.life(member) {
                 let reason =
                     format!("{member} says that {told} is committed, and had known of {known}");
-                run.broken(STATUS, reason);
+                run.broken(checks::STATUS, reason);
             }
             Answer::Status(answer)
         }

@@ -11,8 +11,8 @@ use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{CompactRequest, Record, Request, Response};
 use mettle_checker::service::Call;
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{ClockFault, Fault};
+use mettle_scenarios::{Plan, checks};
 
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -20,9 +20,6 @@ use crate::outcome::Outcome;
 use crate::run_context::RunContext;
 
 const SECOND_NS: u64 = 1_000_000_000;
-
-const KEEPS: &str = "who compacts by itself keeps the history of its time";
-const FORGETS: &str = "who compacts by itself does so in time";
 
 /// So often the client asks within the time that history is kept.
 const LOOKS: u64 = 8;
@@ -54,7 +51,7 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
         let Some(kept) = stood.kept_from(client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
         if is_judged && hashed.is_ok() {
-            run.looked(KEEPS);
+            run.looked(checks::RETENTION_KEPT);
         }
         let now = hashed.map_or(0, |answer| answer.compact_revision);
         if is_judged && now > compacted.max(kept) {
@@ -64,7 +61,7 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
                 kept_ns / 2 / SECOND_NS,
                 kept_ns / SECOND_NS
             );
-            run.broken(KEEPS, reason);
+            run.broken(checks::RETENTION_KEPT, reason);
         }
         compacted = compacted.max(now);
     }
@@ -85,7 +82,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
             compacted = answer.compact_revision;
         }
         if compacted >= revision {
-            return run.looked(FORGETS);
+            return run.looked(checks::RETENTION_ENFORCED);
         }
         client.pause(kept_ns / LOOKS).await;
     }
@@ -94,8 +91,8 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
         ROUNDS * kept_ns / SECOND_NS,
         kept_ns / SECOND_NS
     );
-    run.looked(FORGETS);
-    run.broken(FORGETS, reason);
+    run.looked(checks::RETENTION_ENFORCED);
+    run.broken(checks::RETENTION_ENFORCED, reason);
 }
 
 /// Puts the compactions that the cluster made by itself into its history, as calls that had no answer: those that

@@ -9,19 +9,16 @@ use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
 use rand::RngCore;
-use tokio::sync::oneshot;
 
 use super::{clients, listed, maintenance, office, retention, server_log, still};
 use crate::atlas::Atlas;
 use crate::cluster::Cluster;
 use crate::consequences::consequences;
-use crate::converge::{self, Alone, Core};
 use crate::custom::Custom;
 use crate::disk::DiskConfig;
 use crate::effects::Ledger;
 use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
-use crate::fault;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::net::NetConfig;
@@ -33,6 +30,7 @@ use crate::sabotage::leak;
 use crate::stream::{Fork, Streams};
 use crate::trace::Trace;
 use crate::traffic::Taping;
+use crate::{converge, fault};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Threads of runs have this name; only their panics are recorded.
@@ -190,34 +188,9 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     convergence
 }
 
-/// Heals a core of the cluster, then all of it, and asks each time whether it serves.
+/// Runs the converge phase on the clients' node.
 async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
-    let mut client = run.client(ClientNumber::CONVERGER);
-    if let Some(core) = Core::raise(run) {
-        let asked = node.spawn({
-            let (run, core) = (run.clone(), core.clone());
-            async move { (core.progress(&run, &mut client).await, client) }
-        });
-        let progress;
-        (progress, client) = asked.await.expect("the converge phase is not cancelled");
-        core.release(run);
-        if let Err(reason) = progress {
-            return Convergence::Missed { reason };
-        }
-    }
-    run.cluster.raise_all();
-    if let Some(alone) = Alone::drawn(run) {
-        let (listens, listened) = oneshot::channel();
-        let told = node.spawn({
-            let (run, alone) = (run.clone(), alone.clone());
-            async move {
-                alone.listen(&run, &client, listens).await;
-                client
-            }
-        });
-        client = alone.freeze(run, listened, told).await;
-        run.cluster.raise_all();
-    }
+    let client = run.client(ClientNumber::CONVERGER);
     let asked = node.spawn({
         let run = run.clone();
         async move { converge::run(&run, client).await }
@@ -319,7 +292,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
             maintenance::drop_log_rules(&mut outcome);
         }
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
-        outcome.strikes = run.ledger.strikes();
+        (outcome.exemptions, outcome.strikes) = (run.ledger.exemptions(), run.ledger.strikes());
         let net = &run.environment.net;
         outcome.consequences = consequences(&plan.faults, &|id| net.effect(id), disks);
         outcome.operations = run.recorder.operations();

@@ -1,6 +1,7 @@
 //! Requests that no member may serve are sent while faults happen. Each must get its own refusal, or no answer.
 
 use futures_util::future::join;
+use mettle_scenarios::checks;
 use mettle_scenarios::fault::OperatorAct;
 use tonic::{Code, Status};
 
@@ -9,8 +10,6 @@ use crate::client::{Client, Refusal, UNBUILT, UNFIT, Unfit, WRONG};
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
-
-const RULE: &str = "a wrong request gets its own refusal";
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -66,13 +65,16 @@ fn one_of<T: Copy>(all: &[T], stream: &mut Stream) -> T {
 
 fn judge(run: &RunContext, member: Member, answer: Result<(), Status>, (code, text): Refusal) {
     let Some(is_right) = is_refused(&answer, code, text) else { return };
-    run.looked(RULE);
+    run.looked(checks::ERROR_SPECIFIC);
     if !is_right {
         let told = answer.map_or_else(
             |status| format!("{:?}: {}", status.code(), status.message()),
             |()| "OK".to_owned(),
         );
-        run.broken(RULE, format!("{member} answers {told:?}, and not \"{code:?}: {text}\""));
+        run.broken(
+            checks::ERROR_SPECIFIC,
+            format!("{member} answers {told:?}, and not \"{code:?}: {text}\""),
+        );
     }
 }
 

@@ -50,7 +50,11 @@ fn page(plan: &Plan) -> String {
         let _ = writeln!(page, "  {when:>13}  {}", what(planned, apart));
         above = Some(planned.id);
     }
-    if plan.faults.is_empty() {
+    let tests = planner::directed_tests(plan);
+    for test in &tests {
+        let _ = writeln!(page, "  {:>13}  directed test {}", "afterwards", test.name());
+    }
+    if plan.faults.is_empty() && tests.is_empty() {
         page += "  no faults\n";
     }
     if let Some(tape) = &plan.tape {

@@ -33,7 +33,7 @@ impl Left {
             None => (found.operations, plan.traffic.clients),
         };
         Left {
-            faults: plan.faults.len() as u64,
+            faults: (plan.faults.len() + crate::planner::directed_tests(plan).len()) as u64,
             operations,
             clients,
             members: plan.members,

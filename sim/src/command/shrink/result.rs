@@ -162,7 +162,7 @@ impl Ending<'_> {
             repro: repro.clone(),
             checker: found.checker.clone(),
             before: Left::of(self.begin),
-            faults: self.smallest.plan.faults.iter().map(|fault| fault.id).collect(),
+            faults: super::part::fault_ids(&self.smallest.plan),
             story,
             page,
             exit_code: found.verdict.exit_code(),
@@ -265,7 +265,7 @@ fn head(verdict: &Verdict, found: &Finding) -> String {
         let _ = write!(head, "  planted {}", verdict.plants.join(" "));
     }
     let at = found.at_ns.map_or_else(String::new, |at| format!(" at {}", words::time(at)));
-    let _ = write!(head, "\n\n  {}{at}\n", found.checker);
+    let _ = write!(head, "\n\n  {}{at}\n", mettle_scenarios::checks::id(&found.checker));
     for line in found.reason.lines().flat_map(|line| words::folded(line, console::width() - 2)) {
         let _ = writeln!(head, "  {line}");
     }
@@ -289,7 +289,15 @@ fn faults(plan: &Plan, strikes: &[Strike]) -> Vec<(u64, String)> {
         let at_ns = strike.map_or(fault.at_ns, |strike| strike.start_ns);
         (at_ns, format!("{} of {target}{lasts}", fault.fault.word()))
     };
-    plan.faults.iter().map(line).collect()
+    let test = |test: mettle_scenarios::directed::DirectedTest| {
+        let began = strikes.iter().find(|strike| strike.id == test.id());
+        (began.map_or(plan.duration_ns, |it| it.start_ns), format!("directed test {}", test.name()))
+    };
+    plan.faults
+        .iter()
+        .map(line)
+        .chain(crate::planner::directed_tests(plan).into_iter().map(test))
+        .collect()
 }
 
 /// Each operation of the traffic with its time.

@@ -98,6 +98,7 @@ impl Ended {
     pub(super) fn failure_line(&self) -> Option<String> {
         let Ended { scenario, seed, repro, .. } = self;
         let (word, Finding { checker, reason, .. }) = self.finding()?;
+        let checker = mettle_scenarios::checks::id(&checker);
         let brief = reason.lines().next().unwrap_or_default();
         let report = self.report.as_ref();
         let shown =

@@ -1,12 +1,9 @@
-//! The runs of a sweep as JUnit XML, which services that build and test know how to show.
-//!
-//! Each scenario is a test suite and each seed a test case. The time of a case is CPU time.
+//! Collects the runs of a sweep for JUnit: a suite for each scenario, and a case with its CPU time for each seed.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use mettle_checker::build::Build;
-use mettle_checker::words::xml;
+use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
 use super::ended::Ended;
 
@@ -14,106 +11,33 @@ use super::ended::Ended;
 #[derive(Debug, Default)]
 pub(super) struct Junit(BTreeMap<String, BTreeMap<u64, Case>>);
 
-/// One run.
-#[derive(Debug)]
-struct Case {
-    seconds: f64,
-    failure: Option<Failure>,
-}
-
-/// Why a run did not pass.
-#[derive(Debug)]
-struct Failure {
-    /// `failure`, or `error` if the harness failed.
-    element: &'static str,
-    checker: String,
-    reason: String,
-    repro: String,
-}
-
 impl Junit {
-    /// Adds a run.
     pub(super) fn add(&mut self, ended: &Ended) {
-        let failure = ended.finding().map(|(word, finding)| Failure {
-            element: if word == "error" { "error" } else { "failure" },
-            checker: finding.checker,
-            reason: finding.reason,
-            repro: Build::current().annotate(&ended.repro),
+        let status = ended.finding().map_or(Status::Pass, |(verdict, finding)| {
+            let text = format!("{}\n{}", finding.reason, Build::current().annotate(&ended.repro));
+            let problem = Problem { kind: finding.checker, text };
+            if verdict == "error" { Status::Error(problem) } else { Status::Failure(problem) }
         });
-        let case = Case { seconds: ended.cpu_seconds, failure };
+        let (class, name) = (ended.scenario.clone(), format!("seed {}", ended.seed));
+        let case = Case { class, name, seconds: Some(ended.cpu_seconds), status };
         self.0.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
     }
 
     /// The file's text. A `shortfall` of the whole sweep is an error of its own, so that the file is not green.
     pub(super) fn print(&self, shortfall: Option<&str>) -> String {
-        let mut text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".to_owned();
-        let whole = shortfall.map(|reason| {
-            let (checker, reason) = ("incomplete".to_owned(), reason.to_owned());
-            Case {
-                seconds: 0.0,
-                failure: Some(Failure { element: "error", checker, reason, repro: String::new() }),
-            }
+        let incomplete = shortfall.map(|reason| {
+            let status = Status::Error(Problem { kind: "incomplete".into(), text: reason.into() });
+            let case =
+                Case { class: "sweep".into(), name: "complete".into(), seconds: None, status };
+            Suite { name: "sweep".into(), cases: vec![case] }
         });
-        let all = totals(self.0.values().flat_map(BTreeMap::values).chain(&whole));
-        let _ = writeln!(text, "<testsuites name=\"cargo sim sweep\" {all}>");
-        let build = xml(&Build::current().long());
-        let build =
-            format!("    <properties><property name=\"build\" value=\"{build}\"/></properties>");
-        if let Some(case @ Case { failure: Some(failure), .. }) = &whole {
-            let _ = writeln!(
-                text,
-                "  <testsuite name=\"sweep\" {}>\n{build}",
-                totals([case].into_iter())
-            );
-            let _ = writeln!(
-                text,
-                "    <testcase classname=\"sweep\" name=\"complete\"{}  </testsuite>",
-                failure.print()
-            );
-        }
-        for (scenario, cases) in &self.0 {
-            let (name, sums) = (xml(scenario), totals(cases.values()));
-            let _ = writeln!(text, "  <testsuite name=\"{name}\" {sums}>\n{build}");
-            for (seed, case) in cases {
-                let seconds = case.seconds;
-                let _ = write!(
-                    text,
-                    "    <testcase classname=\"{name}\" name=\"seed {seed}\" time=\"{seconds:.3}\""
-                );
-                text += &case.failure.as_ref().map_or_else(|| "/>\n".to_owned(), Failure::print);
-            }
-            text += "  </testsuite>\n";
-        }
-        text + "</testsuites>\n"
+        let scenarios = self.0.iter().map(|(name, cases)| Suite {
+            name: name.clone(),
+            cases: cases.values().cloned().collect(),
+        });
+        let suites: Vec<Suite> = incomplete.into_iter().chain(scenarios).collect();
+        junit::document("cargo sim sweep", &Build::current().long(), &suites)
     }
-}
-
-impl Failure {
-    /// The rest of a test case that failed.
-    fn print(&self) -> String {
-        let Failure { element, checker, reason, repro } = self;
-        let brief = xml(reason.lines().next().unwrap_or_default());
-        let (checker, reason, repro) = (xml(checker), xml(reason), xml(repro));
-        format!(
-            ">\n      <{element} type=\"{checker}\" message=\"{brief}\">{reason}\n{repro}</{element}>\n    \
-             </testcase>\n"
-        )
-    }
-}
-
-/// The attributes that sum up test cases.
-fn totals<'a>(cases: impl Iterator<Item = &'a Case>) -> String {
-    let (mut tests, mut failures, mut errors, mut seconds) = (0_u64, 0_u64, 0_u64, 0.0);
-    for case in cases {
-        tests += 1;
-        seconds += case.seconds;
-        match &case.failure {
-            Some(failure) if failure.element == "error" => errors += 1,
-            Some(_) => failures += 1,
-            None => {}
-        }
-    }
-    format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{seconds:.3}\"")
 }
 
 #[cfg(test)]

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::history::REFUSALS;
+use mettle_scenarios::checks;
 use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::NAMES;
 use serde::Serialize;
 
-use crate::rule_names;
 use crate::seen::{ANSWERS, refusal};
 
 /// Refusals of authentication, which runs do not use.
@@ -66,7 +66,7 @@ impl Unreached {
         let looked_at_nothing =
             |name: &&String| examined[*name] == 0 && !RECORDED_ELSEWHERE.contains(&name.as_str());
         let guarantees: Vec<String> = examined.keys().filter(looked_at_nothing).cloned().collect();
-        let rules = rule_names::all().map(rule_names::checker);
+        let rules = checks::all().map(|check| checks::long_name(check.rule));
         let served = REFUSALS.iter().map(|(_, text)| *text);
         let refusals = served
             .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))
@@ -86,30 +86,29 @@ impl Unreached {
     /// What had to occur in a sweep with so many runs of [`EVERYTHING`], and did not.
     pub(super) fn missing(self, runs: u64) -> Vec<String> {
         let demanded = self.demanded.into_iter().filter(|_| runs >= DEMANDED_FROM);
-        let rules = self.rules.into_iter().map(|name| format!("a case for the rule {name}"));
+        let rules = self
+            .rules
+            .into_iter()
+            .map(|name| format!("a case for the check {}", checks::id(&name)));
         let calls = self.methods.into_iter().map(|path| format!("a call of {path}"));
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
-    /// As lines, of what there is. After few runs much is left, and its names say little.
+    /// The gaps as lines. A short sweep leaves many, so it names only the guarantees without a case.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let all = [
-            ("guarantees that looked at nothing", &self.guarantees),
-            ("rules without a case", &self.rules),
-            ("answers that no client met", &self.answers),
+            ("guarantees without a case", &self.guarantees),
+            ("run-time checks without a case", &self.rules),
+            ("responses never seen", &self.answers),
             ("probes never reached", &self.probes),
             ("methods never called", &self.methods),
         ];
-        let some = all.into_iter().filter(|(_, names)| !names.is_empty());
-        if runs < NAMED_FROM {
-            let counts: Vec<String> =
-                some.map(|(what, names)| format!("{what}: {}", names.len())).collect();
-            let line =
-                (!counts.is_empty()).then(|| format!("{}; --json names them", counts.join(", ")));
-            return line.into_iter().collect();
-        }
-        some.map(|(what, names)| format!("{what} ({}): {}", names.len(), names.join(", ")))
-            .collect()
+        let shown = if runs < NAMED_FROM { &all[..1] } else { &all[..] };
+        let line = |(what, names): &(&str, &Vec<String>)| {
+            let ids: Vec<&str> = names.iter().map(|name| checks::id(name)).collect();
+            (!ids.is_empty()).then(|| format!("{what} ({}): {}", ids.len(), ids.join(", ")))
+        };
+        shown.iter().filter_map(line).collect()
     }
 }
 
@@ -160,7 +159,7 @@ mod tests {
         let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
         assert!(Unreached::of(&probes, &none, &seen).missing(2999).is_empty());
         let mut cases: BTreeMap<String, u64> =
-            rule_names::all().map(|rule| (rule_names::checker(rule), 1)).collect();
+            checks::all().map(|check| (checks::long_name(check.rule), 1)).collect();
         cases.remove("observe.logs_are_cut");
         probes.extend(method_probes().map(|path| (path.to_owned(), 1)));
         probes.remove("/etcdserverpb.Maintenance/Hash");

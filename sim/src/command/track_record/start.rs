@@ -1,18 +1,14 @@
 //! The runs of one start: several at a time, and heard in the order of their seeds.
 
-use std::collections::BTreeMap;
-
 use indicatif::ProgressBar;
-use mettle_reports::verdict::Status;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::planted::Bug;
 
-use super::super::hunt::{Catch, caught, plan_with};
+use super::super::hunt::{Catch, caught, failure, plan_with};
 use super::kept::{Caught, Keeper, Start};
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunEnd, RunJob};
-use crate::planner;
 
 /// So many seeds lie between the first seeds of two starts: as many as a start can make.
 const APART: u64 = 1_000_000;
@@ -61,32 +57,21 @@ impl Hunt<'_> {
         bar: &ProgressBar,
     ) -> Result<(), HarnessError> {
         let first = (number - 1) * APART + 1;
-        let seeds = first + start.runs..first + self.most;
-        let mut waiting = BTreeMap::new();
+        let run = |seed| {
+            let job = RunJob::new(plan_with(self.bug, self.scenario, seed));
+            (!self.stop.asked()).then(|| (seed, Ended::of(parent::run(&job))))
+        };
+        let is_last = |ended: &Option<(u64, Ended)>| {
+            ended.as_ref().is_none_or(|(_, it)| matches!(it.caught, Ok(Some(_))))
+        };
         let mut kept = Ok(());
-        parent::each(
-            seeds.clone(),
-            self.jobs,
-            |seed| {
-                let job = RunJob::new(plan_with(self.bug, self.scenario, seed));
-                (!self.stop.asked()).then(|| Ended::of(parent::run(&job)))
-            },
-            |place, ended| {
-                let Some(ended) = ended else { return false };
-                let is_catch = matches!(ended.caught, Ok(Some(_)));
-                waiting.insert(seeds.start + place as u64, ended);
-                while start.caught.is_none()
-                    && kept.is_ok()
-                    && let seed = first + start.runs
-                    && let Some(ended) = waiting.remove(&seed)
-                {
-                    self.hear(seed, ended, start, keeper);
-                    kept = keeper.keep(self.bug, number, start);
-                }
-                bar.set_message(format!("{} start {number}: {} runs", self.bug, start.runs));
-                start.caught.is_none() && kept.is_ok() && !is_catch
-            },
-        );
+        parent::in_order(first + start.runs..first + self.most, self.jobs, run, is_last, |ended| {
+            let Some((seed, ended)) = ended else { return false };
+            self.hear(seed, ended, start, keeper);
+            kept = keeper.keep(self.bug, number, start);
+            bar.set_message(format!("{} start {number}: {} runs", self.bug, start.runs));
+            start.caught.is_none() && kept.is_ok()
+        });
         kept
     }
 
@@ -112,8 +97,7 @@ impl Hunt<'_> {
         if let Some(known) = keeper.is_clean(seed) {
             return known;
         }
-        let end = parent::run(&RunJob::new(planner::plan(self.scenario, seed, &[])));
-        let passes = end.verdict.is_ok_and(|verdict| verdict.verdict == Status::Pass);
+        let passes = failure(self.scenario, seed).is_none();
         keeper.keep_clean(seed, passes);
         passes
     }

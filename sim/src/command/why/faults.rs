@@ -24,12 +24,14 @@ pub(super) fn asked(
     futures: &mut Futures,
 ) -> Result<(Vec<AskedFault>, usize), HarnessError> {
     let mut asked = Vec::new();
-    for fault in &plan.faults {
-        let struck = strikes.iter().find(|strike| strike.id == fault.id);
+    let tests =
+        crate::planner::directed_tests(plan).into_iter().map(|test| (test.id(), test.name()));
+    for (id, name) in plan.faults.iter().map(|it| (it.id, it.fault.word())).chain(tests) {
+        let struck = strikes.iter().find(|strike| strike.id == id);
         let Some(strike) = struck.filter(|strike| strike.start_ns <= until_ns) else { continue };
         asked.push(AskedFault {
-            id: fault.id,
-            name: fault.fault.word().to_owned(),
+            id,
+            name: name.to_owned(),
             target: strike.target.clone(),
             start_ns: strike.start_ns,
             decided: None,

@@ -3,6 +3,8 @@
 use mettle_checker::history::{PutRequest, PutResponse, Request, Response};
 use mettle_checker::service::ServiceFinding;
 use mettle_checker::{Check, Doubt, Figures, Violation as Broken};
+use mettle_reports::timeline::{Stop, Timeline};
+use mettle_reports::verdict::Operations;
 use mettle_scenarios::parse;
 
 use super::*;
@@ -10,8 +12,6 @@ use crate::member::Member;
 use crate::observe::LAST_LOOK;
 use crate::outcome::{Panic, Violation};
 use crate::planner;
-use mettle_reports::timeline::{Stop, Timeline};
-use mettle_reports::verdict::Operations;
 
 fn plan() -> Plan {
     let text = "title = 't'\nwhy = 'w'\n[cluster]\n[[fault]]\nkind = 'kill'\n";
@@ -46,6 +46,7 @@ fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError
             service: &[],
             records: &[],
             tells_facts: true,
+            exempt_permille: None,
             scope: Scope::All,
             system: "mettle",
         },
@@ -116,6 +117,7 @@ fn the_cause_comes_before_what_came_of_it_and_the_service_last() {
             service: &service,
             records: &records,
             tells_facts: true,
+            exempt_permille: None,
             scope: Scope::All,
             system: "mettle",
         };

@@ -5,6 +5,7 @@ use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{
     Blob, DeleteRangeRequest, PutRequest, Request, RequestOp, TxnRequest,
 };
+use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Code;
 
@@ -13,12 +14,6 @@ use crate::member::Member;
 use crate::stream::Stream;
 use crate::target::ResolvedTarget;
 use crate::trace::Kind;
-
-const NO_SPACE: &str = "who has no space takes no put";
-const DAMAGED: &str = "nobody writes while a state is said to be damaged";
-const ONE_ALARM: &str = "who disarms one alarm disarms no other";
-#[cfg(madsim)]
-const TOLD: &str = "an alarm is told as what it is";
 
 /// An alarm that nobody answered for may still be raised so long after the call.
 const LINGERS_NS: u64 = 10 * SECOND_NS;
@@ -107,14 +102,14 @@ impl Operator<'_> {
     async fn stays_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
         let is_listed = self.lists(at, alarm).await;
         if is_listed.is_some() {
-            self.run.looked(ONE_ALARM);
+            self.run.looked(checks::DISARM_ONE);
         }
         if is_listed == Some(false) {
             let id = alarm.id;
             let reason = format!(
                 "{at} lists no alarm of {id:016x}, which nobody disarmed: only that of {disarmed:016x} was"
             );
-            self.run.broken(ONE_ALARM, reason);
+            self.run.broken(checks::DISARM_ONE, reason);
         }
         #[cfg(madsim)]
         self.is_told(at, alarm).await;
@@ -133,11 +128,11 @@ impl Operator<'_> {
             let own = answer.alarms.iter().filter(|alarm| alarm.member_id == id);
             let kinds: Vec<AlarmType> =
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
-            run.looked(TOLD);
+            run.looked(checks::ALARM_TYPE);
             if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
                 let reason =
                     format!("{id:016x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
-                run.broken(TOLD, reason);
+                run.broken(checks::ALARM_TYPE, reason);
             }
         }
         let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
@@ -145,7 +140,7 @@ impl Operator<'_> {
         // Who started meanwhile may know less.
         if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&words)) {
             run.broken(
-                TOLD,
+                checks::ALARM_TYPE,
                 format!("{id:016x} has {kind:?}, and the status of {at} does not say so"),
             );
         }
@@ -162,8 +157,10 @@ impl Operator<'_> {
     async fn takes_no_write(&mut self, at: Member, alarm: Alarm) {
         let id = alarm.id;
         let (rule, why, refusal) = match alarm.kind {
-            AlarmType::Corrupt => (DAMAGED, "had a damaged state", "corrupt cluster"),
-            AlarmType::None | AlarmType::Nospace => (NO_SPACE, "had no space", "space exceeded"),
+            AlarmType::Corrupt => (checks::CORRUPT, "had a damaged state", "corrupt cluster"),
+            AlarmType::None | AlarmType::Nospace => {
+                (checks::NOSPACE, "had no space", "space exceeded")
+            }
         };
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
         for member in Member::all(self.run.plan.members) {

@@ -2,13 +2,12 @@
 
 use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
+use mettle_scenarios::checks;
 use mettle_server::etcd_file::{Reader, Waived};
 use tonic::{Status, Streaming};
 
 use super::Operator;
 use crate::member::Member;
-
-const RULE: &str = "a saved snapshot is the store";
 
 /// Key, value, revision of its creation, revision of its last change, version, lease.
 pub(super) type Held = (Blob, Blob, [i64; 4]);
@@ -22,8 +21,8 @@ impl Operator<'_> {
         let (revision, held) = match read(saved.clone()) {
             Ok(read) => read,
             Err(why) => {
-                self.run.looked(RULE);
-                self.run.broken(RULE, format!("what {from} sent {why}"));
+                self.run.looked(checks::BACKUP_CONTENT);
+                self.run.broken(checks::BACKUP_CONTENT, format!("what {from} sent {why}"));
                 return Some(saved);
             }
         };
@@ -36,14 +35,14 @@ impl Operator<'_> {
                 let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
                 (kv.key.clone(), kv.value.clone(), numbers)
             });
-            self.run.looked(RULE);
+            self.run.looked(checks::BACKUP_CONTENT);
             if !told.eq(held.iter().cloned()) {
                 let (told, held) = (answer.kvs.len(), held.len());
                 let reason = format!(
                     "the snapshot of {from} has {held} keys at revision {revision}, and its clients read {told} \
                      there, or others"
                 );
-                self.run.broken(RULE, reason);
+                self.run.broken(checks::BACKUP_CONTENT, reason);
             }
         }
         Some(saved)

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
+use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_server::wal;
 use tonic::Code;
@@ -15,9 +16,6 @@ use crate::member::Member;
 use crate::observe::{Media as _, Segment};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
-
-const READABLE: &str = "a downgraded log has the earlier format";
-const KNOWN: &str = "a downgrade is known once it is enabled";
 
 /// The storage version of the earlier program.
 const EARLIER: &str = "3.6.0";
@@ -80,8 +78,12 @@ impl Operator<'_> {
     /// No member allows a second downgrade.
     async fn knows_downgrade(&self, at: Member) {
         match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND_NS).await {
-            Ok(_) => self.run.broken(KNOWN, format!("{at} would allow another one")),
-            Err(status) if status.code() == Code::FailedPrecondition => self.run.looked(KNOWN),
+            Ok(_) => {
+                self.run.broken(checks::DOWNGRADE_KNOWN, format!("{at} would allow another one"))
+            }
+            Err(status) if status.code() == Code::FailedPrecondition => {
+                self.run.looked(checks::DOWNGRADE_KNOWN)
+            }
             Err(_) => {}
         }
     }
@@ -122,10 +124,13 @@ impl Operator<'_> {
         };
         disk.readable_log(member, &mut look);
         disk.log(member, &mut look);
-        self.run.looked(READABLE);
+        self.run.looked(checks::DOWNGRADE_FORMAT);
         if let Some(number) = newer {
             let told = format!("{member} has told storage version {EARLIER}");
-            self.run.broken(READABLE, format!("{told}, and its segment {number} is recycled"));
+            self.run.broken(
+                checks::DOWNGRADE_FORMAT,
+                format!("{told}, and its segment {number} is recycled"),
+            );
         }
     }
 }

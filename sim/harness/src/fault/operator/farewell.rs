@@ -1,11 +1,11 @@
 //! A member misses its own removal: the member is down meanwhile, and starts again with its disk. The others have to
 //! turn the member away, so that the member ends and does not serve an old state for ever.
 
+use mettle_scenarios::checks;
+
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
 use crate::stream::FaultId;
-
-const RULE: &str = "who was removed ends";
 
 /// A leader stops calling a removed member after so many election timeouts.
 const FORGOTTEN: u64 = 2;
@@ -51,17 +51,17 @@ impl Operator<'_> {
             }
             self.client.pause(SECOND_NS / 10).await;
         }
-        run.looked(RULE);
+        run.looked(checks::REMOVED_EXITS);
     }
 
     /// The rule is broken if there is a quorum that could have told the member.
     async fn still_serves(&self, member: Member, for_ns: u64) {
         if self.client.member_list(self.helper(member, 0), true, SECOND_NS).await.is_ok() {
-            self.run.looked(RULE);
+            self.run.looked(checks::REMOVED_EXITS);
             let for_ms = for_ns / 1_000_000;
             let reason =
                 format!("{member} was removed while down, and has served for {for_ms} ms since");
-            self.run.broken(RULE, reason);
+            self.run.broken(checks::REMOVED_EXITS, reason);
         }
     }
 

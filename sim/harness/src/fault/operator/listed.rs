@@ -2,11 +2,10 @@
 
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb::Member as Listed;
+use mettle_scenarios::checks;
 
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
-
-const RULE: &str = "a change of members is listed once it is answered";
 
 /// A change that was answered.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +48,7 @@ impl Operator<'_> {
         });
         for (other, listed) in join_all(asked).await {
             let Ok(listed) = listed else { continue };
-            self.run.looked(RULE);
+            self.run.looked(checks::CHANGE_LISTED);
             if !changed.is_in(&listed.members) {
                 let (changed, listed) = match changed {
                     Changed::Added(id) => {
@@ -63,7 +62,7 @@ impl Operator<'_> {
                 let reason = format!(
                     "{at} had answered {changed}, and {other}, asked after that for what the cluster knows, {listed}"
                 );
-                self.run.broken(RULE, reason);
+                self.run.broken(checks::CHANGE_LISTED, reason);
             }
         }
     }

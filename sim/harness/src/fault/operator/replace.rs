@@ -2,6 +2,7 @@
 //! removed, a new one is added at the same address, and joins the running cluster with an empty disk.
 
 use mettle_api::etcdserverpb::{Member as Listed, MemberAddResponse};
+use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
@@ -14,12 +15,6 @@ use crate::member::Member;
 use crate::observe::Damage;
 use crate::stream::FaultId;
 use crate::trace::Kind;
-
-/// The rule about members that are added.
-const ADDED: &str = "who is added is listed as asked for";
-
-/// The rule about learners.
-const PROMOTED: &str = "who lags behind does not vote";
 
 /// How a member refuses a change for which its voters have not been connected long enough.
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
@@ -195,11 +190,13 @@ impl Operator<'_> {
     /// An answer about a member that came names it, as it was asked for.
     fn is_listed(&self, answer: &MemberAddResponse, url: &str, is_learner: bool) {
         let is_it = |listed: &Listed| listed.peer_urls == [url] && listed.is_learner == is_learner;
-        self.run.looked(ADDED);
+        self.run.looked(checks::ADDED);
         if !answer.member.as_ref().is_some_and(is_it) || !answer.members.iter().any(is_it) {
             let asked = if is_learner { "a learner" } else { "a voter" };
-            self.run
-                .broken(ADDED, format!("{asked} at {url} was added, and the answer is {answer:?}"));
+            self.run.broken(
+                checks::ADDED,
+                format!("{asked} at {url} was added, and the answer is {answer:?}"),
+            );
         }
     }
 
@@ -208,10 +205,10 @@ impl Operator<'_> {
         let Some(learner) = added.member.as_ref().filter(|member| member.is_learner) else {
             return;
         };
-        self.run.looked(PROMOTED);
+        self.run.looked(checks::PROMOTION_READY);
         if self.client.member_promote(at, learner.id, SECOND_NS).await.is_ok() {
             let reason = format!("{at} promoted {:016x}, which has not begun", learner.id);
-            self.run.broken(PROMOTED, reason);
+            self.run.broken(checks::PROMOTION_READY, reason);
         }
     }
 

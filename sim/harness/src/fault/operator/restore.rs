@@ -11,8 +11,8 @@ use mettle_api::etcdserverpb::{RangeRequest, RangeResponse};
 use mettle_checker::history::Blob;
 use mettle_platform::transport::{Channel, Settings};
 use mettle_platform::{Platform, timeout};
-use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::{Plan, checks};
 use mettle_server::config::{Config, InitialMember};
 use mettle_server::etcd_file::{Reader, Waived};
 use mettle_server::server;
@@ -27,9 +27,6 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::system::config;
-
-const REFUSED: &str = "a backup that has rotted is refused";
-const SERVED: &str = "a restored backup is served";
 
 /// Spare machines have the numbers from here on, one for each fault.
 const FIRST_SPARE: u32 = 50;
@@ -48,9 +45,12 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
     let (mut rotted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
     rotted[at] ^= 1 << stream.below(8);
-    run.looked(REFUSED);
+    run.looked(checks::BACKUP_CORRUPT);
     if read(rotted).is_ok() {
-        run.broken(REFUSED, format!("a bit of byte {at} of {} flipped unnoticed", saved.len()));
+        run.broken(
+            checks::BACKUP_CORRUPT,
+            format!("a bit of byte {at} of {} flipped unnoticed", saved.len()),
+        );
     }
     let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
     let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
@@ -63,7 +63,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let answer = tried.await.unwrap_or_else(|_| Err("nothing came of it in a minute".to_owned()));
     run.environment.kill(spare);
     run.environment.disk.discard(spare);
-    run.looked(SERVED);
+    run.looked(checks::BACKUP_RESTORED);
     match answer {
         Ok(answer) if keys(&answer).eq(held.iter().cloned()) => {}
         Ok(answer) => {
@@ -71,9 +71,14 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
             let reason = format!(
                 "the backup has {held} keys at revision {revision}, and the restored member {told}, or others"
             );
-            run.broken(SERVED, reason);
+            run.broken(checks::BACKUP_RESTORED, reason);
         }
-        Err(why) => return run.broken(SERVED, format!("the backup of revision {revision}: {why}")),
+        Err(why) => {
+            return run.broken(
+                checks::BACKUP_RESTORED,
+                format!("the backup of revision {revision}: {why}"),
+            );
+        }
     }
     run.ledger.effect(planned.id, Effect::Seen);
 }

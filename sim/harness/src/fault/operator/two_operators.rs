@@ -1,14 +1,12 @@
 //! Two operators ask for the same change of members at the same time, at different members: the cluster makes it once,
 //! and begins no change before the last one is over.
 
+use mettle_scenarios::checks;
 use tonic::Status;
 
 use super::Operator;
 use super::replace::Place;
 use crate::member::Member;
-
-/// The rule about a change that both ask for.
-const MADE_ONCE: &str = "a change of members is made once";
 
 impl Operator<'_> {
     /// The members that are asked for a change; the second only where there are two operators.
@@ -29,11 +27,11 @@ impl Operator<'_> {
         }
         let (first, second) = tokio::join!(first, second);
         if first.is_ok() || second.is_ok() {
-            self.run.looked(MADE_ONCE);
+            self.run.looked(checks::CHANGE_ONCE);
         }
         if first.is_ok() && second.is_ok() {
             let reason = format!("{at} and {other} both made the same change for {}", place.member);
-            self.run.broken(MADE_ONCE, reason);
+            self.run.broken(checks::CHANGE_ONCE, reason);
         }
         if second.is_ok() { (other, second) } else { (at, first) }
     }

@@ -1,14 +1,10 @@
 //! A new member learns first, and votes later.
 
+use mettle_scenarios::checks;
+
 use super::{Operator, SECOND_NS};
 use crate::host::peer_url;
 use crate::member::Member;
-
-/// The rule about learners that lead.
-const NO_VOTE: &str = "who has no vote does not lead";
-
-/// The rule about the answer to a promotion.
-const PROMOTED: &str = "who is promoted is listed as a voter";
 
 /// An operator who promotes by hand asks again after so long: the leader soon promotes by itself.
 const AGAIN_NS: u64 = SECOND_NS / 5;
@@ -34,7 +30,7 @@ impl Operator<'_> {
                 return;
             }
             if is_learner == Some(true) && run.environment.is_alive(member) {
-                run.looked(NO_VOTE);
+                run.looked(checks::LEARNER_NOT_LEADER);
             }
             let led = run.observer.in_office().get(&member).copied();
             // A leader that was killed has left its office without a word.
@@ -42,7 +38,10 @@ impl Operator<'_> {
                 && since_ns < asked_ns
                 && run.environment.is_alive(member)
             {
-                run.broken(NO_VOTE, format!("{member} leads term {term}, and is a learner"));
+                run.broken(
+                    checks::LEARNER_NOT_LEADER,
+                    format!("{member} leads term {term}, and is a learner"),
+                );
             }
             match listed {
                 Some(learner) if by_hand => {
@@ -58,10 +57,10 @@ impl Operator<'_> {
         let until_ns = self.run.environment.now_ns() + SECOND_NS;
         while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
-                self.run.looked(PROMOTED);
+                self.run.looked(checks::PROMOTED);
                 if members.iter().any(|member| member.id == id && member.is_learner) {
                     let reason = format!("{at} promoted {id:016x}, and answered with {members:?}");
-                    self.run.broken(PROMOTED, reason);
+                    self.run.broken(checks::PROMOTED, reason);
                 }
                 return;
             }

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use mettle_platform::real::platform;
+use mettle_scenarios::checks;
 use mettle_server::consensus::types::{AppendBatch, AppendToken, Entry, Payload};
 use mettle_server::identity::Identity;
 use mettle_server::wal::{Options, Scan, Wal};
@@ -93,7 +94,7 @@ fn a_commit_needs_the_disks_of_a_quorum() {
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
     assert_eq!(durable.applied(&disks, Member::new(2), 1), None);
     let broken = durable.committed(&disks, 2, entry(2, 1)).unwrap();
-    assert_eq!(broken.0, COMMITTED_DURABLE);
+    assert_eq!(broken.0, checks::COMMITTED_DURABLE);
     assert_eq!(
         broken.1,
         "entry 2 of term 1 is committed, and durable on the disk of m1 alone; a quorum is 2"
@@ -105,21 +106,21 @@ fn a_quorum_is_one_of_the_members_that_vote() {
     let (mut durable, mut disks) = (three(), Disks::new());
     disks.durable = vec![(1, 2), (1, 0), (1, 0)];
     durable.has_vote(Member::new(2), false);
-    assert_eq!(rule(&durable.committed(&disks, 1, entry(1, 1))), Some(COMMITTED_DURABLE));
+    assert_eq!(rule(&durable.committed(&disks, 1, entry(1, 1))), Some(checks::COMMITTED_DURABLE));
     let mut durable = three();
     durable.has_vote(Member::new(2), false);
     durable.has_vote(Member::new(3), false);
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None, "m1 is alone");
     durable.has_vote(Member::new(3), true);
     assert_eq!(durable.at_the_end(&disks), None, "one disk was enough then");
-    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(COMMITTED_DURABLE));
+    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
 }
 
 #[test]
 fn another_entry_in_its_place_does_not_count() {
     let (mut durable, mut disks) = (three(), Disks::new());
     disks.durable = vec![(1, 4), (1, 3), (1, 3)];
-    assert_eq!(rule(&durable.committed(&disks, 3, entry(3, 2))), Some(COMMITTED_DURABLE));
+    assert_eq!(rule(&durable.committed(&disks, 3, entry(3, 2))), Some(checks::COMMITTED_DURABLE));
     let mut durable = three();
     disks.durable = vec![(1, 4), (1, 5), (1, 3)];
     assert_eq!(durable.committed(&disks, 3, entry(3, 2)), None);
@@ -130,7 +131,7 @@ fn a_member_applies_what_its_own_disk_holds() {
     let (mut durable, mut disks) = (three(), Disks::new());
     disks.durable = vec![(1, 2), (1, 2), (1, 1)];
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
-    assert_eq!(rule(&durable.applied(&disks, Member::new(3), 2)), Some(APPLIED_DURABLE));
+    assert_eq!(rule(&durable.applied(&disks, Member::new(3), 2)), Some(checks::APPLIED_DURABLE));
 }
 
 #[test]
@@ -142,7 +143,7 @@ fn what_was_committed_stays() {
     disks.durable = vec![(8, 2), (1, 2), (1, 0)];
     assert_eq!(durable.at_the_end(&disks), None);
     disks.durable = vec![(9, 1), (1, 2), (1, 0)];
-    assert_eq!(rule(&durable.at_the_end(&disks)), Some(COMMITTED_DURABLE));
+    assert_eq!(rule(&durable.at_the_end(&disks)), Some(checks::COMMITTED_DURABLE));
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn a_disk_that_a_fault_replaced_counts_for_what_it_held() {
     disks.durable = vec![(1, 4), (2, 0), (1, 0)];
     assert_eq!(durable.recall(), None, "the fault took it, not the server");
     let broken = durable.committed(&disks, 3, entry(3, 2));
-    assert_eq!(rule(&broken), Some(COMMITTED_DURABLE), "it never held this one");
+    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "it never held this one");
 }
 
 #[test]
@@ -165,7 +166,7 @@ fn a_disk_that_lies_counts_for_everything_and_the_others_for_what_they_hold() {
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
     assert_eq!(durable.applied(&disks, Member::new(2), 1), None);
     let broken = durable.committed(&disks, 2, entry(2, 1));
-    assert_eq!(rule(&broken), Some(COMMITTED_DURABLE), "no whole copy holds it");
+    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "no whole copy holds it");
 }
 
 #[test]
@@ -184,7 +185,7 @@ fn a_lost_log_counts_until_its_member_takes_part_with_another() {
     };
     assert_eq!(begun_anew(&mut disks, 1).at_the_end(&disks), None, "it takes no part");
     let broken = begun_anew(&mut disks, 1).takes_part(&disks, m2);
-    assert_eq!(rule(&broken), Some(COMMITTED_DURABLE), "the new log lacks entry 2");
+    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "the new log lacks entry 2");
     assert_eq!(begun_anew(&mut disks, 2).takes_part(&disks, m2), None);
 }
 
@@ -203,5 +204,5 @@ fn a_repaired_disk_counts_for_what_it_holds_again() {
     assert!(durable.has_caught_up(&disks, m2, 1));
     durable.repaired(m2);
     assert!(!durable.is_damaged(m2));
-    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(COMMITTED_DURABLE));
+    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
 }

@@ -1,5 +1,7 @@
 //! Stories of three members whose logs are written as lists of terms.
 
+use mettle_scenarios::checks;
+
 use super::*;
 use crate::observe::disk_log::{EntryId, Segment};
 use crate::system::DurableLog;
@@ -90,16 +92,16 @@ fn the_log_of_the_elected_is_as_up_to_date_as_those_of_its_voters() {
     let longer = Logs([&[4, 1, 7, 2, 7], &[4, 1, 7], &[4]]);
     assert_eq!(elected(&longer, &[]), Vec::<&str>::new());
     let shorter = Logs([&[4, 1, 7], &[4, 1, 7, 1, 7], &[4]]);
-    assert_eq!(elected(&shorter, &[]), [LOG_UP_TO_DATE]);
+    assert_eq!(elected(&shorter, &[]), [checks::LOG_UP_TO_DATE]);
     let older = Logs([&[4, 1, 7, 1, 7, 1, 7], &[4, 1, 7, 2, 7], &[4]]);
-    assert_eq!(elected(&older, &[]), [LOG_UP_TO_DATE], "longer, and of an earlier term");
+    assert_eq!(elected(&older, &[]), [checks::LOG_UP_TO_DATE], "longer, and of an earlier term");
 }
 
 #[test]
 fn the_elected_holds_what_is_committed() {
     let entry = EntryId { term: 2, crc: 7 };
     let lacks = Logs([&[4, 1, 7, 3, 7], &[4, 1, 7, 2, 7], &[3, 1, 7, 2, 7]]);
-    assert_eq!(elected(&lacks, &[(2, entry)]), [LEADER_COMPLETE]);
+    assert_eq!(elected(&lacks, &[(2, entry)]), [checks::LEADER_COMPLETE]);
     let holds = Logs([&[4, 1, 7, 2, 7], &[4, 1, 7, 2, 7], &[3]]);
     assert_eq!(elected(&holds, &[(2, entry)]), Vec::<&str>::new());
 }
@@ -113,7 +115,11 @@ fn a_follower_acknowledges_what_its_leader_has() {
     };
     let differs = Logs([&[4, 1, 7, 3, 7, 4, 7], &[4, 1, 7, 2, 7, 4, 7], &[]]);
     assert_eq!(acknowledged(&differs, 1), None);
-    assert_eq!(acknowledged(&differs, 3), Some(LOGS_MATCH), "entry 3 is equal, entry 2 is not");
+    assert_eq!(
+        acknowledged(&differs, 3),
+        Some(checks::LOGS_MATCH),
+        "entry 3 is equal, entry 2 is not"
+    );
     let later = Logs([&[4, 1, 7, 3, 7], &[5, 1, 7, 5, 7], &[]]);
     assert_eq!(acknowledged(&later, 2), None, "the leader of term 5 cut it");
     let on_its_way = Logs([&[4, 1, 7], &[4, 1, 7, 4, 7], &[]]);
@@ -128,6 +134,9 @@ fn an_entry_of_an_earlier_term_is_sealed_by_one_of_the_leaders() {
         let broken = Raft::committed_earlier(LastEntry { term: 2, index: 1 }, 4, &durable);
         broken.map(|(rule, _)| rule)
     };
-    assert_eq!(committed(Logs([&[4, 2, 7, 4, 7], &[4, 2, 7], &[4, 3, 7]])), Some(OWN_TERM_COMMITS));
+    assert_eq!(
+        committed(Logs([&[4, 2, 7, 4, 7], &[4, 2, 7], &[4, 3, 7]])),
+        Some(checks::OWN_TERM_COMMITS)
+    );
     assert_eq!(committed(Logs([&[4, 2, 7, 4, 7], &[4, 2, 7, 4, 7], &[4, 3, 7]])), None);
 }

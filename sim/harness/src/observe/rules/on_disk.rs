@@ -1,12 +1,13 @@
 //! What a member says must agree with what lies on the members' disks.
 
+use mettle_scenarios::checks;
 use mettle_server::probe::{Fact, Note, Talk, Word};
 
 use super::Rules;
 use crate::member::Member;
 use crate::observe::disk_log::Media;
 use crate::observe::promises::{LogEnd, LogState, Vote};
-use crate::observe::raft::{LastEntry, OWN_TERM_COMMITS, Raft};
+use crate::observe::raft::{LastEntry, Raft};
 
 impl Rules {
     /// Holds elections, acknowledgements and commits against Raft's safety properties.
@@ -29,7 +30,7 @@ impl Rules {
                 let led = latest.find(|(_, leader)| **leader == member).map(|(term, _)| *term);
                 let Some(led) = led.filter(|led| *led > term) else { return };
                 self.durable.look(media);
-                self.examined.count(OWN_TERM_COMMITS);
+                self.cases.add(checks::OWN_TERM_COMMITS, true);
                 vec![Raft::committed_earlier(LastEntry { term, index }, led, &self.durable)]
             }
             _ => return,

@@ -2,28 +2,12 @@
 
 use mettle_checker::service::Candidacy;
 use mettle_reports::timeline::Leadership;
+use mettle_scenarios::checks;
 use mettle_server::probe::{Note, Talk, Word};
 
 use super::Rules;
 use crate::member::Member;
 use crate::observe::durable::Broken;
-
-/// At most one member leads a term.
-pub const ONE_LEADER: &str = "one leader per term";
-/// A member votes for at most one candidate in a term, also across restarts.
-pub const ONE_VOTE: &str = "one vote per member and term";
-/// Members that hold an index to be committed hold the same entry.
-pub const COMMITTED_EQUAL: &str = "committed prefix equal";
-/// Nothing is applied that no member holds to be committed.
-pub const APPLIED_COMMITTED: &str = "applied never ahead of committed";
-/// Members that applied the same index arrived at the same revision.
-pub const APPLIED_EQUAL: &str = "applied revisions equal";
-
-/// Members at the same revision, equally compacted, hold the same.
-pub const HASHES_EQUAL: &str = "hashes equal at equal revision";
-
-/// States are equal after the same entry: at each member, and after a restart or a snapshot.
-pub const STATES_EQUAL: &str = "states equal after the same entry";
 
 impl Rules {
     pub(super) fn hash(
@@ -40,7 +24,7 @@ impl Rules {
                 "at revision {revision}, compacted at {compacted}, {first} holds {first_hash:08x} \
                  and {member} {hash:08x}"
             );
-            (HASHES_EQUAL, reason)
+            (checks::HASHES_EQUAL, reason)
         })
     }
 
@@ -62,7 +46,7 @@ impl Rules {
             let differing = parts.iter().filter(|part| !first_parts.contains(part));
             let names: Vec<&str> = differing.map(|(name, _)| *name).collect();
             let which = if names.is_empty() { "" } else { "; they differ in: " };
-            (STATES_EQUAL, format!("{states}{which}{}", names.join(", ")))
+            (checks::STATES_EQUAL, format!("{states}{which}{}", names.join(", ")))
         })
     }
 
@@ -70,7 +54,7 @@ impl Rules {
         self.leaders.push(Leadership { at_ns, term, member: member.into() });
         let first = *self.leader_of.entry(term).or_insert(member);
         (first != member)
-            .then(|| (ONE_LEADER, format!("{first} and {member} both lead term {term}")))
+            .then(|| (checks::ONE_LEADER, format!("{first} and {member} both lead term {term}")))
     }
 
     /// The first vote of a term is a candidate's own. It counts before it is durable: a failed sync may keep it.
@@ -87,7 +71,7 @@ impl Rules {
         (first != candidate).then(|| {
             let reason =
                 format!("{member} voted for {first:016x} and for {candidate:016x} in term {term}");
-            (ONE_VOTE, reason)
+            (checks::ONE_VOTE, reason)
         })
     }
 
@@ -100,7 +84,7 @@ impl Rules {
                 "entry {index} is of term {first_term} with CRC {first_crc:08x} for {first}, of \
                  term {term} with CRC {crc:08x} for {member}"
             );
-            (COMMITTED_EQUAL, reason)
+            (checks::COMMITTED_EQUAL, reason)
         })
     }
 
@@ -109,14 +93,14 @@ impl Rules {
         let committed = self.committed.last_key_value().map_or(0, |(index, _)| *index);
         if index > committed {
             let reason = format!("{member} applied entry {index}; committed so far: {committed}");
-            return Some((APPLIED_COMMITTED, reason));
+            return Some((checks::APPLIED_COMMITTED, reason));
         }
         let (first_revision, first) = *self.applied.entry(index).or_insert((revision, member));
         (first_revision != revision).then(|| {
             let reason = format!(
                 "after entry {index} {first} was at revision {first_revision}, {member} at {revision}"
             );
-            (APPLIED_EQUAL, reason)
+            (checks::APPLIED_EQUAL, reason)
         })
     }
 }

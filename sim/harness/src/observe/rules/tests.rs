@@ -1,5 +1,7 @@
 //! Each rule holds on a lawful story and breaks on the smallest unlawful one.
 
+use mettle_scenarios::checks;
+
 use super::*;
 use crate::observe::Segment;
 
@@ -42,7 +44,7 @@ fn a_lawful_story_breaks_nothing() {
 #[test]
 fn two_leaders_of_one_term() {
     let facts = [(1, Fact::BecameLeader { term: 3 }), (2, Fact::BecameLeader { term: 3 })];
-    assert_eq!(broken(&facts), [ONE_LEADER]);
+    assert_eq!(broken(&facts), [checks::ONE_LEADER]);
 }
 
 #[test]
@@ -52,7 +54,7 @@ fn two_votes_in_one_term() {
         (1, Fact::Voted { term: 3, candidate: 2 }),
         (1, Fact::Voted { term: 3, candidate: 9 }),
     ];
-    assert_eq!(broken(&facts), [ONE_VOTE]);
+    assert_eq!(broken(&facts), [checks::ONE_VOTE]);
 }
 
 #[test]
@@ -62,20 +64,17 @@ fn committed_entries_differ() {
         (2, Fact::Committed { index: 4, term: 2, crc: 7 }),
         (3, Fact::Committed { index: 4, term: 1, crc: 8 }),
     ];
-    assert_eq!(broken(&facts), [COMMITTED_EQUAL, COMMITTED_EQUAL]);
+    assert_eq!(broken(&facts), [checks::COMMITTED_EQUAL, checks::COMMITTED_EQUAL]);
 }
 
 #[test]
 fn a_follower_commits_too_far_or_waits_too_briefly() {
-    use crate::observe::timeouts::TIMEOUTS_IN_RANGE;
-    use crate::observe::vouched::COMMITS_COMPARED;
-
     let facts = [
         (2, Fact::Vouched { index: 3 }),
         (2, Fact::Committed { index: 4, term: 1, crc: 7 }),
         (2, Fact::Waits { ticks: 9, timeout_ticks: 10 }),
     ];
-    assert_eq!(broken(&facts), [COMMITS_COMPARED, TIMEOUTS_IN_RANGE]);
+    assert_eq!(broken(&facts), [checks::COMMITS_COMPARED, checks::TIMEOUTS_IN_RANGE]);
 }
 
 #[test]
@@ -86,7 +85,7 @@ fn applied_ahead_or_apart() {
         (1, Fact::Applied { index: 2, revision: 3 }),
         (2, Fact::Applied { index: 2, revision: 4 }),
     ];
-    assert_eq!(broken(&facts), [APPLIED_COMMITTED, APPLIED_EQUAL]);
+    assert_eq!(broken(&facts), [checks::APPLIED_COMMITTED, checks::APPLIED_EQUAL]);
 }
 
 #[test]
@@ -98,7 +97,7 @@ fn a_state_is_another_after_a_restart() {
         (1, Fact::StandsAt { index: 7 }),
         (1, Fact::Digested { index: 7, digest: 3 }),
     ];
-    assert_eq!(broken(&facts), [STATES_EQUAL]);
+    assert_eq!(broken(&facts), [checks::STATES_EQUAL]);
 }
 
 #[test]
@@ -119,7 +118,7 @@ fn members_hold_something_else() {
         (3, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),
         (3, Fact::Hashed { revision: 64, compact_revision: 9, hash: 1 }),
     ];
-    assert_eq!(broken(&facts), [HASHES_EQUAL]);
+    assert_eq!(broken(&facts), [checks::HASHES_EQUAL]);
 }
 
 #[test]
@@ -127,5 +126,5 @@ fn a_rule_without_a_case_has_no_count() {
     let mut rules = Rules::default();
     assert_eq!(rules.examined(), BTreeMap::new());
     rules.hear(0, Member::new(1), Fact::BeginsNewLog, &Nowhere);
-    assert_eq!(rules.examined(), BTreeMap::from([(crate::observe::PROMISES_KEPT, 1)]));
+    assert_eq!(rules.examined(), BTreeMap::from([(checks::PROMISES_KEPT, 1)]));
 }

@@ -2,22 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
 use mettle_server::probe::{Note, Own, Word};
 
 use super::{Broken, Cases, Step};
-
-/// A read index is the commit index at the question or a later one. A quorum has known the leader since the question.
-pub(super) const READS_CONFIRMED: &str = "a quorum confirms a read";
-/// A leader takes a follower's hint, and sends more as soon as the follower holds all that was sent.
-pub(super) const CATCHES_UP: &str = "a leader loses no time with a follower";
-/// A leader neither hands over to a follower nor tells of commits in a heartbeat beyond what the follower has accepted.
-pub(super) const GOES_BY_ANSWERS: &str = "a leader goes by what was accepted";
-/// A leader speaks as often as is configured.
-pub(super) const BEATS: &str = "a leader sends heartbeats";
-/// A leader chooses a voter as heir that has answered within the election timeout.
-pub(super) const HEIR_ALIVE: &str = "a leader hands over to a voter that answers";
-/// A leader looks once in an election timeout whether a quorum of voters has answered.
-pub(super) const QUORUM_HEARD: &str = "a leader that hears no quorum steps down";
 
 /// What a member has heard and said in one term.
 #[derive(Debug, Default)]
@@ -74,16 +62,19 @@ impl Leading {
         let heard = own.voters.iter().filter(|id| **id == own.id || self.answers(own, **id));
         let is_lonely = own.leader == own.id && 2 * heard.count() <= own.voters.len();
         self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
-        cases.quorum_heard += u64::from(is_lonely && self.ticks > u64::from(own.election_ticks));
+        cases.add(checks::CHECK_QUORUM, is_lonely && self.ticks > u64::from(own.election_ticks));
         if self.lonely_ticks > own.election_ticks {
             let reason = "leads, and has heard no quorum for two election timeouts".to_owned();
-            return Some((QUORUM_HEARD, reason));
+            return Some((checks::CHECK_QUORUM, reason));
         }
         let is_due = own.leader == own.id && own.voters.iter().any(|id| *id != own.id);
         self.silent_ticks = if is_due { self.silent_ticks + 1 } else { 0 };
-        cases.beats += u64::from(is_due);
+        cases.add(checks::HEARTBEATS, is_due);
         (self.silent_ticks > own.heartbeat_ticks).then(|| {
-            (BEATS, format!("leads, and has sent no heartbeat for {} ticks", own.heartbeat_ticks))
+            (
+                checks::HEARTBEATS,
+                format!("leads, and has sent no heartbeat for {} ticks", own.heartbeat_ticks),
+            )
         })
     }
 
@@ -121,12 +112,12 @@ impl Leading {
             _ => return None,
         };
         let accepted = self.follower(peer).accepted;
-        cases.goes_by_answers += u64::from(needed > 0);
+        cases.add(checks::MATCH_INDEX, needed > 0);
         (accepted < needed).then(|| {
             let reason = format!(
                 "says {word:?} to a member that has accepted {accepted} of {needed} entries"
             );
-            (GOES_BY_ANSWERS, reason)
+            (checks::MATCH_INDEX, reason)
         })
     }
 
@@ -157,8 +148,8 @@ impl Leading {
             }
             _ => return None,
         };
-        cases.catches_up += 1;
-        Some((CATCHES_UP, reason?))
+        cases.add(checks::CATCHES_UP, true);
+        Some((checks::CATCHES_UP, reason?))
     }
 
     pub(super) fn asked(&mut self, own: &Own<'_>, by: u64, name: &[u8]) {
@@ -187,24 +178,24 @@ impl Leading {
             |id: u64| id == own.id || id == by || self.follower(id).round > question.round;
         let witnesses = own.voters.iter().filter(|id| is_witness(**id)).count();
         let (voters, commit) = (own.voters.len(), question.commit);
-        cases.reads_confirmed += 1;
+        cases.add(checks::READS_CONFIRMED, true);
         (2 * witnesses <= voters || index < commit).then(|| {
             let reason = format!(
                 "answers a read with index {index}; {commit} was committed at the question, and {witnesses} of \
                  {voters} voters have known the leader since"
             );
-            (READS_CONFIRMED, reason)
+            (checks::READS_CONFIRMED, reason)
         })
     }
 
     pub(super) fn chooses(&mut self, own: &Own<'_>, heir: u64, cases: &mut Cases) -> Broken {
         self.enter(own.term);
         let is_fit = own.voters.contains(&heir) && self.answers(own, heir);
-        cases.heir_alive += 1;
+        cases.add(checks::TRANSFEREE_ALIVE, true);
         (!is_fit).then(|| {
             let reason =
                 format!("chooses {heir:016x}: no voter, or silent for an election timeout");
-            (HEIR_ALIVE, reason)
+            (checks::TRANSFEREE_ALIVE, reason)
         })
     }
 

@@ -1,17 +1,9 @@
 //! When a member may ask for votes, and when it may give one (Raft's dissertation, sections 3.10, 4.2.3 and 9.6).
 
+use mettle_scenarios::checks;
 use mettle_server::probe::{Note, Own, Word};
 
 use super::{Broken, Cases, Step, is_of_a_leader};
-
-/// Who has heard a leader within the election timeout neither campaigns nor helps another to.
-pub(super) const LEADER_KEPT: &str = "a leader that is heard is kept";
-/// A pre-vote changes no term, and no vote of either kind goes to a shorter log.
-pub(super) const VOTES_EARNED: &str = "a vote is earned";
-/// A member that has voted in a term, or knows who leads the term, agrees to no other candidate for that term.
-pub(super) const TERM_TAKEN: &str = "a term that is taken is promised to nobody else";
-/// The heir of a leader, and nobody else, asks for votes at once and in the leader's name.
-pub(super) const HEIR_KNOWN: &str = "an heir says that the leader wishes the election";
 
 /// What one member knows of elections.
 #[derive(Debug, Default)]
@@ -49,11 +41,11 @@ impl Voting {
         match word {
             Word::PreVote(_) if self.has_trusted => {
                 let early = self.trust_ticks;
-                cases.leader_kept += 1;
+                cases.add(checks::LEADER_KEPT, true);
                 (early > 0).then(|| {
                     let reason =
                         format!("campaigns {early} ticks before the election timeout is over");
-                    (LEADER_KEPT, reason)
+                    (checks::LEADER_KEPT, reason)
                 })
             }
             Word::Vote { transfer, .. } => {
@@ -62,9 +54,10 @@ impl Voting {
                 }
                 let is_heir = self.heir_in == Some(term);
                 let who = if is_heir { "the heir" } else { "no heir" };
-                cases.heir_known += 1;
-                (transfer != is_heir)
-                    .then(|| (HEIR_KNOWN, format!("is {who} in term {term}, and says {word:?}")))
+                cases.add(checks::TRANSFER_VOTE, true);
+                (transfer != is_heir).then(|| {
+                    (checks::TRANSFER_VOTE, format!("is {who} in term {term}, and says {word:?}"))
+                })
             }
             Word::VoteGranted | Word::PreVoteGranted => self.agrees(step, note),
             _ => None,
@@ -78,7 +71,10 @@ impl Voting {
             self.voted = Some((term, peer));
         }
         let wrong = wrong?;
-        Some((TERM_TAKEN, format!("says {word:?} for term {term}, and {wrong} in that term")))
+        Some((
+            checks::TERM_TAKEN,
+            format!("says {word:?} for term {term}, and {wrong} in that term"),
+        ))
     }
 
     /// Why the member may not promise a term to a peer.
@@ -112,15 +108,15 @@ impl Voting {
             own.leader == own.id || self.trust_ticks > 0 && own.leader != 0 && own.leader != peer;
         let must_refuse = is_led && !transfer && term > own.term;
         let is_pre_vote = matches!(word, Word::PreVote(_));
-        cases.leader_kept += u64::from(must_refuse);
-        cases.votes_earned += u64::from(grants || is_pre_vote);
-        cases.term_taken += u64::from(self.taken(Some(step), peer, term).is_some());
+        cases.add(checks::LEADER_KEPT, must_refuse);
+        cases.add(checks::VOTES_EARNED, grants || is_pre_vote);
+        cases.add(checks::TERM_TAKEN, self.taken(Some(step), peer, term).is_some());
         let (rule, wrong) = if must_refuse && (grants || after > own.term) {
-            (LEADER_KEPT, "goes along, though the leader is alive")
+            (checks::LEADER_KEPT, "goes along, though the leader is alive")
         } else if grants && log < (own.last_term, own.last) {
-            (VOTES_EARNED, "agrees, though the asker's log is behind")
+            (checks::VOTES_EARNED, "agrees, though the asker's log is behind")
         } else if is_pre_vote && after != own.term {
-            (VOTES_EARNED, "enters another term")
+            (checks::VOTES_EARNED, "enters another term")
         } else {
             return None;
         };

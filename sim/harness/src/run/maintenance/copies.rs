@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use mettle_scenarios::checks;
 use mettle_server::node::snapshot::STATE_FILE_NEW;
 
 use super::site::Site;
 use super::workload::{Ack, DIGITS, PREFIX, key};
 use crate::member::Member;
-use crate::rule_names::MAINTENANCE;
-
-const RULE: &str = MAINTENANCE[1];
 
 impl Site {
     /// The writes in the files that a member would open.
@@ -41,14 +39,14 @@ impl Site {
                 && !self.removed.contains(&ack.number)
                 && !copies.iter().any(|held| held.contains(&ack.number))
         };
-        self.run.looked(RULE);
+        self.run.looked(checks::LAST_COPY);
         if let Some(ack) = self.writes.acks().into_iter().find(is_gone) {
             let reason = format!(
                 "{} acknowledged {}, no operator action removed it, and no disk holds it any more",
                 ack.member,
                 key(ack.number)
             );
-            self.run.broken(RULE, reason);
+            self.run.broken(checks::LAST_COPY, reason);
             self.note_removed();
         }
     }

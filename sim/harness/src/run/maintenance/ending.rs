@@ -5,16 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use mettle_platform::hook::Fact;
+use mettle_scenarios::checks;
 
 use super::SECOND_NS;
 use super::site::Site;
 use crate::member::Member;
 use crate::outcome::Convergence;
-use crate::rule_names::MAINTENANCE;
-
-const SAYS_WHY: &str = MAINTENANCE[0];
-const ONE_CLUSTER: &str = MAINTENANCE[2];
-const WAY_OUT: &str = MAINTENANCE[3];
 
 /// The fact that a server emits whenever it logs what it waits for, and what an operator can do.
 const WAITS: &str = "waits";
@@ -89,10 +85,10 @@ impl Site {
             });
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
-            self.run.looked(SAYS_WHY);
+            self.run.looked(checks::SAYS_WHY);
             if !waits && !refuses {
                 self.run.broken(
-                    SAYS_WHY,
+                    checks::SAYS_WHY,
                     format!("{member} runs, takes no write, and does not say what it waits for"),
                 );
             }
@@ -112,12 +108,12 @@ impl Site {
                     && serving[other] == serving[lone]
                     && listed.iter().any(|(_, it)| it.url == *url)
             });
-            self.run.looked(ONE_CLUSTER);
+            self.run.looked(checks::ONE_CLUSTER);
             if let Some((other, _)) = rival {
                 let reason = format!(
                     "split brain: {lone} serves alone, and {other} serves a cluster of the same id that lists it"
                 );
-                self.run.broken(ONE_CLUSTER, reason);
+                self.run.broken(checks::ONE_CLUSTER, reason);
             }
         }
     }
@@ -129,7 +125,7 @@ impl Site {
         members.retain(|member| !self.held_by(*member).is_empty());
         members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
         for &member in &members {
-            self.run.looked(WAY_OUT);
+            self.run.looked(checks::RECOVERABLE);
             // A start without the flag arms it again.
             self.kill(&self.in_service());
             self.machine(member).flags.force = false;
@@ -146,7 +142,7 @@ impl Site {
         }
         if self.probe(&[member]).await.is_empty() {
             self.run.broken(
-                WAY_OUT,
+                checks::RECOVERABLE,
                 format!("no member serves, and {member} can be neither forced nor salvaged"),
             );
         }

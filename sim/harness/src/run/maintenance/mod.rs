@@ -16,19 +16,19 @@ use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
 use mettle_checker::epochs::Reset;
+use mettle_scenarios::checks;
 use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::PlannedFault;
+use site::Site;
 use tokio::sync::Mutex;
+use workload::Writes;
 
 use crate::effects::Effect;
 use crate::fault;
 use crate::member::Member;
 use crate::outcome::{Convergence, Outcome};
-use crate::rule_names::MAINTENANCE;
 use crate::run_context::RunContext;
 use crate::target::ClusterView;
-use site::Site;
-use workload::Writes;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -58,7 +58,8 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
 /// Discards the findings of the observer, whose rules assume one log and fixed machines.
 pub(super) fn drop_log_rules(outcome: &mut Outcome) {
     outcome.violations.clear();
-    outcome.examined.retain(|rule, _| MAINTENANCE.contains(rule));
+    let own = [checks::LAST_COPY, checks::ONE_CLUSTER, checks::SAYS_WHY, checks::RECOVERABLE];
+    outcome.examined.retain(|rule, _| own.contains(rule));
 }
 
 async fn perform(

@@ -14,20 +14,12 @@
 use std::collections::BTreeMap;
 
 use mettle_api::etcdserverpb as pb;
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::OperatorAct;
+use mettle_scenarios::{Plan, checks};
 
 use super::{Answer, Health, NO_VERSION};
 use crate::host::{client_url, moved_peer_url, peer_url};
 use crate::member::Member;
-
-pub(super) const MEMBERS: &str = "members are those of the plan";
-pub(super) const STATUS: &str = "status says what can be";
-pub(super) const HASHES: &str = "hashes asked for agree";
-pub(super) const IDS: &str = "members keep their ids";
-pub(super) const STATE: &str = "a state's hash is of what was written";
-pub(super) const DOWNGRADE: &str = "nobody goes back to a version that never was";
-pub(super) const HEALTH: &str = "health needs a leader";
 
 /// A rule that is broken, and how.
 type Broken = Option<(&'static str, String)>;
@@ -80,13 +72,15 @@ impl Rules {
     /// The rules for which this answer is a case.
     pub(super) fn judges(&self, answer: &Answer) -> Vec<&'static str> {
         match answer {
-            Answer::Members(_) => vec![IDS, MEMBERS],
-            Answer::Status(_) => vec![IDS, STATUS],
-            Answer::Hash { .. } => vec![IDS, HASHES],
-            Answer::State(_) => vec![IDS, STATE],
-            Answer::Health(health) if self.is_leaderless(health) => vec![HEALTH],
+            Answer::Members(_) => vec![checks::STABLE_IDS, checks::MEMBER_LIST],
+            Answer::Status(_) => vec![checks::STABLE_IDS, checks::STATUS],
+            Answer::Hash { .. } => vec![checks::STABLE_IDS, checks::HASH_KV],
+            Answer::State(_) => vec![checks::STABLE_IDS, checks::HASH],
+            Answer::Health(health) if self.is_leaderless(health) => {
+                vec![checks::HEALTH_NEEDS_LEADER]
+            }
             Answer::Health(_) => Vec::new(),
-            Answer::GoesBack => vec![DOWNGRADE],
+            Answer::GoesBack => vec![checks::DOWNGRADE_TARGET],
         }
     }
 
@@ -101,7 +95,7 @@ impl Rules {
             Answer::GoesBack => {
                 let reason =
                     format!("{member} says that the cluster could go back to {NO_VERSION}");
-                return Some((DOWNGRADE, reason));
+                return Some((checks::DOWNGRADE_TARGET, reason));
             }
         };
         let revision = header.map_or(0, |header| header.revision);
@@ -109,7 +103,7 @@ impl Rules {
         let first = *self.cluster.get_or_insert(cluster);
         if cluster == 0 || cluster != first {
             let reason = format!("{member} is of cluster {cluster:x}, the first one of {first:x}");
-            return Some((IDS, reason));
+            return Some((checks::STABLE_IDS, reason));
         }
         self.id(member, own).or_else(|| match answer {
             Answer::Members(answer) => self.members(member, answer),
@@ -119,7 +113,7 @@ impl Rules {
                 let reason = format!(
                     "{member} hashes revision {revision}, and clients can have written up to {most}"
                 );
-                (STATE, reason)
+                (checks::HASH, reason)
             }),
             Answer::Health(_) | Answer::GoesBack => None,
         })
@@ -129,10 +123,17 @@ impl Rules {
         let first = *self.ids.entry(id).or_insert(member);
         let ids = self.ids.iter().filter(|(_, whose)| **whose == member).count();
         if first != member {
-            return Some((IDS, format!("{first} and {member} both answer under the id {id:016x}")));
+            return Some((
+                checks::STABLE_IDS,
+                format!("{first} and {member} both answer under the id {id:016x}"),
+            ));
         }
-        (ids > 1 && !self.replaced)
-            .then(|| (IDS, format!("{member} answers under the id {id:016x}, and did not before")))
+        (ids > 1 && !self.replaced).then(|| {
+            (
+                checks::STABLE_IDS,
+                format!("{member} answers under the id {id:016x}, and did not before"),
+            )
+        })
     }
 
     fn members(&mut self, member: Member, answer: &pb::MemberListResponse) -> Broken {
@@ -154,7 +155,10 @@ impl Rules {
         }
         if !found.into_iter().eq(Member::all(self.members).map(Some)) {
             let listed = &answer.members;
-            return Some((MEMBERS, format!("{member} lists other members: {listed:?}")));
+            return Some((
+                checks::MEMBER_LIST,
+                format!("{member} lists other members: {listed:?}"),
+            ));
         }
         let listed = answer.members.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
         let listed: Vec<(u64, Member)> = listed.collect();
@@ -167,42 +171,42 @@ impl Rules {
             let reason = format!(
                 "{member} stands at revision {revision}, and clients can have written up to {most}"
             );
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let (applied, committed) = (answer.raft_applied_index, answer.raft_index);
         if applied > committed {
             let reason = format!("{member} has applied entry {applied}; committed is {committed}");
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let (size, in_use) = (answer.db_size, answer.db_size_in_use);
         if in_use > size || size == 0 {
             let reason = format!("{member} uses {in_use} bytes of a store of {size}");
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let (version, whose) =
             self.version.get_or_insert_with(|| (answer.version.clone(), member)).clone();
         if version.is_empty() || version != answer.version {
             let reason =
                 format!("{member} has version {:?}, and {whose} had {version:?}", answer.version);
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let (term, leader) = (answer.raft_term, answer.leader);
         let header_term = answer.header.as_ref().map_or(0, |header| header.raft_term);
         if term != header_term {
             let reason = format!("{member} says term {term}, and term {header_term} in the header");
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let said = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
         if let Some((first, whose)) = said.filter(|(first, _)| *first != leader) {
             let reason = format!(
                 "{member} says that {leader:016x} leads term {term}, and {whose} said that {first:016x} does"
             );
-            return Some((STATUS, reason));
+            return Some((checks::STATUS, reason));
         }
         let whole = self.ids.len() == self.members as usize && !self.replaced;
         let unknown = answer.leader != 0 && whole && !self.ids.contains_key(&answer.leader);
         unknown.then(|| {
-            (STATUS, format!("{member} follows {:016x}, which is no member", answer.leader))
+            (checks::STATUS, format!("{member} follows {:016x}, which is no member", answer.leader))
         })
     }
 
@@ -214,20 +218,24 @@ impl Rules {
 
     /// A member that knows no leader does not serve.
     fn health(&self, member: Member, health: &Health) -> Broken {
-        (health.serves && self.is_leaderless(health))
-            .then(|| (HEALTH, format!("{member} says that it serves, and knows no leader")))
+        (health.serves && self.is_leaderless(health)).then(|| {
+            (
+                checks::HEALTH_NEEDS_LEADER,
+                format!("{member} says that it serves, and knows no leader"),
+            )
+        })
     }
 
     fn hash(&mut self, member: Member, asked: i64, answer: &pb::HashKvResponse) -> Broken {
         let version = (answer.hash_revision, answer.compact_revision);
         if asked != 0 && version.0 != asked {
             let reason = format!("{member} hashes revision {}, asked for {asked}", version.0);
-            return Some((HASHES, reason));
+            return Some((checks::HASH_KV, reason));
         }
         if answer.compact_revision > answer.hash_revision {
             let reason =
                 format!("{member} hashes revision {}, compacted at {}", version.0, version.1);
-            return Some((HASHES, reason));
+            return Some((checks::HASH_KV, reason));
         }
         let (first, whose) = *self.hashes.entry(version).or_insert((answer.hash, member));
         (first != answer.hash).then(|| {
@@ -237,7 +245,7 @@ impl Rules {
                  {member} {:08x}",
                 answer.hash
             );
-            (HASHES, reason)
+            (checks::HASH_KV, reason)
         })
     }
 }

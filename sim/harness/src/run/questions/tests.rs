@@ -1,8 +1,8 @@
 //! Each rule for answers holds on lawful answers and breaks on wrong ones.
 
+use mettle_scenarios::checks;
 use mettle_server::probe::NAMES;
 
-use super::rules::{DOWNGRADE, HASHES, HEALTH, IDS, MEMBERS, STATE};
 use super::*;
 use crate::planner;
 
@@ -66,11 +66,15 @@ fn members_are_listed_as_they_are() {
     wrong[2][2].is_learner = true;
     wrong[3].push(listed(3, "m3"));
     for wrong in wrong {
-        assert_eq!(rule(&mut rules(), M1, &list(wrong)), Some(MEMBERS));
+        assert_eq!(rule(&mut rules(), M1, &list(wrong)), Some(checks::MEMBER_LIST));
     }
     let mut other = rules();
     assert_eq!(rule(&mut other, M2, &hash(11, 9, 1)), None);
-    assert_eq!(rule(&mut other, M1, &list(good())), Some(IDS), "m2 answered under the id of m1");
+    assert_eq!(
+        rule(&mut other, M1, &list(good())),
+        Some(checks::STABLE_IDS),
+        "m2 answered under the id of m1"
+    );
 }
 
 #[test]
@@ -84,7 +88,7 @@ fn a_status_is_one_that_can_be() {
         assert_eq!(rule(&mut rules, M1, &good), None);
     }
     for wrong in [status(51, 20, 12), status(50, 21, 12), status(50, 20, 99), status(50, 20, 11)] {
-        assert_eq!(rule(&mut rules, M1, &wrong), Some(STATUS));
+        assert_eq!(rule(&mut rules, M1, &wrong), Some(checks::STATUS));
     }
 }
 
@@ -96,13 +100,13 @@ fn all_members_have_one_version_and_none_goes_back() {
     };
     let mut rules = rules();
     assert_eq!(rule(&mut rules, M1, &of("3.7.0")), None);
-    assert_eq!(rule(&mut rules, M1, &of("3.6.0")), Some(STATUS));
-    assert_eq!(rule(&mut self::rules(), M1, &of("")), Some(STATUS));
-    assert_eq!(rule(&mut rules, M1, &Answer::GoesBack), Some(DOWNGRADE));
+    assert_eq!(rule(&mut rules, M1, &of("3.6.0")), Some(checks::STATUS));
+    assert_eq!(rule(&mut self::rules(), M1, &of("")), Some(checks::STATUS));
+    assert_eq!(rule(&mut rules, M1, &Answer::GoesBack), Some(checks::DOWNGRADE_TARGET));
     let hash =
         |revision| Answer::State(pb::HashResponse { header: Some(header(11, revision)), hash: 1 });
     assert_eq!(rule(&mut rules, M1, &hash(50)), None);
-    assert_eq!(rule(&mut rules, M1, &hash(51)), Some(STATE));
+    assert_eq!(rule(&mut rules, M1, &hash(51)), Some(checks::HASH));
 }
 
 #[test]
@@ -111,7 +115,7 @@ fn who_knows_no_leader_does_not_serve() {
         let health = Health { serves, leaders: [before, after], took_ns };
         rule(&mut rules(), M1, &Answer::Health(health))
     };
-    assert_eq!(health(true, (4, 0), (4, 0), 1_000), Some(HEALTH));
+    assert_eq!(health(true, (4, 0), (4, 0), 1_000), Some(checks::HEALTH_NEEDS_LEADER));
     assert_eq!(health(false, (4, 0), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 12), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 0), (5, 0), 1_000), None);
@@ -124,7 +128,7 @@ fn hashes_of_one_version_agree_and_ids_stay() {
     assert_eq!(rule(&mut rules, M1, &hash(11, 9, 1)), None);
     assert_eq!(rule(&mut rules, M2, &hash(12, 9, 1)), None);
     assert_eq!(rule(&mut rules, M2, &hash(12, 8, 2)), None);
-    assert_eq!(rule(&mut rules, M2, &hash(12, 9, 2)), Some(HASHES));
-    assert_eq!(rule(&mut rules, M2, &hash(13, 9, 1)), Some(IDS));
-    assert_eq!(rule(&mut rules, M1, &hash(12, 9, 1)), Some(IDS));
+    assert_eq!(rule(&mut rules, M2, &hash(12, 9, 2)), Some(checks::HASH_KV));
+    assert_eq!(rule(&mut rules, M2, &hash(13, 9, 1)), Some(checks::STABLE_IDS));
+    assert_eq!(rule(&mut rules, M1, &hash(12, 9, 1)), Some(checks::STABLE_IDS));
 }

@@ -3,23 +3,30 @@
 use std::ops::Range;
 
 use mettle_scenarios::Plan;
+use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{Group, Link, Target, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 
 use super::super::search::{Part, Smallest};
 use crate::parent::Strike;
+use crate::planner::directed_tests;
 
-/// The faults of a plan.
+/// The ids of a plan's faults and directed tests.
+pub(in super::super) fn fault_ids(plan: &Plan) -> Vec<u32> {
+    let tests = directed_tests(plan).into_iter().map(DirectedTest::id);
+    plan.faults.iter().map(|fault| fault.id).chain(tests).collect()
+}
+
+/// The faults and directed tests of a plan.
 pub(in super::super) struct Faults;
 
 impl Part for Faults {
     fn count(&self, from: &Smallest) -> usize {
-        from.plan.faults.len()
+        fault_ids(&from.plan).len()
     }
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
-        let ids = from.plan.faults[places].iter().map(|fault| fault.id).collect::<Vec<_>>();
-        Some(without(&from.plan, &ids))
+        Some(without(&from.plan, &fault_ids(&from.plan)[places]))
     }
 }
 
@@ -29,7 +36,7 @@ pub(in super::super) struct IdleFaults;
 impl IdleFaults {
     fn ids(from: &Smallest) -> impl Iterator<Item = u32> {
         let struck = |id: u32| from.found.strikes.iter().any(|strike| strike.id == id);
-        from.plan.faults.iter().map(|fault| fault.id).filter(move |id| !struck(*id))
+        fault_ids(&from.plan).into_iter().filter(move |id| !struck(*id))
     }
 }
 
@@ -106,6 +113,8 @@ fn target(struck: &str, members: u32) -> Option<Target> {
 /// The plan without faults. A step after a removed fault comes after the fault before.
 pub(in super::super::super) fn without(plan: &Plan, ids: &[u32]) -> Plan {
     let mut plan = plan.clone();
+    let tests = directed_tests(&plan).into_iter().filter(|test| !ids.contains(&test.id()));
+    (plan.directed_tests, plan.service.trials) = (Some(tests.collect()), false);
     let all = std::mem::take(&mut plan.faults);
     let (removed, mut left): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|fault| ids.contains(&fault.id));

@@ -6,7 +6,7 @@ mod tape;
 mod time;
 
 pub(in super::super) use faults::without;
-pub(super) use faults::{Faults, IdleFaults, OpenWords};
+pub(super) use faults::{Faults, IdleFaults, OpenWords, fault_ids};
 pub(super) use settings::{Habits, Settings, usual};
 pub(super) use tape::{Clients, Skipped, Steps, Watches, recent, sparse};
 pub(in super::super) use time::until;

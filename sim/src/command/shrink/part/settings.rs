@@ -8,12 +8,11 @@ use mettle_server::probe::NAMES;
 use super::super::search::{Part, Smallest};
 use crate::planner;
 
-/// What clients do besides their operations, and the trials after the traffic. Taken away, nobody does it.
+/// What clients do besides their operations. Taken away, nobody does it.
 pub(in super::super) struct Habits;
 
 /// Each stops one habit.
-const HABITS: [fn(&mut Plan); 6] = [
-    |plan| plan.service.trials = false,
+const HABITS: [fn(&mut Plan); 5] = [
     |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
     |plan| plan.traffic.compact_every_ns = 0,

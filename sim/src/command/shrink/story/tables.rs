@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::settings::ServiceSettings;
 use mettle_scenarios::tape::{Aim, Step, Watch};
 use serde_json::Value;
 
@@ -21,6 +22,10 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     );
     if plan.unrestricted {
         text.push_str("unrestricted = true\n");
+    }
+    let tests = crate::planner::directed_tests(plan);
+    if !tests.is_empty() {
+        text = text + "directed_tests = " + &toml(&value(&tests)) + "\n";
     }
     let mut cluster = vec![key("members", plan.members.to_string())];
     cluster.extend(unlike(&plan.cluster, &usual.cluster));
@@ -42,7 +47,11 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     table(&mut text, "[network]", unlike(&plan.network, &usual.network));
     table(&mut text, "[disk]", unlike(&plan.disk, &usual.disk));
     table(&mut text, "[traffic]", traffic);
-    table(&mut text, "[service]", unlike(&plan.service, &usual.service));
+    table(
+        &mut text,
+        "[service]",
+        unlike(&ServiceSettings { trials: false, ..plan.service.clone() }, &usual.service),
+    );
     faults(&mut text, plan, duration_ns);
     text.push_str(&taped);
     let nothing = ["ok_operations", "faults_fired", "watch_events"];

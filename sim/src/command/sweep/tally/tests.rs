@@ -52,6 +52,9 @@ fn verdict(word: Status, effect: u64) -> Verdict {
         system: None,
         build: None,
         notes: Vec::new(),
+        check: None,
+        directed_tests: Vec::new(),
+        exempt_permille: None,
     }
 }
 

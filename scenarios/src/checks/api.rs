@@ -1,0 +1,72 @@
+//! Checks of leases, streams, leadership and maintenance calls that a history cannot express.
+
+checks! {
+    /// A lease gets the requested TTL, raised to the minimum of 1.5 election timeouts.
+    LEASE_MIN_TTL: "lease.minimum_ttl", Lease, "a lease is granted for the time asked, and outlives an election";
+    /// A lease that reuses a revoked id does not inherit the old deadline.
+    LEASE_REGRANT: "lease.regrant", Lease, "a lease that is granted again begins anew";
+    /// A lease that is renewed in time survives leadership transfers.
+    LEASE_RENEWED: "lease.renewed", Lease, "a lease that is renewed lives on";
+    /// The remaining TTL of a lease falls unless the lease is renewed.
+    LEASE_COUNTS_DOWN: "lease.counts_down", Lease, "a lease that nobody renews runs out";
+    /// A new leader continues a long lease from its checkpoint.
+    LEASE_CHECKPOINT: "lease.checkpoint", Lease, "a new leader does not reset a lease";
+    /// `LeaseTimeToLive` lists every key whose put was acknowledged before the request.
+    LEASE_KEYS: "lease.keys_current", Lease, "a lease is told as it is";
+    /// Each keep-alive on a stream gets its response, in order.
+    KEEP_ALIVE_EACH: "lease.keep_alive_each", Lease, "each renewal on a stream is answered";
+    /// Keep-alives on one stream are processed concurrently.
+    KEEP_ALIVE_PIPELINED: "lease.keep_alive_pipelined", Unavailability, "renewals on a stream do not wait for each other";
+    /// A cancelled watch gets its cancel response.
+    WATCH_CANCEL: "stream.cancel", Response, "watches end when cancelled";
+    /// A watcher that asked for progress notifications gets them.
+    WATCH_PROGRESS: "stream.progress", Unavailability, "progress is told";
+    /// A watch continues after its client sends an empty request or closes its half of the stream.
+    WATCH_HALF_CLOSE: "stream.half_close", Response, "a watcher is told whatever else its client does";
+    /// Only a watch with `hasleader` ends because there is no leader.
+    NO_LEADER_UNASKED: "leader.required_only", Response, "only who asks for a leader is told of none";
+    /// A member without a quorum reports that it is unhealthy, and ends requests that have `hasleader`.
+    NO_LEADER_REPORTED: "leader.loss_reported", Unavailability, "a minority knows that nobody leads";
+    /// Repeated short periods without a leader do not end a watch that has `hasleader`.
+    NO_LEADER_BRIEFLY: "leader.brief_loss", Response, "moments without a leader do not add up";
+    /// A member reports that it is healthy only if it knows a leader.
+    HEALTH_NEEDS_LEADER: "leader.health", Response, "health needs a leader";
+    /// After a successful `MoveLeader`, the target has been elected.
+    HANDED_OVER: "leader.transfer_done", Response, "a leader that says yes has handed over";
+    /// In a healthy cluster, `MoveLeader` returns within two election timeouts.
+    TRANSFER_PROMPT: "leader.transfer_prompt", Unavailability, "who leads hands over at once";
+    /// A leader transfers leadership before a graceful stop.
+    TRANSFER_ON_STOP: "leader.transfer_on_stop", Unavailability, "a leader that stops hands over first";
+    /// A graceful stop ends within three election timeouts and one state flush.
+    STOPS_IN_TIME: "process.stops", Unavailability, "who is told to stop ends in time";
+    /// A malformed key-value request is rejected.
+    MALFORMED_REJECTED: "api.malformed", Response, "malformed requests are refused";
+    /// Each kind of invalid request gets its own error code and text.
+    ERROR_SPECIFIC: "api.error_text", Response, "a wrong request gets its own refusal";
+    /// Reads through the JSON gateway and with gzip are linearizable too.
+    READ_FORMS: "api.read_forms", StaleRead, "a read is linearizable in every form";
+    /// gRPC reflection lists the services that the member serves.
+    REFLECTION: "api.reflection", Response, "reflection lists what is served";
+    /// The fields of a `Status` response are consistent.
+    STATUS: "api.status", Response, "status says what can be";
+    /// Each member reports one id of its own, and all report one cluster id.
+    STABLE_IDS: "api.stable_ids", Response, "members keep their ids";
+    /// `HashKV` responses agree for the same revision and compact revision.
+    HASH_KV: "api.hash_kv", StateDivergence, "hashes asked for agree";
+    /// `Hash` reports a revision that clients can have written.
+    HASH: "api.hash", Response, "a state's hash is of what was written";
+    /// Automatic compaction keeps the revisions of the retention period.
+    RETENTION_KEPT: "compaction.retention", Response, "who compacts by itself keeps the history of its time";
+    /// Automatic compaction removes older revisions in time.
+    RETENTION_ENFORCED: "compaction.runs", Response, "who compacts by itself does so in time";
+    /// A member over its quota rejects puts and raises NOSPACE.
+    QUOTA: "alarm.quota", Response, "a member over its quota refuses puts and raises the alarm";
+    /// No put succeeds while NOSPACE is raised.
+    NOSPACE: "alarm.nospace", Response, "who has no space takes no put";
+    /// No write succeeds while CORRUPT is raised.
+    CORRUPT: "alarm.corrupt", Response, "nobody writes while a state is said to be damaged";
+    /// Disarming an alarm leaves the other alarms raised.
+    DISARM_ONE: "alarm.disarm_one", Response, "who disarms one alarm disarms no other";
+    /// An alarm is reported with its own type.
+    ALARM_TYPE: "alarm.type", Response, "an alarm is told as what it is";
+}

@@ -1,0 +1,48 @@
+//! Checks of membership changes, backups, downgrades and other operator actions.
+
+checks! {
+    /// `MemberList` names the members that the run started.
+    MEMBER_LIST: "member.list", Response, "members are those of the plan";
+    /// The member list reflects exactly the changes that succeeded.
+    MEMBER_RESPONSES: "member.responses", Response, "the members are those that the answers say";
+    /// A linearizable `MemberList` shows every acknowledged membership change.
+    CHANGE_LISTED: "member.change_listed", Response, "a change of members is listed once it is answered";
+    /// Of two concurrent requests for the same membership change, at most one succeeds.
+    CHANGE_ONCE: "member.change_once", Response, "a change of members is made once";
+    /// An invalid membership change is rejected with etcd's error code.
+    CHANGE_INVALID: "member.invalid_change", Response, "a change of members that makes no sense is refused";
+    /// A membership change is rejected if the connected voters would be no quorum after it.
+    CHANGE_UNSAFE: "member.unsafe_change", Response, "a change of members that costs the quorum is refused";
+    /// A membership change is rejected if the started voters would be no quorum after it.
+    STARTED_QUORUM: "member.started_quorum", Response, "the started voters stay a quorum";
+    /// An added member is listed with the requested URL and role.
+    ADDED: "member.added", Response, "who is added is listed as asked for";
+    /// A promoted learner is listed as a voter.
+    PROMOTED: "member.promoted", Response, "who is promoted is listed as a voter";
+    /// A learner that lags behind is not promoted.
+    PROMOTION_READY: "member.promotion_ready", Response, "who lags behind does not vote";
+    /// A learner does not become leader.
+    LEARNER_NOT_LEADER: "member.learner_not_leader", Response, "who has no vote does not lead";
+    /// A removed member exits.
+    REMOVED_EXITS: "member.removed_exits", Response, "who was removed ends";
+    /// A saved snapshot holds the store at its revision.
+    BACKUP_CONTENT: "backup.content", Response, "a saved snapshot is the store";
+    /// A cluster restored from a snapshot serves the snapshot's data.
+    BACKUP_RESTORED: "backup.restored", Response, "a restored backup is served";
+    /// A corrupt snapshot is not restored.
+    BACKUP_CORRUPT: "backup.corrupt_rejected", Response, "a backup that has rotted is refused";
+    /// Members report a downgrade once it is enabled.
+    DOWNGRADE_KNOWN: "downgrade.known", Response, "a downgrade is known once it is enabled";
+    /// After a downgrade, the WAL has the format of the earlier version.
+    DOWNGRADE_FORMAT: "downgrade.format", Response, "a downgraded log has the earlier format";
+    /// A downgrade to an unsupported version is rejected.
+    DOWNGRADE_TARGET: "downgrade.target", Response, "nobody goes back to a version that never was";
+    /// Each acknowledged write is in some file, unless the operator removed that file.
+    LAST_COPY: "operator.last_copy", LostWrite, "no automatic action destroys the last copy";
+    /// At the end, no lone member serves beside a cluster of the same id that lists it.
+    ONE_CLUSTER: "operator.one_cluster", SplitBrain, "one cluster serves under one id";
+    /// At the end, a member that does not serve has logged why. Every member serves unless an action cost the quorum.
+    SAYS_WHY: "operator.says_why", Unavailability, "a member that does not serve says why";
+    /// If no member serves, `--force-new-cluster` or `--salvage` brings one back.
+    RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";
+}

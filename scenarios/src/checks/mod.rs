@@ -1,0 +1,155 @@
+//! The registry of the checks that run during a simulation. `docs/guarantees.md` is generated from it.
+//!
+//! Each check is declared once, with its meaning, its id and its anomaly. The declaration also defines the constant with
+//! which the harness counts a case or reports a violation.
+//!
+//! A check has two names. People see the id, such as `raft.vote_durable`. JSON fields and the Rust API carry the long
+//! name, such as `observe.vote_given_only_when_durable`, because scripts match on it. Commands accept both.
+
+/// Declares a constant for each check, and `ALL` with their descriptions.
+macro_rules! checks {
+    ($(#[doc = $meaning:literal] $name:ident: $id:literal, $anomaly:ident, $rule:literal;)*) => {
+        $(#[doc = $meaning] pub const $name: &str = $rule;)*
+
+        pub(super) const ALL: &[super::Check] = &[$(super::Check {
+            id: $id,
+            meaning: $meaning.trim_ascii(),
+            anomaly: super::Anomaly::$anomaly,
+            rule: $rule,
+        }),*];
+    };
+}
+
+mod api;
+mod cluster;
+mod raft;
+mod storage;
+
+use std::collections::BTreeMap;
+
+#[allow(clippy::wildcard_imports, reason = "the constants share one namespace")]
+pub use self::{api::*, cluster::*, raft::*, storage::*};
+
+/// A check that runs during a simulation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Check {
+    /// The short name, such as `raft.vote_durable`.
+    pub id: &'static str,
+    /// What must hold.
+    pub meaning: &'static str,
+    /// What a violation is called.
+    pub anomaly: Anomaly,
+    /// The value of the check's constant. The long name derives from it.
+    pub rule: &'static str,
+}
+
+/// The kind of a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Anomaly {
+    /// Two leaders or two clusters.
+    SplitBrain,
+    /// Two votes in one term.
+    DoubleVote,
+    /// Logs differ at a committed index.
+    LogDivergence,
+    /// States differ after the same entry.
+    StateDivergence,
+    /// A read may miss an acknowledged write.
+    StaleRead,
+    /// Any other violation of the Raft protocol.
+    Protocol,
+    /// A committed entry is gone.
+    LostWrite,
+    /// A member acted on data that was not durable.
+    Durability,
+    /// A lease has the wrong lifetime or keys.
+    Lease,
+    /// A response differs from what etcd's API specifies.
+    Response,
+    /// Memory or disk space is not freed.
+    Leak,
+    /// The cluster is slow or makes no progress.
+    Unavailability,
+}
+
+impl Anomaly {
+    /// The words with which a finding begins.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Anomaly::SplitBrain => "split brain",
+            Anomaly::DoubleVote => "double vote",
+            Anomaly::LogDivergence => "log divergence",
+            Anomaly::StateDivergence => "state divergence",
+            Anomaly::StaleRead => "stale read",
+            Anomaly::Protocol => "protocol violation",
+            Anomaly::LostWrite => "lost write",
+            Anomaly::Durability => "durability violation",
+            Anomaly::Lease => "lease violation",
+            Anomaly::Response => "wrong response",
+            Anomaly::Leak => "resource leak",
+            Anomaly::Unavailability => "unavailability",
+        }
+    }
+}
+
+/// Every check.
+pub fn all() -> impl Iterator<Item = &'static Check> {
+    [raft::ALL, storage::ALL, api::ALL, cluster::ALL].into_iter().flatten()
+}
+
+/// The check with this id or long name.
+pub fn find(name: &str) -> Option<&'static Check> {
+    all().find(|check| check.id == name || long_name(check.rule) == name)
+}
+
+/// The long name of a check's constant, or of a test's own invariant.
+pub fn long_name(rule: &str) -> String {
+    format!("observe.{}", rule.replace(' ', "_"))
+}
+
+/// The name to show for a check. One that is not in the registry has only one name.
+pub fn id(name: &str) -> &str {
+    find(name).map_or(name, |check| check.id)
+}
+
+/// The name that a verdict carries for a check that a user named.
+pub fn in_verdict(name: &str) -> String {
+    find(name).map_or_else(|| name.to_owned(), |check| long_name(check.rule))
+}
+
+/// How many cases each check has examined. A case is an occasion on which the check could have failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cases(BTreeMap<&'static str, u64>);
+
+impl Cases {
+    /// Counts cases of a check: a number, or whether there was one.
+    pub fn add(&mut self, check: &'static str, cases: impl Into<u64>) {
+        let cases = cases.into();
+        if cases > 0 {
+            *self.0.entry(check).or_default() += cases;
+        }
+    }
+
+    /// Each check that had a case, with its count.
+    pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.0.iter().map(|(check, cases)| (*check, *cases))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_check_is_found_by_either_name_and_no_name_is_used_twice() {
+        let long = "observe.vote_given_only_when_durable";
+        assert_eq!((id(long), in_verdict("raft.vote_durable")), ("raft.vote_durable", long.into()));
+        assert_eq!((id("session"), in_verdict("session")), ("session", "session".into()));
+        let names: BTreeSet<&str> = all().flat_map(|check| [check.id, check.rule]).collect();
+        assert_eq!(names.len(), 2 * all().count());
+    }
+}

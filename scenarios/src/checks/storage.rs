@@ -1,0 +1,52 @@
+//! Checks of the WAL, the state machine, and the path of a write between members.
+
+checks! {
+    /// The WAL marks entries as durable only after they were fsynced.
+    SYNC_BEFORE_DURABLE: "wal.synced", Durability, "a log calls durable only what was synced";
+    /// Recovery reads exactly what the WAL on disk holds.
+    RECOVERY_WHOLE: "wal.recovery", LostWrite, "recovery reads what survived";
+    /// At the end of a run, every committed entry is still on the disks.
+    LAST_LOOK: "wal.committed_survive", LostWrite, "last look at the disks";
+    /// A member records its new incarnation durably before it takes part in Raft.
+    START_DURABLE: "wal.incarnation_durable", Durability, "a start is durable before the member takes part";
+    /// An idle WAL appends a record that proves its last write durable.
+    IDLE_SEALED: "wal.sealed", Protocol, "an idle log seals its end";
+    /// The removal of a WAL segment is durable before the next is removed, so a crash leaves no gap.
+    REMOVED_IN_TURN: "wal.removal_order", Protocol, "segments are removed one by one";
+    /// The WAL does not grow without limit.
+    LOGS_CUT: "wal.truncated", Leak, "logs are cut";
+    /// A member applies only committed entries.
+    APPLIED_COMMITTED: "state.applied_committed", Protocol, "applied never ahead of committed";
+    /// A member applies only entries that are durable on its own disk.
+    APPLIED_DURABLE: "state.applied_durable", Durability, "applied never ahead of durable";
+    /// A member applies each entry once, in order and without gaps.
+    APPLIED_IN_ORDER: "state.applied_in_order", Protocol, "applied one by one";
+    /// Members have the same revision after the same entry.
+    APPLIED_EQUAL: "state.revisions_equal", StateDivergence, "applied revisions equal";
+    /// Keys, leases and membership are equal after the same entry, on all members and across restarts and snapshots.
+    STATES_EQUAL: "state.digests_equal", StateDivergence, "states equal after the same entry";
+    /// Members with the same revision and compact revision have the same key-value hash.
+    HASHES_EQUAL: "state.hashes_equal", StateDivergence, "hashes equal at equal revision";
+    /// A starting member uses only those bytes of its state file that are durable.
+    STATE_DURABLE: "state.opened_durable", Durability, "the state is opened as it is durable";
+    /// A member does not count itself as stalled while it applies entries.
+    PROGRESS_SEEN: "state.no_false_stall", Unavailability, "a state machine that advances does not hang";
+    /// An idle member holds no message, proposal, entry or watcher of finished work.
+    NOTHING_LEFT: "state.no_leaks", Leak, "nothing is left over at rest";
+    /// A member whose disk is busy but makes progress reports that it is healthy.
+    BUSY_DISK: "disk.busy_is_healthy", Response, "a busy disk is not taken for one that hangs";
+    /// A member whose disk is stalled does not report that it is healthy.
+    STALLED_DISK: "disk.stalled_is_unhealthy", Response, "a member whose disk hangs does not say that it serves";
+    /// A snapshot transfer survives a short connection failure.
+    SNAPSHOT_RESUMES: "peer.snapshot_resumes", Response, "a snapshot outlives its connection";
+    /// Before the first fault, no member treats a peer as silent or foreign.
+    NO_FALSE_ALARM: "peer.no_false_alarm", Protocol, "members find no fault with each other before the first fault";
+    /// A leadership transfer does not make a member count its peers as newly connected.
+    PEERS_CONNECTED: "peer.stays_connected", Unavailability, "peers stay connected while no stream breaks";
+    /// A forwarded write completes although the connection to the leader is reset.
+    FORWARD_RETRIED: "write.retried_after_reset", Unavailability, "a write outlives the connection to the leader";
+    /// A write that backpressure delayed gets a response.
+    BACKPRESSURE_RELEASED: "write.survives_backpressure", Unavailability, "a write that was held back is answered";
+    /// A request that arrives between two terms of the same leader gets a response.
+    SAME_LEADER_AGAIN: "write.survives_reelection", Unavailability, "what began between two terms of a leader is answered";
+}

@@ -1,0 +1,231 @@
+//! Directed tests: short scripts that run after the traffic and create situations that random faults rarely reach.
+//!
+//! A plan lists its directed tests beside its faults, so the page shows them and `shrink` removes them one by one. This
+//! module says what each is called and when a seed draws it. The scripts are in the harness.
+
+mod table;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::error::LoadError;
+use crate::reader::Section;
+use crate::settings::Random;
+
+pub use table::DirectedTest;
+
+/// The key in a scenario file.
+pub(crate) const KEY: &str = "directed_tests";
+
+/// Ids from here on belong to directed tests. No rule of a scenario reaches them.
+const FIRST_ID: u32 = u32::MAX - 1000;
+
+/// The directed tests that a scenario asks for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Selection {
+    /// No test.
+    #[default]
+    None,
+    /// Each seed draws from the basic tests, which work with any timeouts and limits.
+    Basic,
+    /// Each seed draws from all tests.
+    All,
+    /// Exactly these.
+    Named(Vec<DirectedTest>),
+}
+
+impl Selection {
+    pub(crate) const WORDS: [&str; 3] = ["none", "basic", "all"];
+
+    pub(crate) fn read(root: &Section<'_>) -> Result<Selection, LoadError> {
+        if !root.is_list(KEY) {
+            let [none, basic, all] = Selection::WORDS;
+            let words =
+                [(none, &Selection::None), (basic, &Selection::Basic), (all, &Selection::All)];
+            return Ok(root.word(KEY, &words)?.cloned().unwrap_or_default());
+        }
+        let names = root.strings(KEY)?.unwrap_or_default();
+        let tests = names.iter().map(|name| {
+            DirectedTest::named(name.value)
+                .ok_or_else(|| root.unknown_word("directed test", name, DirectedTest::NAMES))
+        });
+        Ok(Selection::Named(tests.collect::<Result<_, _>>()?))
+    }
+}
+
+/// The selections that include a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Group {
+    Basic,
+    Full,
+}
+
+/// How often a seed draws a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Odds {
+    Always,
+    OneIn(u64),
+    /// Always with five members, since only then is the leader's minority more than the leader.
+    OneInUnlessFive(u64),
+    /// One outcome of so many. The variants of a test share a stream, so a run has at most one of them.
+    Variant(u64, u64),
+}
+
+/// What a plan must have for a test to make sense.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// At least three members.
+    ThreeMembers,
+    /// Lease traffic.
+    Leases,
+    /// No fault that damages a disk.
+    IntactDisks,
+    /// A `bit_rot` fault that may hit the WAL.
+    WalBitRot,
+    /// A `disk_full` fault.
+    DiskFull,
+    /// A log that is truncated after at most 400 entries.
+    ShortLog,
+    /// `response_bytes` of at most 12 KiB.
+    SmallResponses,
+    /// `outbox_bytes` below 34 KiB.
+    SmallOutbox,
+}
+
+struct Row {
+    description: &'static str,
+    group: Group,
+    odds: Odds,
+    stream: &'static str,
+    needs: &'static [Need],
+}
+
+impl DirectedTest {
+    /// Its name in scenarios and plans.
+    pub fn name(self) -> &'static str {
+        DirectedTest::NAMES[self as usize]
+    }
+
+    /// The test of this name.
+    pub fn named(name: &str) -> Option<DirectedTest> {
+        DirectedTest::ALL.iter().copied().find(|test| test.name() == name)
+    }
+
+    /// The id of its faults. The next id is its own too.
+    pub const fn id(self) -> u32 {
+        FIRST_ID + 2 * self as u32
+    }
+
+    /// The test with this id.
+    pub fn with_id(id: u32) -> Option<DirectedTest> {
+        DirectedTest::ALL.iter().copied().find(|test| test.id() == id)
+    }
+
+    /// What it does, and what must hold.
+    pub fn description(self) -> &'static str {
+        self.row().description
+    }
+
+    /// Whether [`Selection::Basic`] includes it.
+    pub fn is_basic(self) -> bool {
+        self.row().group == Group::Basic
+    }
+
+    /// What a plan must have. Without that, the test is skipped.
+    pub fn needs(self) -> &'static [Need] {
+        self.row().needs
+    }
+
+    /// The key of its random stream.
+    pub fn stream(self) -> &'static str {
+        self.row().stream
+    }
+
+    /// Draws from its stream whether a run of so many members has the test.
+    pub fn is_drawn(self, members: u32, random: &mut impl Random) -> bool {
+        match self.row().odds {
+            Odds::Always => true,
+            Odds::OneIn(runs) => random.between(0, runs - 1) == 0,
+            Odds::OneInUnlessFive(runs) => random.between(0, runs - 1) == 0 || members >= 5,
+            Odds::Variant(variant, of) => random.between(0, of - 1) == variant,
+        }
+    }
+
+    fn row(self) -> &'static Row {
+        &table::ROWS[self as usize]
+    }
+}
+
+impl Serialize for DirectedTest {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for DirectedTest {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<DirectedTest, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        DirectedTest::named(&name)
+            .ok_or_else(|| serde::de::Error::unknown_variant(&name, DirectedTest::NAMES))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use super::*;
+
+    const HEAD: &str = "\
+# Directed tests
+
+<!-- Generated from scenarios/src/directed/table.rs: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
+
+A directed test is a short script that runs after the traffic. A scenario has none unless it
+[asks](../scenarios.md#directed-tests). They run in this order, and one whose needs are not met is skipped.
+
+| name | what it does | drawn by | in | needs |
+|---|---|---|---|---|
+";
+
+    fn selection(value: &str) -> Result<Selection, LoadError> {
+        let text = format!("title = 't'\nwhy = 'w'\n{value}\n[cluster]\n");
+        crate::parse("x.toml", "x", &text, &[]).map(|scenario| scenario.directed_tests)
+    }
+
+    #[test]
+    fn a_scenario_has_the_tests_that_it_asks_for() {
+        assert_eq!(selection(""), Ok(Selection::None));
+        assert_eq!(selection("directed_tests = 'basic'"), Ok(Selection::Basic));
+        let named = Selection::Named(vec![DirectedTest::LongRead]);
+        assert_eq!(selection("directed_tests = ['long_read']"), Ok(named));
+        let error = selection("directed_tests = ['long_raed']").unwrap_err().to_string();
+        assert!(error.contains("did you mean `long_read`?"), "{error}");
+    }
+
+    #[test]
+    fn the_page_is_current() {
+        let mut page = HEAD.to_owned();
+        for test in DirectedTest::ALL {
+            let odds = match test.row().odds {
+                Odds::Always => "every run".to_owned(),
+                Odds::OneIn(runs) | Odds::Variant(_, runs) => format!("1 of {runs}"),
+                Odds::OneInUnlessFive(runs) => format!("1 of {runs}; every run of five members"),
+            };
+            let needs = test.needs().iter().map(|need| match need {
+                Need::ThreeMembers => "3 or 5 members",
+                Need::Leases => "lease traffic",
+                Need::IntactDisks => "no fault that damages a disk",
+                Need::WalBitRot => "a `bit_rot` fault in the WAL",
+                Need::DiskFull => "a `disk_full` fault",
+                Need::ShortLog => "`snapshot_count` + `catch_up_entries` ≤ 392",
+                Need::SmallResponses => "`response_bytes` ≤ 12 KiB",
+                Need::SmallOutbox => "`outbox_bytes` < 34 KiB",
+            });
+            let (name, what, needs) =
+                (test.name(), test.description(), needs.collect::<Vec<_>>().join(", "));
+            let group = if test.is_basic() { "basic, all" } else { "all" };
+            writeln!(page, "| `{name}` | {what} | {group} | {odds} | {needs} |").unwrap();
+        }
+        expect_test::expect_file!["../../docs/reference/directed-tests.md"].assert_eq(&page);
+    }
+}

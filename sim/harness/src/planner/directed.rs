@@ -1,0 +1,84 @@
+//! Draws the directed tests of a plan.
+
+use mettle_scenarios::Plan;
+use mettle_scenarios::directed::{DirectedTest, Need, Selection};
+use mettle_scenarios::fault::{DiskFault, Fault, FileClass};
+
+use crate::stream::Streams;
+
+/// The directed tests of a plan, in the order in which they run.
+pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
+    let selection = match &plan.directed_tests {
+        Some(tests) => Selection::Named(tests.clone()),
+        None if plan.service.trials => Selection::All,
+        None => Selection::Basic,
+    };
+    draw(plan, &selection)
+}
+
+pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
+    let is_drawn = |test: DirectedTest| {
+        let mut stream = Streams::new(plan.seed).open(test.stream(), 0, 0);
+        can_run(plan, test) && test.is_drawn(plan.members, &mut stream)
+    };
+    let is_selected = |test: &DirectedTest| match selection {
+        Selection::None => false,
+        Selection::Basic => test.is_basic() && is_drawn(*test),
+        Selection::All => is_drawn(*test),
+        Selection::Named(tests) => tests.contains(test),
+    };
+    // A maintenance run has no converge phase.
+    let all = if plan.has_maintenance() { &[] } else { DirectedTest::ALL };
+    all.iter().copied().filter(is_selected).collect()
+}
+
+/// Whether the plan has everything that the test needs.
+pub(crate) fn can_run(plan: &Plan, test: DirectedTest) -> bool {
+    let has = |is_it: fn(&Fault) -> bool| plan.faults.iter().any(|planned| is_it(&planned.fault));
+    test.needs().iter().all(|need| match need {
+        Need::ThreeMembers => plan.members >= 3,
+        Need::Leases => plan.traffic.weights.lease > 0,
+        // A member that an operator replaces gets a new disk.
+        Need::IntactDisks => !has(|fault| fault.damages() && !matches!(fault, Fault::Operator(_))),
+        Need::WalBitRot => has(|fault| {
+            matches!(
+                fault,
+                Fault::Disk(DiskFault::BitRot { files: FileClass::Wal | FileClass::Any, .. })
+            )
+        }),
+        // Only such a plan lets the checker accept errors for lack of space.
+        Need::DiskFull => has(|fault| matches!(fault, Fault::Disk(DiskFault::DiskFull { .. }))),
+        Need::ShortLog => plan.cluster.snapshot_count + plan.cluster.catch_up_entries <= 392,
+        Need::SmallResponses => plan.limits.response_bytes <= 12 << 10,
+        Need::SmallOutbox => plan.limits.outbox_bytes < 34 << 10,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(keys: &str, seed: u64) -> Plan {
+        let text = format!("title = 't'\nwhy = 'w'\n{keys}\n[cluster]\n");
+        crate::planner::plan(&mettle_scenarios::parse("x", "x", &text, &[]).unwrap(), seed, &[])
+    }
+
+    #[test]
+    fn a_plan_lists_only_what_its_scenario_asks_for() {
+        let drawn = |keys| {
+            (0..200).flat_map(|seed| plan(keys, seed).directed_tests.unwrap()).collect::<Vec<_>>()
+        };
+        assert_eq!(drawn(""), []);
+        assert!(drawn("directed_tests = 'basic'").iter().all(|test| test.is_basic()));
+        let all = drawn("directed_tests = 'all'");
+        assert!(all.contains(&DirectedTest::DeposedLeader));
+        assert!(!all.contains(&DirectedTest::SuspendedLeader), "it needs leases");
+    }
+
+    #[test]
+    fn an_older_plan_draws_its_tests_from_its_seed() {
+        let new = plan("[service]\ntrials = true", 3);
+        let old = Plan { directed_tests: None, ..new.clone() };
+        assert_eq!(Some(directed_tests(&old)), new.directed_tests);
+    }
+}
