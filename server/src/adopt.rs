@@ -13,8 +13,8 @@ use std::path::Path;
 
 use crate::etcd_file::{Reader, Waived};
 use crate::flags::Flags;
-use crate::node::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
-use crate::node::{Fatal, members_file};
+use crate::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
+use crate::node::{Fatal, membership::members_file};
 use crate::snapshot_command::{Disk, MEMBER, Target};
 use crate::{server, wal};
 use directory::TAKEN;

@@ -14,7 +14,7 @@ mod v3;
 
 use crate::flags::Flags;
 use crate::flags::discovery::Discovery;
-use crate::node::members_file::Kept;
+use crate::node::membership::members_file::Kept;
 use crate::platform::{Platform, real};
 use crate::process::runtime;
 use crate::process::stop::Stop;

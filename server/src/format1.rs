@@ -27,9 +27,9 @@ use crate::flags::Flags;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::{AppliedMark, Build, Import, StoreError};
-use crate::node::declared::founders;
-use crate::node::members_file::Kept;
-use crate::node::snapshot::STATE_FILE;
+use crate::node::membership::initial_members::founders;
+use crate::node::membership::members_file::Kept;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Disk, real};
 use crate::wal::{self, Options, Wal, WalError};
 

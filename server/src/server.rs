@@ -29,14 +29,14 @@ use crate::config::Config;
 use crate::consensus;
 use crate::identity::Identity;
 use crate::limits::DRAIN_TIMEOUT;
-use crate::node::ballast::Ballast;
-use crate::node::ballasted::Ballasted;
-use crate::node::declared::others;
 use crate::node::event::Event;
 use crate::node::event_loop::election_ticks;
+use crate::node::membership::initial_members::others;
 use crate::node::metrics::Metrics;
-use crate::node::waiting::Reminder;
-use crate::node::{Entrance, Fatal, Tasks, met_file};
+use crate::node::storage::ballast::Ballast;
+use crate::node::storage::ballast_disk::Ballasted;
+use crate::node::wait_reasons::Reminder;
+use crate::node::{Entrance, Fatal, Tasks, membership::known_peers_file};
 use crate::peer::{Allowance, PeerService, Register};
 use crate::planted;
 use crate::platform::{Platform, timeout};
@@ -246,10 +246,10 @@ async fn load_register(
     members: &[MemberRecord],
     tasks: &Tasks,
 ) -> Arc<Register> {
-    let met = met_file::read(&*platform.disk, identity).await;
+    let met = known_peers_file::read(&*platform.disk, identity).await;
     let register =
         Arc::new(opened.register(identity.member_id, met, members, platform.entropy.next_u64()));
-    let writes = met_file::keep(platform.clone(), identity, register.clone());
+    let writes = known_peers_file::keep(platform.clone(), identity, register.clone());
     tasks.spawn_lasting("known-peers writer", ok(writes));
     register
 }

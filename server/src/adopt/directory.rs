@@ -8,8 +8,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::flags::Flags;
-use crate::node::members_file;
-use crate::node::snapshot::STATE_FILE;
+use crate::node::membership::members_file;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::snapshot_command::{MEMBER, TAKEOVER_MARKER, has_entries, has_segments};
 use crate::wal;
 

@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::log::{refused_header, segment_path, segments};
-use crate::node::snapshot::STATE_FILE;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::wal;
 
 /// The new state file, relative to the data directory.

@@ -14,8 +14,8 @@ use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::Store;
 use crate::mvcc::tests::{entry, put};
-use crate::node::members_file::Kept;
-use crate::node::snapshot::STATE_FILE;
+use crate::node::membership::members_file::Kept;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::real;
 use crate::wal::{self, Options, Recovered, Wal};
 

@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::event::{Event, NodeError, Proposal};
 use super::metrics::Metrics;
-use super::{entrance, storing};
+use super::{flow::inbox_budget, storage::store_scheduler};
 use crate::command::{Alarm, Draft, Header, Proposable, ProposalId, Rejected};
 use crate::config::Config;
 use crate::consensus::TransferError;
@@ -142,7 +142,7 @@ impl Handle {
         }
         let draft = Draft::new(Header::of(ProposalId::default()), &body);
         let (reply, answer) = oneshot::channel();
-        let answer = match entrance::proposed(&self.0.proposed, Proposal { draft, reply }) {
+        let answer = match inbox_budget::proposed(&self.0.proposed, Proposal { draft, reply }) {
             Ok(event) => self.ask(event, answer).await,
             Err(error) => Err(error),
         };
@@ -185,7 +185,7 @@ impl Handle {
     /// Physically removes all compacted revisions from this member's storage, interleaved with its other work.
     pub async fn remove_compacted(&self) -> Result<(), NodeError> {
         // The applier hits the same error and stops the member.
-        storing::remove_compacted(&self.0).await.map_err(|_| NodeError::Stopped)
+        store_scheduler::remove_compacted(&self.0).await.map_err(|_| NodeError::Stopped)
     }
 
     /// Defragments the state file. The segment backend shrinks online. With redb no entries are applied meanwhile, so a

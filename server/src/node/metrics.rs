@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::NodeError;
-use super::repairs::Repairs;
+use super::integrity::repair_stats::Repairs;
 use crate::command::{Applied, ResponseOp, TxnResponse};
 use crate::mvcc::{Event, EventKind};
 use crate::times::Times;

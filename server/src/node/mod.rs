@@ -1,15 +1,25 @@
 //! Drives the pure Raft core: an event loop steps it and carries out the I/O that it requests.
 //!
+//! # Parts
+//!
+//! | part | owns |
+//! |---|---|
+//! | [`storage`] | the WAL writer, the applier, log truncation, incoming snapshots, defragmentation |
+//! | [`integrity`] | scrubbing, state digests, repairs, and the lineage that exposes stale or forked data |
+//! | [`membership`] | bootstrap, membership changes, learner promotion, rejoins |
+//! | [`lease`] | the deadlines of leases |
+//! | `flow` | the limits on proposals and entries in flight |
+//!
 //! # Write path
 //!
 //! `api` calls [`Handle::propose`], which sends the command as an [`Event`](event::Event) to the [`event_loop`]. The
 //! loop proposes it to the core, and the core returns a `Ready`:
 //!
 //! 1. Outgoing messages go to `peer`. Its outboxes are bounded and drop messages when full; Raft tolerates the loss.
-//! 2. New entries go to the WAL [`writer`], a separate task, so that the loop never waits for the disk. Once they are
-//!    durable, an event returns their token, and the core releases the messages that depended on them.
-//! 3. Committed entries go to the [`applier`], also a separate task. Its results come back as an event, and
-//!    [`proposals`] routes them to the waiting callers.
+//! 2. New entries go to the [WAL writer](storage::wal_writer), a separate task, so that the loop never waits for the
+//!    disk. Once they are durable, an event returns their token, and the core releases the messages that depended on them.
+//! 3. Committed entries go to the [applier](storage::applier), also a separate task. Its results come back as an event,
+//!    and [`proposals`] routes them to the waiting callers.
 //!
 //! # Read path
 //!
@@ -19,58 +29,56 @@
 //! # Invariants
 //! - The loop awaits only its inbox and its tick.
 //! - The log is never truncated past the applied index of the last durable commit of the state file.
-//! - Every storage error is [`Fatal`], except for a corrupt record that is repaired online ([`findings`]).
+//! - Every storage error is [`Fatal`], except for a corrupt record that is repaired online.
 //! - The member stops when any of its tasks dies ([`Tasks`]), so it never runs partially.
 
-mod admissions;
-mod audit;
-mod backlog;
-pub mod ballast;
-pub mod ballasted;
-mod checks;
-pub mod compactor;
-mod connections;
-mod cutting;
-pub mod declared;
-mod defragment;
-mod entrance;
-mod fatal;
-mod findings;
-mod gathered;
-mod held;
-mod intake;
-pub(crate) mod mend;
-
+mod context;
 pub mod event;
-
-pub mod applier;
-pub mod bootstrap;
 pub mod event_loop;
+mod fatal;
+pub(crate) mod flow;
 pub mod handle;
-pub mod lessor;
-pub(crate) mod members_file;
-pub(crate) mod met_file;
+pub mod integrity;
+pub mod lease;
+pub mod membership;
 pub mod metrics;
-pub(crate) mod pace;
-mod promoter;
 pub mod proposals;
 pub mod reads;
-pub mod repairs;
-mod rereading;
-pub mod scrub;
-pub mod snapshot;
-mod stopping;
-mod storing;
-mod sweeper;
+mod shutdown;
+pub mod storage;
 mod tasks;
-pub(crate) mod waiting;
-pub mod watchers;
-mod whole_file;
-pub mod writer;
+pub(crate) mod wait_reasons;
+pub mod watch_sync;
 
-pub(crate) use entrance::Entrance;
 pub use event::NodeError;
 pub use fatal::{Fatal, Loss};
-pub(crate) use findings::Findings;
+pub(crate) use flow::inbox_budget::Entrance;
 pub use handle::{Handle, Member, NodeStatus};
+pub(crate) use integrity::corruption_reports::Findings;
 pub(crate) use tasks::Tasks;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::integrity::repair_stats as repairs;
+#[doc(hidden)]
+pub use self::integrity::scrub;
+#[doc(hidden)]
+pub use self::lease::lessor;
+#[doc(hidden)]
+pub use self::membership::bootstrap;
+#[doc(hidden)]
+pub use self::membership::initial_members as declared;
+#[doc(hidden)]
+pub use self::storage::applier;
+#[doc(hidden)]
+pub use self::storage::auto_compaction as compactor;
+#[doc(hidden)]
+pub use self::storage::ballast;
+#[doc(hidden)]
+pub use self::storage::ballast_disk as ballasted;
+#[doc(hidden)]
+pub use self::storage::snapshot;
+#[doc(hidden)]
+pub use self::storage::wal_writer;
+#[doc(hidden)]
+pub use self::watch_sync as watchers;

@@ -5,9 +5,9 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use crate::node::members_file::{self, Kept};
-use crate::node::snapshot::{STATE_FILE, remove_if_there};
-use crate::node::{Fatal, Loss, met_file};
+use crate::node::membership::members_file::{self, Kept};
+use crate::node::storage::snapshot::{STATE_FILE, remove_if_there};
+use crate::node::{Fatal, Loss, membership::known_peers_file};
 use crate::platform::{Disk, Open};
 use crate::{probe, wal};
 
@@ -130,7 +130,7 @@ impl DataDir {
 
     /// Removes the `members` file, the known-peers file, and all markers that block startup.
     pub(super) async fn forget_member(&mut self) -> Result<(), Fatal> {
-        for name in [members_file::FILE, met_file::FILE] {
+        for name in [members_file::FILE, known_peers_file::FILE] {
             remove_if_there(&self.disk, name).await?;
         }
         self.sync("").await?;

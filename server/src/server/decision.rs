@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use crate::command::MemberRecord;
 use crate::consensus::types::{NodeId, Term};
 use crate::identity::Life;
-use crate::node::bootstrap::{Verdict, judge};
-use crate::node::waiting::Wait;
+use crate::node::membership::bootstrap::{Verdict, judge};
+use crate::node::wait_reasons::Wait;
 use crate::peer::{Condition, History, Position, Report, Standing};
 
 /// The condition of the data directory.

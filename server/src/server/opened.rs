@@ -14,8 +14,8 @@ use crate::consensus::types::{
 use crate::consensus::{self, Core};
 use crate::identity::{Identity, Life};
 use crate::mvcc::{Cluster, Store};
-use crate::node::event_loop::markers_in;
-use crate::node::{Fatal, snapshot};
+use crate::node::integrity::markers_in;
+use crate::node::{Fatal, storage::snapshot};
 use crate::peer::{Acquaintances, Beginning, FirstLives, History, Own, Position, Register, Report};
 use crate::planted;
 use crate::platform::Platform;

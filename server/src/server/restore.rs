@@ -11,9 +11,9 @@ use crate::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payloa
 use crate::identity::{Identity, Life};
 use crate::mvcc::{AppliedMark, Store, StoreError};
 use crate::node::Fatal;
-use crate::node::declared::founders;
-use crate::node::members_file::Kept;
-use crate::node::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
+use crate::node::membership::initial_members::founders;
+use crate::node::membership::members_file::Kept;
+use crate::node::storage::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
 use crate::platform::{Open, Platform, blocking};
 use crate::wal;
 

@@ -10,7 +10,7 @@ use crate::command::{Lineage, MemberRecord};
 use crate::config::Config;
 use crate::identity::Identity;
 use crate::mvcc::Cluster;
-use crate::node::declared::others;
+use crate::node::membership::initial_members::others;
 use crate::node::{Fatal, Handle};
 use crate::peer::{self, Caller, Callers, Condition, Roster, Speaker, reach};
 use crate::platform::Platform;

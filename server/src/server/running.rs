@@ -16,15 +16,16 @@ use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
-use crate::node::ballast::Ballast;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
+use crate::node::flow::range_pacing::Pace;
 use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
-use crate::node::pace::Pace;
+use crate::node::storage::ballast::Ballast;
 use crate::node::{
-    Fatal, Findings, Handle, NodeStatus, Tasks, applier, bootstrap, compactor, lessor, scrub,
-    watchers, writer,
+    Fatal, Findings, Handle, NodeStatus, Tasks, integrity::scrub, lease::lessor,
+    membership::bootstrap, storage::applier, storage::auto_compaction, storage::wal_writer,
+    watch_sync,
 };
 use crate::peer::{Allowance, Callers, Local, Peers, Register, Speaker, Traffic, WaySettings};
 use crate::platform::{BoxFuture, Platform, timeout};
@@ -81,7 +82,7 @@ impl Running {
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let writes = writer::run(
+        let writes = wal_writer::run(
             wal,
             platform.clone(),
             ballast.clone(),
@@ -157,9 +158,9 @@ impl Running {
         for pages in metrics {
             pages.open(&self.handle, &calls);
         }
-        self.tasks.spawn_lasting("compactor", compactor::run(self.handle.clone()));
+        self.tasks.spawn_lasting("compactor", auto_compaction::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
-        self.tasks.spawn_lasting("watch sync", watchers::run(self.handle.clone()));
+        self.tasks.spawn_lasting("watch sync", watch_sync::run(self.handle.clone()));
         self.tasks.spawn("attribute publisher", publish(self.handle.clone()));
     }
 

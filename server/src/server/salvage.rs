@@ -20,8 +20,8 @@ use crate::limits::StoreLimits;
 use crate::mvcc::salvage::{self as state, Losses};
 use crate::mvcc::{Revision, Store, StoreError};
 use crate::node::Fatal;
-use crate::node::members_file::Kept;
-use crate::node::snapshot::STATE_FILE;
+use crate::node::membership::members_file::Kept;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Open, Platform, StateFile, blocking};
 use crate::wal::salvage::{Log, owner};
 

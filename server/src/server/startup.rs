@@ -16,11 +16,11 @@ use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::{Identity, Life};
-use crate::node::declared::others;
-use crate::node::members_file::Kept;
-use crate::node::repairs::{Means, Repairs};
-use crate::node::waiting::Reminder;
-use crate::node::{Fatal, Loss, met_file};
+use crate::node::integrity::repair_stats::{Means, Repairs};
+use crate::node::membership::initial_members::others;
+use crate::node::membership::members_file::Kept;
+use crate::node::wait_reasons::Reminder;
+use crate::node::{Fatal, Loss, membership::known_peers_file};
 use crate::peer::{self, Beginning, Condition, Report, Speaker};
 use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
@@ -247,7 +247,7 @@ impl<'a> Startup<'a> {
         self.port.show(
             known.identity,
             report,
-            met_file::read(&*self.platform.disk, known.identity).await,
+            known_peers_file::read(&*self.platform.disk, known.identity).await,
         );
     }
 

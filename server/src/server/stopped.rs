@@ -95,8 +95,8 @@ mod tests {
     use crate::flags;
     use crate::identity::Life;
     use crate::mvcc::tests::put;
-    use crate::node::declared::founders;
-    use crate::node::members_file::Kept;
+    use crate::node::membership::initial_members::founders;
+    use crate::node::membership::members_file::Kept;
     use crate::platform::real;
 
     fn config(flags: &[&str]) -> Config {

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use super::runtime;
 use crate::etcd_file::Writer;
 use crate::flags::Flags;
-use crate::node::snapshot::STATE_FILE;
+use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Platform, real};
 use crate::server::{self, Salvaged, Stopped};
 use crate::{format1, wal, wal_dir};

@@ -1,8 +1,8 @@
 //! Corruption and repair metrics, which have no etcd equivalent.
 
 use super::Page;
+use crate::node::integrity::repair_stats::{Means, Tally};
 use crate::node::metrics::Metrics;
-use crate::node::repairs::{Means, Tally};
 
 /// Writes the repair metrics. Every series exists from startup, so that alerts see the first repair as an increase.
 pub(super) fn write_metrics(page: &mut Page, metrics: &Metrics) {

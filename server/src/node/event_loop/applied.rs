@@ -1,12 +1,12 @@
-//! Handles the applier's events: completes proposals, and truncates the log after a flush.
+//! Handles applied entries and installed snapshots, which concern several parts.
+
+use tokio::sync::oneshot;
 
 use super::EventLoop;
 use crate::command::{Applied, ProposalId, Rejected};
-use crate::consensus::types::{Index, Role, SnapshotMark};
-use crate::node::handle::Shared;
-use crate::node::repairs::Means;
-use crate::node::{applier, writer};
-use crate::{planted, probe};
+use crate::consensus::types::{Index, Message, MessageBody, SnapshotMark};
+use crate::node::storage::applier;
+use crate::planted;
 
 impl EventLoop {
     pub(super) fn on_applied(
@@ -16,75 +16,56 @@ impl EventLoop {
     ) {
         self.note_applied(index);
         for (id, answer) in answers {
-            let is_own = id.member == self.shared.identity.member_id
-                && id.boot == self.shared.beginning.life.boot;
+            let is_own = id.member == self.node.shared.identity.member_id
+                && id.boot == self.node.shared.beginning.life.boot;
             match answer {
                 // A member that proposed its own rejoin has kept its log, so its progress stays valid.
-                Ok(Applied::Rejoin(member)) if member != id.member => self.core.forget(member),
-                Ok(Applied::Member(())) => self.follow_members(),
-                Ok(Applied::Audit(statement)) => self.on_statement(statement, is_own),
+                Ok(Applied::Rejoin(member)) if member != id.member => self.node.core.forget(member),
+                Ok(Applied::Member(())) => self.node.follow_members(),
+                Ok(Applied::Audit(statement)) => {
+                    self.integrity.on_statement(&mut self.node, statement, is_own);
+                }
                 _ => {}
             }
             if is_own {
-                self.proposals.answer(id, answer);
+                self.node.proposals.answer(id, answer);
             }
         }
-        if self.cutting.is_due(self.applied, self.core.log_bytes()) {
-            let _ = self.applier.send(applier::Job::Flush);
+        if self.storage.truncation.is_due(self.node.applied, self.node.core.log_bytes()) {
+            let _ = self.node.applier.send(applier::Job::Flush);
         }
     }
 
     pub(super) fn note_applied(&mut self, index: Index) {
-        self.applied = self.applied.max(index);
-        self.core.applied(self.applied);
-        self.intake.applied(self.applied);
-        self.backlog.applied(self.applied);
-        self.is_blocked = false;
+        self.node.applied = self.node.applied.max(index);
+        self.node.core.applied(self.node.applied);
+        self.flow.applied(self.node.applied);
     }
 
-    /// Truncates the log as far as possible now that the store is durable up to `index`.
-    pub(super) fn on_flushed(&mut self, index: Index) {
-        let index = if planted!("truncate_to_applied") { self.applied } else { index };
-        self.cutting
-            .set_cluster_size(self.shared.known_members().map_or(usize::MAX, |known| known.len()));
-        let place_of_tail = |bytes_max| self.core.place_of_tail(bytes_max);
-        let cut = self.cutting.truncation_index(index, self.held_by_all(), place_of_tail);
-        if cut > self.core.first_index()
-            && let Some(mark) = self.mark_at(cut)
-        {
-            self.core.compact(cut);
-            let _ = self.writer.send(writer::Job::Cut(mark));
-            probe!("log cut");
+    pub(super) fn on_installed(&mut self, message: Message, reply: oneshot::Sender<bool>) {
+        let MessageBody::Snapshot { mark: SnapshotMark { index, .. } } = &message.body else {
+            return;
+        };
+        let index = *index;
+        let store = self.node.shared.store();
+        self.node.proposals.jumped(|id| store.is_past(id));
+        self.node.core.step(message);
+        self.integrity.reset_markers(&mut self.node);
+        let named = &store.cluster().membership;
+        if self.node.core.last_index() == index && !named.voters.is_empty() {
+            let membership = self.node.core.membership();
+            assert_eq!(membership, named, "the core must adopt the snapshot's membership");
         }
-        if self.cutting.takes_damage()
-            && let Some(mark) = self.mark_at(index)
-        {
-            let _ = self.writer.send(writer::Job::CutDamage(mark));
-        }
-        self.report_repaired(Means::StateFromMemory);
-        self.cutting.done(self.core.log_bytes());
+        self.follow_snapshot_members();
+        self.note_applied(index);
+        let _ = reply.send(true);
+        self.storage.free_file(&mut self.node);
     }
 
-    /// Returns the mark for truncating the log at `index`, if the in-memory log still has that entry's term.
-    pub(super) fn mark_at(&self, index: Index) -> Option<SnapshotMark> {
-        Some(SnapshotMark { index, term: self.core.term_at(index)?, ..SnapshotMark::default() })
-    }
-
-    /// Returns the highest index up to which no peer needs entries from this member.
-    ///
-    /// Only the leader knows the match indexes. While a peer is unreachable, a follower keeps as much as it can,
-    /// because it may be the leader when that peer returns.
-    fn held_by_all(&self) -> Index {
-        let Shared { identity, config, platform, traffic, .. } = &*self.shared;
-        let (now, absence_max) = (platform.clock.now(), config.limits.absence_max);
-        if self.core.role() == Role::Leader {
-            return self.core.held_by_all(|id| traffic.silence(id, now) < absence_max);
+    fn follow_snapshot_members(&mut self) {
+        if planted!("snapshot_omits_membership") {
+            return;
         }
-        // A live peer sends a message at least once per election timeout.
-        let away = 2 * config.election_timeout..absence_max;
-        let mut others = self.core.membership().everyone();
-        others.retain(|id| *id != identity.member_id);
-        let is_missed = others.into_iter().any(|id| away.contains(&traffic.silence(id, now)));
-        if is_missed { 0 } else { Index::MAX }
+        self.node.follow_members();
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::Handle;
 use crate::consensus::types::NodeId;
 use crate::node::event::NodeError;
-use crate::node::lessor::{Ask, Word};
+use crate::node::lease::lessor::{Ask, Word};
 use crate::peer::LeaseTime;
 use crate::platform::timeout;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Repair;
 use crate::identity::Life;
 use crate::mvcc::{Revision, Store, StoreError};
-use crate::node::{Fatal, mend, snapshot};
+use crate::node::{Fatal, integrity::record_repair, storage::snapshot};
 use crate::peer::Lender;
 use crate::platform::{blocking, storing};
 use crate::server::data_dir::DataDir;
@@ -50,7 +50,7 @@ impl Repair<'_> {
         let lender: Lender = Arc::new(move |names| {
             let (disk, lent) = (disk.clone(), lent.clone());
             // Blocking jobs run one at a time, so no read for a peer is in progress when the store is closed.
-            let read = move || mend::read_for_peer(&*lent.upgrade()?, names).ok();
+            let read = move || record_repair::read_for_peer(&*lent.upgrade()?, names).ok();
             Box::pin(async move { blocking(&disk, read).await.unwrap_or_default() })
         });
         self.port.lend(store.has_parts().then_some(lender));
@@ -139,7 +139,7 @@ impl Repair<'_> {
                     else {
                         return Ok(false);
                     };
-                    mend::fetch(&mut damage, &peers, &ask).await;
+                    record_repair::fetch(&mut damage, &peers, &ask).await;
                     let (state, last, has_all) = (Arc::clone(store), damage.last, damage.has_all());
                     if !storing(disk, move || state.mend(&damage)).await? {
                         // Retry later if records are missing: a peer that has them may still start.

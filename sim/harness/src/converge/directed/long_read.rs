@@ -9,7 +9,6 @@ use mettle_checker::history::{Blob, DeleteRangeRequest, RangeRequest, Request};
 use crate::client::Client;
 use crate::converge::{Attempt, Script, put};
 use crate::member::Member;
-use crate::run_context::RunContext;
 use crate::stream::Stream;
 
 /// Every key of the trial begins so.

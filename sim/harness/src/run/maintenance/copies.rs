@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mettle_scenarios::checks;
-use mettle_server::node::snapshot::STATE_FILE_NEW;
+use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
 
 use super::site::Site;
 use super::workload::{Ack, DIGITS, PREFIX, key};

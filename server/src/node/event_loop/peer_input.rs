@@ -1,0 +1,66 @@
+//! Handles input from peers: Raft messages, forwarded proposals, requests and rejections.
+
+use super::EventLoop;
+use super::status::trace_message;
+use crate::command::Rejoin;
+use crate::consensus::types::{Message, MessageBody};
+use crate::node::lease::lessor::{Ask, Word};
+use crate::node::storage::applier;
+use crate::peer::{Received, Roster};
+use crate::probe;
+
+impl EventLoop {
+    pub(super) fn on_received(&mut self, received: Received) {
+        if let Some(message) = received.message() {
+            // A freshly restored member has no lineage marker yet, so its own handshake check accepts this peer.
+            if self.integrity.is_forked(&self.node, message.from) {
+                return;
+            }
+            if self.integrity.is_unelectable(&self.node, message) {
+                probe!("candidate lacks what a peer has committed");
+                return;
+            }
+            trace_message(message, false);
+            self.membership.rejoins.heard(message.from);
+        }
+        match received {
+            // Ignore a snapshot message that arrives without the snapshot's data.
+            Received::Message(Message { body: MessageBody::Snapshot { .. }, .. }) => {}
+            Received::Message(message) if self.flow.backlog.should_drop(&message) => {}
+            Received::Message(message) => self.integrity.step(&mut self.node, message),
+            Received::Proposal { message, share } => {
+                self.flow.on_proposal(&mut self.node, &mut self.membership, message, share);
+            }
+            Received::Disowned(disowned) => {
+                self.integrity.on_refused(&mut self.node, disowned, None);
+            }
+            Received::Refused(disowned, history) => {
+                self.integrity.on_refused(&mut self.node, disowned, Some(&history));
+            }
+            Received::Committed { member, position } => {
+                self.integrity.on_committed(&mut self.node, member, position);
+            }
+            Received::ProposalsLost { to } => self.node.proposals.link_broke(to),
+            Received::Snapshot(snapshot) => self.storage.on_snapshot(&mut self.node, snapshot),
+            Received::Rejoins { member, life } => {
+                self.membership.on_rejoins(&mut self.node, Rejoin { member, life });
+            }
+            Received::AsksLessor { id, renews, reply } => {
+                // If the channel is full the request is dropped, and the peer retries.
+                let _ = self.node.shared.lessor.try_send(Word::Asked(Ask { id, renews, reply }));
+            }
+            Received::AsksMembers { reply } => {
+                if let Some(members) = self.node.shared.known_members() {
+                    let cluster_id = self.node.shared.identity.cluster_id;
+                    let _ = reply.send(Roster { cluster_id, members });
+                }
+            }
+            Received::WantsRecords { names, reply } => {
+                let _ = self.node.applier.send(applier::Job::LendRecords(names, reply));
+            }
+            Received::WantsState { reply } => {
+                let _ = self.node.applier.send(applier::Job::Lend(reply));
+            }
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Membership changes: the leader validates each one before appending it, and every member acts on the applied result.
+//!
+//! The leader accepts the next change only after it has applied the previous one and all entries before that. So its
+//! validation has the same result as every member's at apply time. An invalid change is appended as an ordinary
+//! command, which all members then reject.
+
+use bytes::Bytes;
+
+use super::Membership;
+use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId, Rejoin};
+use crate::config::is_secure;
+use crate::consensus::MembershipChange;
+use crate::consensus::types::{Index, NodeId, Role, Term};
+use crate::node::context::{Context, election_ticks};
+use crate::node::membership::initial_members::others;
+use crate::node::membership::reconfig_check::has_quorum_after_add;
+use crate::{planted, probe};
+
+/// A learner may be promoted when its match index is at least this percentage of the leader's last index.
+///
+/// # Source
+/// etcd `server.go`, `readyPercent`.
+const READY_PERCENT: u64 = 90;
+
+/// The leader's bookkeeping for membership changes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Changes {
+    /// Term and index of the last membership entry that this member appended.
+    last: (Term, Index),
+    /// The change being validated, and the leadership tick at which it arrived. A voter counts as live only if a
+    /// message from it arrives after that tick.
+    considered: Option<(ProposalId, u32)>,
+}
+
+impl Membership {
+    /// Returns whether the leader must defer `command`: it is a membership change, and either another change is in
+    /// progress or it is not yet known which voters are live.
+    ///
+    /// A change that removes the leader waits for a leadership transfer. Otherwise the other members would ignore the
+    /// removed leader and wait for an election timeout.
+    pub(crate) fn must_wait(&mut self, node: &mut Context, command: &Bytes) -> bool {
+        let Some((id, change)) = Command::member_change(command) else { return false };
+        let (term, index) = self.changes.last;
+        let is_applied = term != node.core.status().term || index <= node.applied;
+        if !is_applied || !node.core.may_change_membership() {
+            return true;
+        }
+        // A change that is invalid for the current membership is rejected without a liveness check.
+        let fits = node.shared.store().cluster().check_change(&change).is_ok();
+        if fits && !self.is_liveness_known(node, id) {
+            return true;
+        }
+        let removes_leader = MembershipChange::Remove(node.shared.identity.member_id);
+        if self.validate_change(node, id, &change) != Some(removes_leader) {
+            return false;
+        }
+        probe!("leader to be removed hands over first");
+        node.core.heir().is_some_and(|to| node.core.transfer(to).is_ok())
+    }
+
+    /// Returns whether every voter has responded since change `id` arrived, or the wait has timed out. Only one change
+    /// is validated at a time.
+    fn is_liveness_known(&mut self, node: &mut Context, id: ProposalId) -> bool {
+        let (now, timeout_ticks) = (self.rejoins.leads_for(), node.liveness_timeout_ticks());
+        // The client of the change being validated may have disconnected.
+        let is_current = |since: u32| since <= now && now - since <= 2 * timeout_ticks;
+        let considered = self.changes.considered.filter(|(_, since)| is_current(*since));
+        let (first, since) = considered.unwrap_or((id, now));
+        self.changes.considered = Some((first, since));
+        first == id && (self.silent_voters(node) == 0 || now - since >= timeout_ticks)
+    }
+
+    /// Appends a command to the leader's log. Returns `false` if the core rejects it.
+    pub(crate) fn append(&mut self, node: &mut Context, command: Bytes) -> bool {
+        let Some((id, change)) = Command::member_change(&command) else {
+            return node.core.propose(command).is_ok();
+        };
+        let taken = match self.validate_change(node, id, &change) {
+            Some(wanted) => {
+                let membership = node.core.membership().with(wanted);
+                tracing::info!(?wanted, "proposing a membership change");
+                node.core.propose_membership(membership, command)
+            }
+            None => node.core.propose(command),
+        };
+        if taken.is_ok() {
+            let last = (node.core.status().term, node.core.last_index());
+            self.changes = Changes { last, considered: None };
+        }
+        taken.is_ok()
+    }
+
+    /// Returns the Raft configuration change for `change`, or `None` if it needs none, is invalid, was already applied,
+    /// or is unsafe now.
+    fn validate_change(
+        &self,
+        node: &Context,
+        id: ProposalId,
+        change: &MemberChange,
+    ) -> Option<MembershipChange> {
+        let store = node.shared.store();
+        if store.is_past(id) {
+            return None;
+        }
+        let wanted = store.cluster().check_change(change).ok()??;
+        let is_safe = match wanted {
+            MembershipChange::AddVoter(_) | MembershipChange::AddLearner(_) => {
+                !change.is_strict || self.can_add_voter(node, false)
+            }
+            MembershipChange::Remove(id) => !change.is_strict || self.can_remove(node, id),
+            MembershipChange::Promote(id) => {
+                node.is_caught_up(id) && (!change.is_strict || self.can_add_voter(node, true))
+            }
+            // Only `--force-new-cluster` makes this change, at startup. It is never proposed.
+            MembershipChange::Alone(_) => false,
+        };
+        if !is_safe {
+            probe!("membership change refused by the leader");
+        }
+        is_safe.then_some(wanted)
+    }
+
+    /// Returns whether a message from `member` has arrived since the change being validated did.
+    fn is_heard(&self, node: &Context, member: NodeId) -> bool {
+        let since = self.changes.considered.map_or(0, |(_, since)| since);
+        member == node.shared.identity.member_id || self.rejoins.was_heard_after(member, since)
+    }
+
+    fn silent_voters(&self, node: &Context) -> usize {
+        node.core.membership().voters.iter().filter(|id| !self.is_heard(node, **id)).count()
+    }
+
+    /// Returns whether the live voters still form a quorum with one more voter, which is live if `is_heard`.
+    fn can_add_voter(&self, node: &Context, is_heard: bool) -> bool {
+        let voters = node.core.membership().voters.len();
+        let heard = voters - self.silent_voters(node) + usize::from(is_heard);
+        has_quorum_after_add(voters, heard)
+    }
+
+    /// Returns whether removing `member` is safe: it is down or not a voter, or the other live voters form a quorum.
+    fn can_remove(&self, node: &Context, member: NodeId) -> bool {
+        let voters = &node.core.membership().voters;
+        let others = voters.iter().filter(|id| **id != member);
+        let (alive, all) =
+            (others.clone().filter(|id| self.is_heard(node, **id)).count(), others.count());
+        !self.is_heard(node, member) || !voters.contains(&member) || alive > all / 2
+    }
+
+    /// Proposes to promote a learner that has caught up, if `--promote-learners` is set.
+    pub(crate) fn promote_learner(&mut self, node: &mut Context) {
+        if !node.shared.config.promotes_learners {
+            return;
+        }
+        let (leads, round) =
+            (node.core.role() == Role::Leader, election_ticks(&node.shared.config));
+        let Some(held) = self.promoter.tick(leads, round, node.core.status().commit) else {
+            return;
+        };
+        let since = self.rejoins.leads_for().saturating_sub(round);
+        let has_caught_up = |id: &&NodeId| {
+            self.rejoins.was_heard_after(**id, since) && node.core.matched(**id) >= Some(held)
+        };
+        let learners = &node.core.membership().learners;
+        let Some(&learner) = learners.iter().find(has_caught_up) else { return };
+        probe!("learner promoted by itself");
+        let change = node.shared.member_change(MemberChangeKind::Promote(learner));
+        let proposal = self.promoter.propose(change);
+        node.proposals.join(proposal);
+    }
+
+    /// Handles a rejoin request from a member that has lost its WAL. The member repeats it until it is readmitted.
+    pub(crate) fn on_rejoins(&mut self, node: &mut Context, rejoin: Rejoin) {
+        if self.rejoins.silence(rejoin.member) < node.liveness_timeout_ticks() {
+            return;
+        }
+        if let Some(proposal) = self.rejoins.propose(rejoin) {
+            node.proposals.join(proposal);
+        }
+    }
+}
+
+impl Context {
+    fn is_caught_up(&self, learner: NodeId) -> bool {
+        let matched = self.core.matched(learner).unwrap_or(0);
+        if planted!("promote_unknown_learner") && matched == 0 {
+            return true;
+        }
+        matched * 100 >= self.core.last_index() * READY_PERCENT
+    }
+
+    /// Updates the peer transport from the store's membership, after a membership change or a snapshot.
+    pub(crate) fn follow_members(&mut self) {
+        let cluster = self.shared.store().cluster();
+        let members = &cluster.members;
+        if members.known.is_empty() {
+            return;
+        }
+        let own = self.shared.identity.member_id;
+        let net = &*self.shared.platform.net;
+        self.peers.follow(&others(net, members.known.values(), own));
+        self.shared.register.remove(&members.removed);
+        self.shared.register.own().report().members = members.known.values().cloned().collect();
+        if members.removed.contains(&own) && self.leaving.is_none() {
+            self.leave(own);
+        }
+    }
+
+    /// Connects to `to` after a failed send. It may be a new member whose addition is not applied here yet.
+    pub(crate) fn call_back(&self, to: NodeId) {
+        if planted!("snapshot_omits_membership") {
+            return;
+        }
+        if !self.shared.store().cluster().members.removed.contains(&to) {
+            let needs_tls = self.shared.config.own_peer_url().is_some_and(|url| is_secure(&url));
+            self.peers.call_back(to, &self.shared.traffic, needs_tls);
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Membership: bootstrap, membership changes, learner promotion, and the rejoin of a member that lost its WAL.
+
+pub mod bootstrap;
+mod changes;
+pub mod initial_members;
+pub(crate) mod known_peers_file;
+mod learner_promotion;
+pub(crate) mod members_file;
+mod reconfig_check;
+mod rejoin;
+
+use self::changes::Changes;
+use self::learner_promotion::Promoter;
+use self::rejoin::Admissions;
+
+/// The event loop's state for membership.
+#[derive(Default)]
+pub(crate) struct Membership {
+    pub(super) rejoins: Admissions,
+    changes: Changes,
+    promoter: Promoter,
+}
