@@ -1,14 +1,14 @@
-# A night on many machines: each pod takes the part of the seeds that its completion index names.
-# `kubectl create -f ci/nightly/job.yaml`; Kubernetes 1.29 or later.
+# A sharded nightly run: each pod sweeps the shard of the seeds that its completion index selects.
+# Start it with `kubectl create -f ci/nightly/job.yaml`. Requires Kubernetes 1.29 or later.
 apiVersion: batch/v1
 kind: Job
 metadata:
   generateName: mettle-nightly-
 spec:
   completionMode: Indexed
-  completions: 8 # JOB_COMPLETIONS below is the same number
+  completions: 8 # must equal JOB_COMPLETIONS below
   parallelism: 8
-  backoffLimitPerIndex: 0 # a red part is an answer: nobody repeats it
+  backoffLimitPerIndex: 0 # a failed shard is a test result, so do not retry it
   ttlSecondsAfterFinished: 604800
   template:
     metadata:
@@ -38,6 +38,6 @@ spec:
               memory: 8Gi
               ephemeral-storage: 20Gi
             limits:
-              cpu: "4" # as many runs at a time
+              cpu: "4" # also the number of concurrent runs
               memory: 8Gi
               ephemeral-storage: 20Gi

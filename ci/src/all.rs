@@ -1,5 +1,5 @@
 //! `cargo ci all`: every check, in named parts.
-#![allow(clippy::print_stderr, reason = "a command for people")]
+#![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use clap::ValueEnum;
 
 use crate::{cargo, determinism, fresh, install, python, tidy, tools, upgrade};
 
-/// A part of `cargo ci all`. They run in this order.
+/// A part of `cargo ci all`. The parts run in the order declared here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Part {
     /// rustfmt, tidy, clippy, ruff and mypy
@@ -19,9 +19,9 @@ pub(crate) enum Part {
     Deny,
     /// The fuzz targets compile
     FuzzTargets,
-    /// Slow unit tests, model checking, and the long tests of real processes
+    /// Slow unit tests, model checking, and the long tests with real processes
     Slow,
-    /// The comparisons with etcd again, with etcd 3.5
+    /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
     /// A rolling upgrade from the last release under load, and a rollback
     Upgrade,
@@ -29,21 +29,21 @@ pub(crate) enum Part {
     UnitSim,
     /// Every shipped scenario with all its seeds
     Scenarios,
-    /// Every shipped scenario twice, in different surroundings
+    /// Every shipped scenario gives the same run twice, in different process environments
     Same,
     /// Equal event hashes with both build profiles
     Profiles,
     /// Planted bugs are caught by their saved plans and their scenarios
     Planted,
-    /// Bugs planted in the simulator itself are noticed
+    /// Deliberate bugs in the simulator itself are detected
     Sabotages,
-    /// shrink, why and the renewal of plans
+    /// The `shrink` and `why` commands, and the renewal of saved plans
     Search,
     /// The crate that uses the simulator as a library
     Example,
-    /// The programs install from git and from the packaged crates, and work in an empty directory
+    /// The binaries install from git and from the packaged crates, and work in an empty directory
     Install,
-    /// The swarm with fresh seeds
+    /// The swarm scenarios with fresh seeds
     Swarm,
 }
 
@@ -51,7 +51,7 @@ pub(crate) enum Part {
 const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "sabotaged::"];
 
 impl Part {
-    /// Its name on the command line.
+    /// Returns the part's name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().expect("no part is hidden").get_name().to_owned()
     }
@@ -88,13 +88,13 @@ impl Part {
     }
 }
 
-/// The quick checks all run. Clippy takes minutes and would bury their findings, so it runs only if they pass.
+/// Runs the linters. Clippy takes minutes and would bury the other findings, so it runs only if the fast checks pass.
 fn lint(root: &Path) -> bool {
     let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"]);
     [format, tidy::run(root), python::lint(root)] == [true; 3] && cargo::clippy(root)
 }
 
-/// Runs the parts, or all if none is named, and prints the time of each. A failure does not stop the others.
+/// Runs the named parts, or all if none is named, and prints how long each took. A failure does not stop the others.
 #[allow(clippy::disallowed_methods, reason = "it reports real time")]
 pub(crate) fn run(root: &Path, named: &[Part]) -> bool {
     let is_chosen = |part: &&Part| named.is_empty() || named.contains(part);

@@ -1,19 +1,19 @@
-//! Starts Cargo for the plain build or the simulated one.
+//! Runs Cargo for the plain build or the simulated build.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
-/// What makes a build simulated; the same words as the alias in `.cargo/config.toml`.
+/// The Cargo setting that selects the simulated build. Must match the aliases in `.cargo/config.toml`.
 pub(crate) const SIMULATED_FLAGS: &str =
     "target.'cfg(all())'.rustflags=['--cfg','madsim','--cfg','planted']";
 
-/// The target directory, in which this program is `PROFILE/mettle-ci`.
+/// Returns Cargo's target directory, derived from this binary's path, `TARGET/PROFILE/mettle-ci`.
 pub(crate) fn target(root: &Path) -> PathBuf {
     let own = std::env::current_exe().unwrap_or_default();
     own.ancestors().nth(2).map_or_else(|| root.join("target"), Path::to_owned)
 }
 
-/// Cargo with the caller's settings, except flags that would replace the simulated build's cfgs.
+/// Returns a Cargo command without the caller's `RUSTFLAGS`, which would replace the simulated build's cfgs.
 pub(crate) fn cargo(root: &Path) -> Command {
     let mut command = Command::new("cargo");
     command.current_dir(root).stdin(Stdio::null());
@@ -21,24 +21,24 @@ pub(crate) fn cargo(root: &Path) -> Command {
     command
 }
 
-/// What cargo printed, or `None` when it failed.
+/// Runs Cargo and returns its stdout, or `None` if it fails.
 pub(crate) fn output(root: &Path, args: &[&str]) -> Option<Vec<u8>> {
     let output = cargo(root).args(args).stderr(Stdio::inherit()).output().ok()?;
     output.status.success().then_some(output.stdout)
 }
 
-/// Clippy on all targets, and on the simulated build of the crates that have `cfg(madsim)` code.
+/// Runs clippy on all targets, and on the simulated build of the crates that have `cfg(madsim)` code.
 pub(crate) fn clippy(root: &Path) -> bool {
     let clippy = ["clippy", "--all-targets"];
     let deny = ["--", "-D", "warnings"];
-    // `.ci/run` makes clippy the compiler, so that one pass lints the code and builds the tests.
+    // `.ci/run` sets clippy as the compiler wrapper, so that one pass both lints the code and builds the tests.
     let plain =
         if std::env::var_os("RUSTC_WORKSPACE_WRAPPER").is_some_and(|it| it == "clippy-driver") {
             vec!["build", "--workspace", "--all-targets"]
         } else {
             [&clippy[..], &["--workspace"], &deny].concat()
         };
-    // With `--target` the cfgs do not reach macros and build scripts, so those of the plain build are reused.
+    // With `--target`, the cfgs do not apply to proc macros and build scripts, so Cargo reuses their plain builds.
     let simulated =
         ["--target", "host-tuple", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
     run(root, "clippy, plain", &plain)
@@ -49,33 +49,33 @@ pub(crate) fn clippy(root: &Path) -> bool {
 const SIMULATED: [&str; 8] =
     ["-p", "mettle-world", "-p", "mettle-harness", "-p", "mettle-sim", "-p", "mettle-server"];
 
-/// Unit tests in the simulated build.
+/// Runs the unit tests in the simulated build.
 pub(crate) fn simulated_unit_tests(root: &Path) -> bool {
     let test = ["test", "--lib", "--profile", "sim-test", "--config", SIMULATED_FLAGS];
     run(root, "unit-sim", &[&test[..], &SIMULATED, &["--", "--include-ignored"]].concat())
 }
 
-/// Whether the fuzz targets of a workspace, which no other build sees, still fit. Nothing is linked,
-/// so libFuzzer, which is C++, need not be compiled: naming a library that stands for it says so.
-#[allow(clippy::print_stderr, reason = "a command for people")]
+/// Type-checks the fuzz targets of a separate workspace, which no other build covers. Nothing is linked, so
+/// `CUSTOM_LIBFUZZER_PATH` names a dummy library to skip compiling libFuzzer's C++ sources.
+#[allow(clippy::print_stderr, reason = "command-line output")]
 pub(crate) fn fuzz_targets(root: &Path, manifest: &str) -> bool {
     let args = ["check", "--quiet", "--locked", "--bins", "--manifest-path", manifest];
     anstream::eprintln!("ci: fuzz targets");
     let mut check = cargo(root);
     check.args(args).arg("--target-dir").arg(target(root));
     let checked = check.env("CUSTOM_LIBFUZZER_PATH", "/libnone.a").status();
-    said("fuzz targets", &args, checked)
+    report_status("fuzz targets", &args, checked)
 }
 
-/// Runs the slow tests that these arguments select, with the simulator's build for sweeps.
+/// Runs the slow tests that `targets` and `filter` select. They use the fully optimised simulator.
 pub(crate) fn slow_tests(root: &Path, targets: &[&str], filter: &[&str]) -> bool {
-    // Without `-p`, so that the features are those of `cargo test` and nothing is compiled again.
+    // No `-p`: the features then match those of `cargo test`, so nothing is recompiled.
     let args = [&["test", "--no-fail-fast"], targets, &["--", "--ignored"], filter].concat();
     let status = cargo(root).args(&args).env("METTLE_SIM_PROFILE", "sim-lto").status();
-    said("slow tests", &args, status)
+    report_status("slow tests", &args, status)
 }
 
-/// The long tests of the judge, optimised: all of them, or one. The tests say how far they are.
+/// Runs one or all of the checker's soak tests in a release build. The tests print their own progress.
 pub(crate) fn soak(root: &Path, item: Option<&str>, seeds: Option<&str>) -> bool {
     let args = [
         "test",
@@ -94,12 +94,12 @@ pub(crate) fn soak(root: &Path, item: Option<&str>, seeds: Option<&str>) -> bool
     if let Some(seeds) = seeds {
         command.env("METTLE_SOAK_SEEDS", seeds);
     }
-    said("soak", &args, command.status())
+    report_status("soak", &args, command.status())
 }
 
-/// How far `mettled` can be taken, in all parts or in some; writes their sections of the page.
+/// Runs the given parts of the scale benchmark, or all, and rewrites their sections of the results page.
 pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
-    let page = root.join("server/SCALE.md");
+    let page = root.join("docs/reference/scale.md");
     let page = page.to_string_lossy();
     let mut args = vec!["bench", "--package", "mettle-server", "--bench", "scale", "--"];
     args.extend(["--write", &*page]);
@@ -109,23 +109,27 @@ pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     run(root, "scale", &args)
 }
 
-/// The crate that uses the simulator as a library, with a workspace and a lock file of its own.
+/// Tests the example crate that uses the simulator as a library. It has its own workspace and lock file.
 pub(crate) fn example(root: &Path) -> bool {
     let target = target(root).join("example");
     let test = ["test", "--locked", "--target-dir", &target.to_string_lossy()];
-    // Its few runs are short, so optimising would cost more than it saves.
+    // Its tests are few and short, so optimising would cost more time than it saves.
     let quick = ["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
     run(&root.join("sim/examples/register"), "example", &[&test[..], &quick].concat())
 }
 
-#[allow(clippy::print_stderr, reason = "a command for people")]
+#[allow(clippy::print_stderr, reason = "command-line output")]
 pub(crate) fn run(root: &Path, what: &str, args: &[&str]) -> bool {
     anstream::eprintln!("ci: {what}");
-    said(what, args, cargo(root).args(args).status())
+    report_status(what, args, cargo(root).args(args).status())
 }
 
-#[allow(clippy::print_stderr, reason = "a command for people")]
-pub(crate) fn said(what: &str, args: &[&str], status: std::io::Result<ExitStatus>) -> bool {
+#[allow(clippy::print_stderr, reason = "command-line output")]
+pub(crate) fn report_status(
+    what: &str,
+    args: &[&str],
+    status: std::io::Result<ExitStatus>,
+) -> bool {
     let ok = status.is_ok_and(|status| status.success());
     if !ok {
         anstream::eprintln!("ci: {what} FAILED: cargo {}", args.join(" "));

@@ -1,4 +1,4 @@
-//! `cargo ci clients`: three client libraries, as their registries have them, against one member.
+//! `cargo ci clients`: tests three published etcd client libraries against a one-member cluster.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use anstream::{eprintln, println};
 
-/// A server that does not listen after this time has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long the server may take to start listening.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Fetches the libraries once, and lets each tell its story (`ci/clients/README.md`).
+/// Installs the libraries if needed, and runs each one's test script. See `docs/testing.md`.
 pub(crate) fn run(root: &Path, server: &Path) -> bool {
-    let (stories, work) = (root.join("ci/clients"), root.join("target/clients"));
-    if let Err(why) = fetch(&stories, &work) {
+    let (scripts, work) = (root.join("ci/clients"), root.join("target/clients"));
+    if let Err(why) = fetch(&scripts, &work) {
         eprintln!("clients: {why}");
         return false;
     }
@@ -25,25 +25,25 @@ pub(crate) fn run(root: &Path, server: &Path) -> bool {
         }
     };
     let mut failed = 0;
-    let (python, node) = (stories.join("story.py"), stories.join("story.mjs"));
-    for (program, story) in
+    let (python, node) = (scripts.join("story.py"), scripts.join("story.mjs"));
+    for (program, script) in
         [("rust/debug/story", None), ("python3", Some(&python)), ("node", Some(&node))]
     {
-        let program = if story.is_none() { work.join(program) } else { program.into() };
-        let told = Command::new(program)
-            .args(story)
+        let program = if script.is_none() { work.join(program) } else { program.into() };
+        let exit = Command::new(program)
+            .args(script)
             .current_dir(&work)
             .env("ENDPOINT", address.to_string())
             .env("PYTHONPATH", work.join("python"))
             .status();
-        failed += usize::from(!told.is_ok_and(|status| status.success()));
+        failed += usize::from(!exit.is_ok_and(|status| status.success()));
     }
     drop(member);
-    println!("clients: {} of 3 libraries told their story", 3 - failed);
+    println!("clients: {} of 3 client libraries passed", 3 - failed);
     failed == 0
 }
 
-fn fetch(stories: &Path, work: &Path) -> Result<(), String> {
+fn fetch(scripts: &Path, work: &Path) -> Result<(), String> {
     let done = |command: &mut Command| match command.status() {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("{command:?}: {status}")),
@@ -60,26 +60,26 @@ fn fetch(stories: &Path, work: &Path) -> Result<(), String> {
         done(Command::new("npm").args(npm).arg(&node))?;
     }
     let cargo = ["build", "--quiet", "--locked", "--manifest-path"];
-    let manifest = stories.join("rust/Cargo.toml");
+    let manifest = scripts.join("rust/Cargo.toml");
     done(Command::new("cargo").args(cargo).arg(manifest).arg("--target-dir").arg(work.join("rust")))
 }
 
-/// A server that ends with its value.
+/// A server process that is killed on drop.
 struct Member(Child);
 
 impl Member {
-    #[expect(clippy::disallowed_methods, reason = "real processes in real time")]
+    #[expect(clippy::disallowed_methods, reason = "waits for a real process")]
     fn start(server: &Path, work: &Path) -> Result<(SocketAddr, Member), String> {
-        let said = |error: std::io::Error| error.to_string();
+        let to_message = |error: std::io::Error| error.to_string();
         let data = work.join("data");
         let _ = std::fs::remove_dir_all(&data);
         let free = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-        let (client, peer) = (free().map_err(said)?, free().map_err(said)?);
-        let address = client.local_addr().map_err(said)?;
+        let (client, peer) = (free().map_err(to_message)?, free().map_err(to_message)?);
+        let address = client.local_addr().map_err(to_message)?;
         let clients = format!("http://{address}");
-        let peers = format!("http://{}", peer.local_addr().map_err(said)?);
+        let peers = format!("http://{}", peer.local_addr().map_err(to_message)?);
         drop((client, peer));
-        let log = std::fs::File::create(work.join("server.log")).map_err(said)?;
+        let log = std::fs::File::create(work.join("server.log")).map_err(to_message)?;
         let member = Command::new(server)
             .arg("--data-dir")
             .arg(&data)
@@ -89,12 +89,14 @@ impl Member {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .map_err(said)?;
+            .map_err(to_message)?;
         let member = Member(member);
         let began = Instant::now();
         while TcpStream::connect(address).is_err() {
-            if began.elapsed() > PATIENCE {
-                return Err("does not listen; see target/clients/server.log".to_owned());
+            if began.elapsed() > START_TIMEOUT {
+                return Err(
+                    "the server did not start listening; see target/clients/server.log".to_owned()
+                );
             }
             std::thread::sleep(Duration::from_millis(50));
         }

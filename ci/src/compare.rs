@@ -1,47 +1,47 @@
-//! `cargo ci compare`: `mettled` beside real etcds, and the page with the figures.
+//! `cargo ci compare`: benchmarks `mettled` against etcd and writes the results page.
 
 use std::path::{Path, PathBuf};
 
 use crate::cargo;
 
-/// Which servers are compared, and in what.
+/// The servers and workloads to compare.
 #[derive(clap::Args)]
 pub(crate) struct CompareArgs {
-    /// A program `etcd`; may be repeated, and each gets a table
+    /// An etcd binary to compare with; repeat the flag to get a table for each binary
     #[arg(long, value_name = "PATH", required = true)]
     peer: Vec<PathBuf>,
-    /// Seconds for which each server is asked for a row
+    /// Duration of each measurement, in seconds
     #[arg(long, default_value_t = 4)]
     seconds: u64,
-    /// Another `mettled` than the one of this tree
+    /// The `mettled` binary to measure [default: built from this tree]
     #[arg(long, value_name = "PATH")]
     server: Option<PathBuf>,
-    /// Only these among put, swap, range, grant, keep-alive, watch, snapshot and restore
+    /// Run only these workloads: put, swap, range, grant, keep-alive, watch, snapshot, restore
     #[arg(long, value_name = "A,B")]
     work: Option<String>,
-    /// Clusters of these sizes, instead of 1,3
+    /// Cluster sizes [default: 1,3]
     #[arg(long, value_name = "A,B")]
     members: Option<String>,
-    /// So many clients, instead of 1,16,64,256
+    /// Numbers of concurrent clients [default: 1,16,64,256]
     #[arg(long, value_name = "A,B")]
     clients: Option<String>,
 }
 
 pub(crate) fn run(root: &Path, args: &CompareArgs) -> bool {
-    let words = words(root, args);
+    let bench_args = bench_args(root, args);
     let mut command = vec!["bench", "--package", "mettle-server", "--bench", "compare", "--"];
-    command.extend(words.iter().map(String::as_str));
+    command.extend(bench_args.iter().map(String::as_str));
     cargo::run(root, "compare", &command)
 }
 
-/// The command line of the benchmark. Only a whole run of this tree's server replaces the page.
-fn words(root: &Path, args: &CompareArgs) -> Vec<String> {
-    // cargo starts the benchmark in another folder.
+/// Returns the benchmark's arguments. Only a full run of this tree's server overwrites the results page.
+fn bench_args(root: &Path, args: &CompareArgs) -> Vec<String> {
+    // Cargo starts the benchmark in a different directory, so relative paths would break.
     let absolute = |path: &PathBuf| {
         std::path::absolute(path).unwrap_or_else(|_| path.clone()).display().to_string()
     };
-    let mut words = vec![format!("--seconds={}", args.seconds)];
-    words.extend(args.peer.iter().map(|peer| format!("--peer={}", absolute(peer))));
+    let mut bench_args = vec![format!("--seconds={}", args.seconds)];
+    bench_args.extend(args.peer.iter().map(|peer| format!("--peer={}", absolute(peer))));
     let choices = [
         ("server", args.server.as_ref().map(absolute)),
         ("work", args.work.clone()),
@@ -49,12 +49,12 @@ fn words(root: &Path, args: &CompareArgs) -> Vec<String> {
         ("clients", args.clients.clone()),
     ];
     if choices.iter().all(|(_, value)| value.is_none()) {
-        words.push(format!("--write={}", root.join("server/BENCHMARKS.md").display()));
+        bench_args.push(format!("--write={}", root.join("docs/reference/benchmarks.md").display()));
     }
     for (name, value) in choices {
-        words.extend(value.map(|value| format!("--{name}={value}")));
+        bench_args.extend(value.map(|value| format!("--{name}={value}")));
     }
-    words
+    bench_args
 }
 
 #[cfg(test)]
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_whole_run_replaces_the_page() {
+    fn only_a_full_run_overwrites_the_page() {
         let mut args = CompareArgs {
             peer: vec!["/a/etcd".into(), "/b/etcd".into()],
             seconds: 2,
@@ -71,9 +71,9 @@ mod tests {
             members: None,
             clients: None,
         };
-        let line = |args: &CompareArgs| words(Path::new("/root"), args).join(" ");
+        let line = |args: &CompareArgs| bench_args(Path::new("/root"), args).join(" ");
         let both = "--seconds=2 --peer=/a/etcd --peer=/b/etcd";
-        assert_eq!(line(&args), format!("{both} --write=/root/server/BENCHMARKS.md"));
+        assert_eq!(line(&args), format!("{both} --write=/root/docs/reference/benchmarks.md"));
         args.work = Some("put".into());
         assert_eq!(line(&args), format!("{both} --work=put"));
     }

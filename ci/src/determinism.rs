@@ -1,4 +1,4 @@
-//! A seed is one run: in any surroundings, and with any build profile.
+//! Checks that a seed gives the same run in any process environment and with any build profile.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,13 +10,13 @@ use crate::cargo::{output, run, target};
 /// The directories of the scenarios that must pass.
 const SHIPPED: [&str; 5] = ["smoke", "traffic", "faults", "swarm", "planted"];
 
-/// Every shipped scenario twice, in processes that differ in all that must not matter.
+/// Runs every shipped scenario twice, in processes with different environments, and compares the runs.
 pub(crate) fn same(root: &Path) -> bool {
     run(root, "same", &[&["sim-lto", "same"][..], &SHIPPED, &["--seed", "1"]].concat())
 }
 
-/// Every shipped scenario has the same event hash with `cargo sim` and `cargo sim-lto`.
-#[allow(clippy::print_stderr, reason = "a command for people")]
+/// Checks that every shipped scenario has the same event hash with `cargo sim` and `cargo sim-lto`.
+#[allow(clippy::print_stderr, reason = "command-line output")]
 pub(crate) fn profiles(root: &Path) -> bool {
     let (Some(quick), Some(optimised)) = (hashes(root, "sim"), hashes(root, "sim-lto")) else {
         anstream::eprintln!("ci: a sweep of the shipped scenarios failed");
@@ -28,7 +28,7 @@ pub(crate) fn profiles(root: &Path) -> bool {
     !quick.is_empty() && quick == optimised
 }
 
-/// The event hash of each scenario at seed 1, read from the checkpoint file of a sweep.
+/// Returns the event hash of each scenario at seed 1, read from the checkpoint file of a sweep.
 fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
     let file = target(root).join(format!("hashes-{alias}.ndjson"));
     let _ = std::fs::remove_file(&file);

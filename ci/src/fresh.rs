@@ -1,7 +1,7 @@
-//! The swarm with seeds that no run has had. The plan of a run that fails is kept.
+//! Sweeps the swarm scenarios with new seeds, and saves the plans of failing runs.
 //!
-//! `.ci/run` never comes here: a submission is judged by fixed seeds.
-#![allow(clippy::print_stderr, reason = "a command for people")]
+//! `.ci/run` does not use this module: it gates changes on fixed seeds only, so that its result is reproducible.
+#![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
 use std::process::Stdio;
@@ -12,16 +12,16 @@ use serde::Deserialize;
 
 use crate::cargo::cargo;
 
-/// Seeds of each scenario in `cargo ci all`.
+/// Seeds per scenario in `cargo ci all`.
 pub(crate) const FEW: u64 = 10;
 
-/// Seeds of each scenario in `cargo ci soak`.
+/// Seeds per scenario in `cargo ci soak`.
 pub(crate) const MANY: u64 = 300;
 
-/// Where the plans of failures go. No test reads this folder.
-const KEPT: &str = "scenarios/open";
+/// The directory for the plans of failing runs. No test reads it.
+const SAVED_PLANS: &str = "scenarios/open";
 
-/// What `cargo sim sweep --json` prints, as far as it is needed here.
+/// The fields of `cargo sim sweep --json` that this module uses.
 #[derive(Deserialize)]
 struct Summary {
     seeds: String,
@@ -32,11 +32,11 @@ struct Summary {
 struct Failure {
     scenario: String,
     seed: u64,
-    /// Of failures that are alike only one has a report.
+    /// The report directory. Only one failure in each group of similar failures has a report.
     report: Option<String>,
 }
 
-/// Sweeps so many fresh seeds; answers whether the sweep passed.
+/// Sweeps `seeds` fresh seeds per scenario. Returns whether the sweep passed.
 pub(crate) fn sweep(root: &Path, seeds: u64) -> bool {
     let (base, range) = (base(), format!("0..{seeds}"));
     let mut args = vec!["sim-lto", "sweep", "scenarios/swarm", "--fresh", "--seed-base", &base];
@@ -47,8 +47,8 @@ pub(crate) fn sweep(root: &Path, seeds: u64) -> bool {
     let summary: Option<Summary> =
         output.as_ref().and_then(|output| serde_json::from_slice(&output.stdout).ok());
     if let Some(summary) = summary {
-        eprintln!("ci: the fresh seeds were {}", summary.seeds);
-        for line in summary.failures.iter().filter_map(|failure| keep(root, failure)) {
+        eprintln!("ci: swept seeds {}", summary.seeds);
+        for line in summary.failures.iter().filter_map(|failure| save_plan(root, failure)) {
             eprintln!("ci: {line}");
         }
     }
@@ -59,20 +59,21 @@ pub(crate) fn sweep(root: &Path, seeds: u64) -> bool {
     passed
 }
 
-/// A text that no earlier sweep had.
+/// Returns a new value for `--seed-base`: the current time in milliseconds.
 #[allow(clippy::disallowed_methods, reason = "fresh seeds come from the real time")]
 fn base() -> String {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     since.as_millis().to_string()
 }
 
-/// Copies the plan of a failure that has a report; answers what there is to say.
-fn keep(root: &Path, failure: &Failure) -> Option<String> {
+/// Saves the plan of a failure, if it has a report. Returns the message to print.
+fn save_plan(root: &Path, failure: &Failure) -> Option<String> {
     let plan = Path::new(failure.report.as_ref()?).join("plan.json");
-    let kept = format!("{KEPT}/{}-{}.json", failure.scenario.replace('/', "-"), failure.seed);
-    Some(match std::fs::copy(root.join(&plan), root.join(&kept)) {
-        Ok(_) => format!("the plan of a failure is kept: cargo sim run {kept}"),
-        Err(cause) => format!("{} cannot be copied to {kept}: {cause}", plan.display()),
+    let saved =
+        format!("{SAVED_PLANS}/{}-{}.json", failure.scenario.replace('/', "-"), failure.seed);
+    Some(match std::fs::copy(root.join(&plan), root.join(&saved)) {
+        Ok(_) => format!("saved the plan of a failing run; reproduce with: cargo sim run {saved}"),
+        Err(cause) => format!("cannot copy {} to {saved}: {cause}", plan.display()),
     })
 }
 
@@ -81,21 +82,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_is_kept_by_scenario_and_seed() {
+    fn a_plan_is_saved_by_scenario_and_seed() {
         let root = std::env::temp_dir().join(format!("mettle-fresh-{}", std::process::id()));
-        for folder in [KEPT, "report"] {
-            std::fs::create_dir_all(root.join(folder)).unwrap();
+        for directory in [SAVED_PLANS, "report"] {
+            std::fs::create_dir_all(root.join(directory)).unwrap();
         }
         std::fs::write(root.join("report/plan.json"), "plan").unwrap();
-        let said = |report: Option<&str>| {
+        let message = |report: Option<&str>| {
             let report = report.map(str::to_owned);
-            keep(&root, &Failure { scenario: "swarm/x".to_owned(), seed: 7, report })
+            save_plan(&root, &Failure { scenario: "swarm/x".to_owned(), seed: 7, report })
         };
-        assert_eq!(said(None), None);
-        assert!(said(Some("gone")).unwrap().contains("cannot be copied"));
-        let kept = "scenarios/open/swarm-x-7.json";
-        assert!(said(Some("report")).unwrap().ends_with(kept));
-        assert_eq!(std::fs::read_to_string(root.join(kept)).unwrap(), "plan");
+        assert_eq!(message(None), None);
+        assert!(message(Some("gone")).unwrap().contains("cannot copy"));
+        let saved = "scenarios/open/swarm-x-7.json";
+        assert!(message(Some("report")).unwrap().ends_with(saved));
+        assert_eq!(std::fs::read_to_string(root.join(saved)).unwrap(), "plan");
         std::fs::remove_dir_all(&root).unwrap();
     }
 }

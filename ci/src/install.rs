@@ -1,5 +1,5 @@
-//! The programs install with README's lines, from git and from the packaged crates, and work in an empty directory.
-#![allow(clippy::print_stderr, reason = "a command for people")]
+//! Tests the README's install commands, from git and from the packaged crates, and smoke-tests the binaries.
+#![allow(clippy::print_stderr, reason = "command-line output")]
 
 mod trial;
 
@@ -11,10 +11,10 @@ use std::process::Command;
 use crate::cargo::{cargo, target};
 use crate::tools::succeeds;
 
-/// The `RUSTFLAGS` of the simulator's install line.
+/// The `RUSTFLAGS` in the simulator's install command.
 const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted -C debug-assertions";
 
-/// Each package that has a program, with its `RUSTFLAGS`.
+/// Each package that has a binary, with its `RUSTFLAGS`.
 const PACKAGES: [(&str, Option<&str>); 4] = [
     ("mettle-server", None),
     ("mettle-check", None),
@@ -22,9 +22,9 @@ const PACKAGES: [(&str, Option<&str>); 4] = [
     ("mettle-sim", Some(SIMULATOR_FLAGS)),
 ];
 
-/// Installs the last commit from git, and the working tree from its packages.
+/// Installs and tests the last commit from git, and then the working tree from its packaged crates.
 pub(crate) fn check(root: &Path) -> bool {
-    // Outside the checkout, so that neither Cargo nor the programs find its files or its configuration.
+    // Outside the checkout, so that neither Cargo nor the binaries can pick up its files or configuration.
     let scratch = std::env::temp_dir().join(format!("mettle-install-{}", std::process::id()));
     match both(root, &scratch) {
         Ok(()) => std::fs::remove_dir_all(scratch).is_ok(),
@@ -53,12 +53,12 @@ fn both(root: &Path, scratch: &Path) -> Result<(), String> {
     trial::run(&packaged)
 }
 
-/// The directory of an unpacked crate.
+/// Returns the directory name of an unpacked crate.
 fn directory(package: &str) -> String {
     format!("{package}-{}", env!("CARGO_PKG_VERSION"))
 }
 
-/// Installs every program into `prefix/bin`. `source` gives the arguments that select a package.
+/// Installs every binary into `prefix/bin`. `source` returns the arguments that select a package.
 fn install(
     root: &Path,
     prefix: &Path,
@@ -77,11 +77,12 @@ fn install(
     Ok(())
 }
 
-/// Packages the workspace and unpacks it below `prefix`. `prefix/patch.toml` stands in for a registry that has the crates.
+/// Packages the workspace and unpacks the crates under `prefix`. Writes `prefix/patch.toml`, which makes Cargo use
+/// them in place of crates.io.
 fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
     let (archives, crates) = (prefix.join("package"), prefix.join("crates"));
     std::fs::create_dir_all(&crates).map_err(|cause| cause.to_string())?;
-    // Installing the crates below builds them, so Cargo need not.
+    // `--no-verify` is safe because the crates are built when they are installed.
     let package = ["package", "--workspace", "--quiet", "--no-verify", "--allow-dirty"];
     run(cargo(root).args(package).arg("--target-dir").arg(prefix))?;
     let mut patch = "[patch.crates-io]\n".to_owned();

@@ -1,4 +1,4 @@
-//! `cargo ci <verb>`: every check of the project behind one command.
+//! `cargo ci <action>`: every check of the project behind one command.
 
 mod all;
 mod cargo;
@@ -22,59 +22,59 @@ use all::Part;
 use anstream::{eprintln, println};
 use clap::{Parser, Subcommand};
 
-/// Every check of the project.
+/// Runs the project's checks, tests and benchmarks.
 #[derive(Parser)]
 #[command(name = "cargo ci", bin_name = "cargo ci")]
 struct Arguments {
     #[command(subcommand)]
-    verb: Verb,
+    action: Action,
 }
 
 #[derive(Subcommand)]
-enum Verb {
-    /// Rules that no standard tool checks: file sizes, import cycles, planted bugs, links
+enum Action {
+    /// Check project rules that no standard tool covers: file sizes, import cycles, planted bugs, links
     Tidy,
-    /// rustfmt, tidy, clippy for the plain and the simulated build, ruff and mypy
+    /// Run rustfmt, tidy, clippy (plain and simulated builds), ruff and mypy
     Lint,
-    /// Everything that `cargo test` runs
+    /// Run `cargo test`
     Test,
-    /// The long tests, which `cargo test` begins only: all of them, or one by its name
+    /// Run the checker's soak tests at full length; `cargo test` runs only a short version
     Soak {
-        /// The name of one long test; without it all are run, and the swarm with fresh seeds
+        /// The soak test to run [default: all, followed by the swarm scenarios with fresh seeds]
         item: Option<String>,
-        /// Seeds from A up to, but not including, B, instead of the test's own
+        /// Use the seeds from A up to but not including B, instead of the test's default range
         #[arg(long, value_name = "A..B")]
         seeds: Option<String>,
     },
-    /// Fresh seeds, planted bugs, kept plans and real processes, for so many hours; see ci/nightly/README.md
+    /// Run saved plans, real processes, planted bugs and fresh seeds for a given time; see docs/nightly.md
     Nightly(nightly::NightlyArgs),
-    /// Asks `mettled` and real etcds for the same work in turn, and writes server/BENCHMARKS.md
+    /// Benchmark `mettled` against etcd, and write docs/reference/benchmarks.md
     ///
-    /// With `--server`, `--work`, `--members` or `--clients` the figures are printed, and the page stays.
+    /// With `--server`, `--work`, `--members` or `--clients`, the results are only printed.
     Compare(compare::CompareArgs),
-    /// Takes `mettled` to many keys, a large store, many watchers and long values, and writes server/SCALE.md
+    /// Measure `mettled` with many keys, watchers and large values, and write docs/reference/scale.md
     Scale {
-        /// Parts among keys, scrambled, large, watchers, values, absence, leases and connections; the rest of the page stays
+        /// Run and rewrite only these parts: keys, scrambled, large, watchers, values, absence, leases, connections
         #[arg(long, value_name = "A,B")]
         parts: Option<String>,
     },
-    /// Client libraries from crates.io, PyPI and npm against a server; see ci/clients/README.md
+    /// Test client libraries from crates.io, PyPI and npm against a server; see docs/testing.md
     Clients {
-        /// The program `mettled`, or `etcd`
+        /// The server binary: `mettled` or `etcd`
         #[arg(long, value_name = "PATH", default_value = "target/release/mettled")]
         server: PathBuf,
     },
-    /// Gives whatever the judge and the server read what nobody would write; see server/fuzz/README.md
+    /// Fuzz the input handling of the checker and the server; see docs/testing.md
     Fuzz(fuzz::FuzzArgs),
-    /// The tests of `sim/examples/register`, a crate that uses the simulator as a library
+    /// Test `sim/examples/register`, a crate that uses the simulator as a library
     Example,
-    /// `cargo sim same` over the shipped scenarios
+    /// Check that the shipped scenarios are deterministic, using `cargo sim same`
     Same,
-    /// Builds the simulator with profile-guided optimisation, for sweeps of many hours
+    /// Build the simulator with profile-guided optimisation, for sweeps of many hours
     Tune,
-    /// Every check, or the named parts
+    /// Run every check, or only the named parts
     All {
-        /// All of them when absent
+        /// The parts to run [default: all]
         #[arg(value_name = "PART")]
         parts: Vec<Part>,
     },
@@ -83,31 +83,33 @@ enum Verb {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let root = workspace_root();
-    let ok = match arguments.verb {
-        Verb::Tidy => tidy::run(&root),
-        Verb::Lint => Part::Lint.run(&root),
-        Verb::Test => Part::Test.run(&root),
-        Verb::Soak { item, seeds } => {
+    let ok = match arguments.action {
+        Action::Tidy => tidy::run(&root),
+        Action::Lint => Part::Lint.run(&root),
+        Action::Test => Part::Test.run(&root),
+        Action::Soak { item, seeds } => {
             cargo::soak(&root, item.as_deref(), seeds.as_deref())
                 && (item.is_some() || fresh::sweep(&root, fresh::MANY))
         }
-        Verb::Nightly(args) => nightly::run(&root, &args),
-        Verb::Compare(args) => compare::run(&root, &args),
-        Verb::Scale { parts } => cargo::scale(&root, parts.as_deref()),
-        Verb::Clients { server } => clients::run(&root, &server),
-        Verb::Fuzz(args) => fuzz::run(&root, &args),
-        Verb::Example => cargo::example(&root),
-        Verb::Same => determinism::same(&root),
-        Verb::Tune => tune(&root),
-        Verb::All { parts } => all::run(&root, &parts),
+        Action::Nightly(args) => nightly::run(&root, &args),
+        Action::Compare(args) => compare::run(&root, &args),
+        Action::Scale { parts } => cargo::scale(&root, parts.as_deref()),
+        Action::Clients { server } => clients::run(&root, &server),
+        Action::Fuzz(args) => fuzz::run(&root, &args),
+        Action::Example => cargo::example(&root),
+        Action::Same => determinism::same(&root),
+        Action::Tune => tune(&root),
+        Action::All { parts } => all::run(&root, &parts),
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
+#[allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 fn tune(root: &std::path::Path) -> bool {
     match tune::tune(root) {
-        Ok(program) => println!("{} takes the words of `cargo sim`", program.display()),
+        Ok(program) => {
+            println!("built {}; it takes the same arguments as `cargo sim`", program.display())
+        }
         Err(error) => {
             eprintln!("ci: {error}");
             return false;
@@ -118,27 +120,27 @@ fn tune(root: &std::path::Path) -> bool {
 
 fn workspace_root() -> PathBuf {
     let own = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    own.parent().expect("ci lies in the workspace").to_path_buf()
+    own.parent().expect("the ci crate is inside the workspace").to_path_buf()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The words after `cargo ci` of each command in a line. A row of a table may list further verbs in its
-    /// first cell.
+    /// Returns the arguments of each `cargo ci` command in a line of Markdown. The first cell of a table row may list
+    /// further subcommands.
     fn commands(line: &str) -> Vec<&str> {
         if let Some(words) = line.strip_prefix("$ cargo ci ") {
             return vec![words];
         }
         let cell = line.strip_prefix("| ").and_then(|row| row.split(" | ").next());
         let cell = cell.filter(|cell| cell.starts_with("`cargo ci ")).unwrap_or_default();
-        let verbs = cell.split('`').skip(3).step_by(2);
+        let subcommands = cell.split('`').skip(3).step_by(2);
         let whole = line.split('`').filter_map(|code| code.strip_prefix("cargo ci "));
-        whole.chain(verbs.filter(|verb| !verb.starts_with("cargo "))).collect()
+        whole.chain(subcommands.filter(|action| !action.starts_with("cargo "))).collect()
     }
 
-    /// A word as a person types it: without brackets, and with a value where a letter stands for one.
+    /// Turns a usage token into a real argument: strips brackets and replaces placeholders with values.
     fn typed(word: &str) -> &str {
         match word.trim_matches(['[', ']']) {
             "H" | "S" => "8",

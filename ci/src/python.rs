@@ -1,4 +1,4 @@
-//! ruff and mypy for Python files.
+//! Runs ruff and mypy on the Python files.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::tidy;
 use crate::tools::{directory, pip_install, succeeds};
 
-/// Files from before these checks. Do not add to this list.
+/// Files exempt from these checks. Do not add to this list.
 const UNCHECKED: [&str; 4] = [
     "ci/clients/kubernetes/story.py",
     "ci/clients/story.py",
@@ -16,8 +16,8 @@ const UNCHECKED: [&str; 4] = [
 
 const TOOLS: [&str; 2] = ["ruff==0.14.*", "mypy==1.18.*"];
 
-/// ruff checks every file. mypy checks those that are not tests.
-#[allow(clippy::print_stderr, reason = "a command for people")]
+/// Runs ruff on every file, and mypy on the files that are not tests.
+#[allow(clippy::print_stderr, reason = "command-line output")]
 pub(crate) fn lint(root: &Path) -> bool {
     let mut files = tidy::files(root, "py");
     files.retain(|file| !UNCHECKED.iter().any(|old| file == Path::new(old)));
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tests_are_told_from_sources() {
+    fn test_files_are_recognised() {
         assert!(is_test(Path::new("ci/tests/a.py")) && is_test(Path::new("ci/test_a.py")));
         assert!(!is_test(Path::new("ci/latest_a.py")));
     }

@@ -1,67 +1,68 @@
-//! `cargo ci tune`: a simulator optimised for what it does, for long sweeps.
+//! `cargo ci tune`: builds the simulator with profile-guided optimisation, for long sweeps.
 //!
-//! The simulator is built so that it counts where its time goes, makes a few runs, and is built again with these
-//! figures (profile-guided optimisation), as one piece and for this machine's processor. The runs stay the same, byte
-//! for byte. The program may not start on an older processor.
+//! An instrumented build records a profile over a few runs. The final build uses that profile, fat LTO and
+//! `target-cpu=native`, so the binary may not start on an older CPU. Simulation results stay byte-identical.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::cargo::{SIMULATED_FLAGS, cargo};
 
-/// Where all of it lies, from the workspace root.
-const FOLDER: &str = "target/tuned";
+/// The target directory of these builds, relative to the workspace root.
+const TARGET_DIR: &str = "target/tuned";
 
-/// The runs that teach the compiler: the one by which speed is measured, and some of the swarm.
-const LESSONS: [(&str, std::ops::Range<u64>); 2] =
+/// The scenarios and seeds to profile: the scenario that benchmarks the simulator, and a few swarm runs.
+const TRAINING_RUNS: [(&str, std::ops::Range<u64>); 2] =
     [("scenarios/faults/standard.toml", 1..4), ("scenarios/swarm/everything.toml", 11..16)];
 
-/// Builds the tuned simulator; answers where it is.
+/// Builds the tuned simulator and returns its path.
 pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
     let profdata = profdata(root)?;
-    let folder = root.join(FOLDER);
-    let (counts, profile) = (folder.join("counts"), folder.join("profile"));
-    let counting = build(root, "sim-lto", &format!("-Cprofile-generate={}", counts.display()))?;
-    // What an older build counted does not fit this one.
-    let _ = std::fs::remove_dir_all(&counts);
-    for (scenario, seeds) in LESSONS {
+    let directory = root.join(TARGET_DIR);
+    let (raw_profiles, profile) = (directory.join("counts"), directory.join("profile"));
+    let instrumented =
+        build(root, "sim-lto", &format!("-Cprofile-generate={}", raw_profiles.display()))?;
+    // Profile data from an older build does not match this one.
+    let _ = std::fs::remove_dir_all(&raw_profiles);
+    for (scenario, seeds) in TRAINING_RUNS {
         for seed in seeds {
-            let reports = folder.join("reports");
-            let mut run = Command::new(&counting);
+            let reports = directory.join("reports");
+            let mut run = Command::new(&instrumented);
             run.current_dir(root).args(["run", scenario, "--seed", &seed.to_string()]);
             run.arg("--report-dir").arg(reports).stdout(Stdio::null());
             succeeds(&mut run, &format!("the run of {scenario} with seed {seed}"))?;
         }
     }
     let mut merge = Command::new(profdata);
-    succeeds(merge.arg("merge").arg("-o").arg(&profile).arg(&counts), "llvm-profdata")?;
+    succeeds(merge.arg("merge").arg("-o").arg(&profile).arg(&raw_profiles), "llvm-profdata")?;
     build(root, "sim-lto", &format!("-Cprofile-use={}", profile.display()))
 }
 
-/// Builds the simulator with one flag more.
+/// Builds the simulator with one extra compiler flag, and returns its path.
 fn build(root: &Path, profile: &str, flag: &str) -> Result<PathBuf, String> {
-    let usual = SIMULATED_FLAGS.trim_end_matches(']');
-    let flags = format!("{usual},'-Ctarget-cpu=native','{flag}']");
+    let base = SIMULATED_FLAGS.trim_end_matches(']');
+    let flags = format!("{base},'-Ctarget-cpu=native','{flag}']");
     let mut command = cargo(root);
     command.args(["build", "--profile", profile, "--package", "mettle-sim"]);
     command.args(["--config", &flags, "--config", "profile.sim-lto.lto='fat'"]);
-    command.args(["--target-dir", FOLDER]);
+    command.args(["--target-dir", TARGET_DIR]);
     succeeds(&mut command, &format!("the build with {flag}"))?;
-    Ok(root.join(FOLDER).join(profile).join("mettle-sim"))
+    Ok(root.join(TARGET_DIR).join(profile).join("mettle-sim"))
 }
 
-/// The program that adds counts up, a component of the toolchain.
+/// Locates `llvm-profdata`, the toolchain component that merges raw profiles.
 fn profdata(root: &Path) -> Result<PathBuf, String> {
-    let asked = Command::new("rustc").current_dir(root).args(["--print", "target-libdir"]).output();
+    let printed =
+        Command::new("rustc").current_dir(root).args(["--print", "target-libdir"]).output();
     let libraries =
-        asked.ok().map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        printed.ok().map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
     let program =
         libraries.map(|path| Path::new(&path).with_file_name("bin").join("llvm-profdata"));
-    let missing = "llvm-profdata is not there: `rustup component add llvm-tools` brings it";
+    let missing = "llvm-profdata not found: install it with `rustup component add llvm-tools`";
     program.filter(|program| program.is_file()).ok_or_else(|| missing.to_owned())
 }
 
 fn succeeds(command: &mut Command, what: &str) -> Result<(), String> {
-    let status = command.status().map_err(|cause| format!("{what} cannot be started: {cause}"))?;
+    let status = command.status().map_err(|cause| format!("cannot start {what}: {cause}"))?;
     if status.success() { Ok(()) } else { Err(format!("{what} failed: {status}")) }
 }

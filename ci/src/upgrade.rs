@@ -1,5 +1,5 @@
-//! The rolling upgrade from the last release, whose `mettled` is built once and cached.
-#![allow(clippy::print_stderr, reason = "a command for people")]
+//! Tests a rolling upgrade from the last release, whose `mettled` is built once and cached.
+#![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,10 +10,10 @@ use crate::tools::{directory, succeeds};
 /// The commit that a cluster upgrades from.
 const COMMIT: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
 
-/// The test in `server/tests/it`.
+/// The name of the upgrade test in `server/tests/it`.
 const TEST: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
 
-/// Runs the test against the cached program. Returns whether the test ran and passed.
+/// Runs the test against the cached binary. Returns whether the test ran and passed.
 pub(crate) fn check(root: &Path) -> bool {
     let cache = directory(root, &format!("mettled-{COMMIT}"));
     let program = cache.join("mettled");
@@ -21,7 +21,7 @@ pub(crate) fn check(root: &Path) -> bool {
         anstream::eprintln!("ci: cannot build commit {COMMIT}; a shallow clone does not have it");
         return false;
     }
-    // Without `-p`, so that the features are those of `cargo test` and nothing is compiled again.
+    // No `-p`: the features then match those of `cargo test`, so nothing is recompiled.
     let mut test = cargo(root);
     test.args(["test", "--test", "it", "--", "--ignored", "--exact", TEST]);
     let output = match test.env("METTLE_EARLIER", &program).stderr(Stdio::inherit()).output() {

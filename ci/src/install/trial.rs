@@ -1,4 +1,4 @@
-//! What the installed programs must do in an empty directory, with nothing but themselves on `PATH`.
+//! Smoke-tests the installed binaries in an empty directory, with nothing else on `PATH`.
 #![allow(clippy::disallowed_methods, reason = "real processes take real time")]
 
 use std::io::{Read as _, Write as _};
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Each command line, its exit code, and a text that it must print.
+/// Each command line, with its expected exit code and a string that its output must contain.
 const COMMANDS: [(&str, i32, &str); 11] = [
     ("mettle-sim run faults/leader-partition --seed 7", 0, "PASS"),
     ("mettle-check target/reports/faults-leader-partition-7/history.ndjson", 0, ": legal"),
@@ -26,7 +26,7 @@ const COMMANDS: [(&str, i32, &str); 11] = [
     ("mettle-sim real smoke/basic-1 --seed 1", 0, "PASS"),
 ];
 
-/// Tries the programs of `prefix/bin` in `prefix/empty`.
+/// Runs the binaries of `prefix/bin` in `prefix/empty`.
 pub(super) fn run(prefix: &Path) -> Result<(), String> {
     let directory = prefix.join("empty");
     std::fs::create_dir(&directory).map_err(|cause| cause.to_string())?;
@@ -47,15 +47,15 @@ pub(super) fn run(prefix: &Path) -> Result<(), String> {
             || printed.contains("cargo ")
         {
             return Err(format!(
-                "{line}: expected code {code}, `{text}` and no `cargo`:\n{printed}"
+                "{line}: expected exit code {code} and output with `{text}` and without `cargo`, got:\n{printed}"
             ));
         }
     }
     let page = directory.join("target/reports/faults-leader-partition-7/index.html");
     if !std::fs::read_to_string(page).is_ok_and(|page| page.contains("mettle-sim replay")) {
-        return Err("the run wrote no page with its commands".to_owned());
+        return Err("the run's index.html is missing or lacks `mettle-sim replay`".to_owned());
     }
-    serves_a_put(command).map_err(|cause| format!("mettled serves no put: {cause}"))
+    serves_a_put(command).map_err(|cause| format!("a put to mettled failed: {cause}"))
 }
 
 fn serves_a_put(command: impl Fn(&str) -> Command) -> std::io::Result<()> {
@@ -80,7 +80,7 @@ fn serves_a_put(command: impl Fn(&str) -> Command) -> std::io::Result<()> {
     result
 }
 
-/// A put through the JSON gateway.
+/// Sends a put through the JSON gateway.
 fn put(address: SocketAddr) -> std::io::Result<()> {
     let body = r#"{"key":"aw==","value":"dg=="}"#;
     let mut connection = TcpStream::connect(address)?;

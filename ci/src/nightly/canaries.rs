@@ -1,4 +1,4 @@
-//! Planted bugs that a night must catch: proof that the judge still sees.
+//! Canaries: planted bugs that a nightly run must catch, to show that the checks still detect bugs.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
@@ -10,25 +10,25 @@ use super::clock::Clock;
 use super::record::Canary;
 use super::{screen, steps};
 
-/// How many each night has at least.
-const LEAST: usize = 10;
+/// The minimum number of canaries in a nightly run.
+const MIN_CANARIES: usize = 10;
 
-/// How many of the first ones have a scenario of their own, which takes a second or two.
-const OWN: usize = 8;
+/// How many bugs with a dedicated scenario run first. Each takes a second or two.
+const DEDICATED_FIRST: usize = 8;
 
-/// More follow while less than this share of the night is over.
-const SHARE: f64 = 0.25;
+/// Canaries beyond the minimum run only until this fraction of the time limit has elapsed.
+const TIME_FRACTION: f64 = 0.25;
 
-/// Bugs without a scenario of their own that one or two seeds of the swarm catch.
+/// Bugs that have no dedicated scenario, but that the swarm catches within one or two seeds.
 const QUICK: [&str; 11] =
     ["C18", "M13", "M14", "M15", "M16", "M18", "M19", "M20", "M21", "M28", "M29"];
 
-/// Where to give up on a quick one.
+/// The maximum number of seeds to try for a bug in `QUICK`.
 const QUICK_SEEDS: &str = "20";
 
-/// What `cargo sim planted BUG --json` prints.
+/// The fields of `cargo sim planted BUG --json` that a nightly run uses.
 #[derive(Deserialize)]
-struct Hunted {
+struct SearchResult {
     bugs: Vec<Row>,
 }
 
@@ -40,36 +40,36 @@ struct Row {
     complaint: Option<String>,
 }
 
-/// Wakes the canaries of a night one by one.
+/// Runs the canaries one at a time.
 pub(super) fn run(root: &Path, seed: &str, clock: &Clock) -> Vec<Canary> {
     let mut canaries = Vec::new();
-    for bug in drawn(seed) {
-        if canaries.len() >= LEAST && clock.share() > SHARE {
+    for bug in candidates(seed) {
+        if canaries.len() >= MIN_CANARIES && clock.share() > TIME_FRACTION {
             break;
         }
         screen::progress(&format!("planted bugs: {} done, now {bug}", canaries.len()));
-        canaries.push(wake(root, bug));
+        canaries.push(run_canary(root, bug));
     }
     canaries
 }
 
-/// The bugs that may be canaries, in the order in which a night takes them.
-fn drawn(seed: &str) -> Vec<Bug> {
-    let may = |bug: &Bug| bug.has_own_scenario() || QUICK.contains(&bug.name());
+/// Returns the candidate bugs in running order, shuffled by `seed`.
+fn candidates(seed: &str) -> Vec<Bug> {
+    let is_candidate = |bug: &Bug| bug.has_own_scenario() || QUICK.contains(&bug.name());
     let (mut own, mut quick): (Vec<Bug>, Vec<Bug>) =
-        Bug::all().filter(may).partition(|bug| bug.has_own_scenario());
-    let lot = |bug: &Bug| {
+        Bug::all().filter(is_candidate).partition(|bug| bug.has_own_scenario());
+    let shuffle_key = |bug: &Bug| {
         let mut hasher = DefaultHasher::new();
         (seed, bug.name()).hash(&mut hasher);
         hasher.finish()
     };
-    own.sort_by_key(lot);
-    quick.sort_by_key(lot);
-    let rest = own.split_off(OWN.min(own.len()));
+    own.sort_by_key(shuffle_key);
+    quick.sort_by_key(shuffle_key);
+    let rest = own.split_off(DEDICATED_FIRST.min(own.len()));
     own.into_iter().chain(quick).chain(rest).collect()
 }
 
-fn wake(root: &Path, bug: Bug) -> Canary {
+fn run_canary(root: &Path, bug: Bug) -> Canary {
     let mut words = vec!["planted", bug.name(), "--without-clean"];
     if !bug.has_own_scenario() {
         words.extend(["--max-seeds", QUICK_SEEDS]);
@@ -81,8 +81,8 @@ fn wake(root: &Path, bug: Bug) -> Canary {
         repro: format!("cargo sim {}", words.join(" ")),
         ..Canary::default()
     };
-    match steps::sim::<Hunted>(root, &words) {
-        Ok(Hunted { bugs }) => {
+    match steps::sim::<SearchResult>(root, &words) {
+        Ok(SearchResult { bugs }) => {
             for Row { caught, checker, seeds, complaint } in bugs {
                 (canary.caught, canary.checker) =
                     (caught, checker.map(|it| mettle_scenarios::checks::id(&it).to_owned()));
@@ -100,20 +100,21 @@ mod tests {
 
     #[test]
     fn quick_bugs_are_in_the_table_and_have_no_scenario() {
-        let names: Vec<String> = drawn("1").into_iter().map(|bug| bug.to_string()).collect();
+        let names: Vec<String> = candidates("1").into_iter().map(|bug| bug.to_string()).collect();
         assert!(QUICK.iter().all(|quick| names.iter().any(|name| name == quick)), "{names:?}");
-        assert!(names.len() >= LEAST);
+        assert!(names.len() >= MIN_CANARIES);
     }
 
     #[test]
     fn the_seed_draws_both_kinds() {
         let names = |seed| -> Vec<String> {
-            let first = drawn(seed).into_iter().take(LEAST);
+            let first = candidates(seed).into_iter().take(MIN_CANARIES);
             first.map(|bug| bug.to_string()).collect()
         };
         assert_eq!(names("1"), names("1"));
         assert_ne!(names("1"), names("2"));
-        let own = drawn("1").iter().take(LEAST).filter(|it| it.has_own_scenario()).count();
-        assert_eq!(own, OWN);
+        let own =
+            candidates("1").iter().take(MIN_CANARIES).filter(|it| it.has_own_scenario()).count();
+        assert_eq!(own, DEDICATED_FIRST);
     }
 }

@@ -1,44 +1,44 @@
-//! Real time: how much of the night is over, and which day it is.
+//! Wall-clock time of a nightly run: its elapsed time and its date.
 
 use std::time::{Duration, Instant, SystemTime};
 
-/// The time that a night has.
+/// The start time and time limit of a nightly run.
 pub(super) struct Clock {
-    began: Instant,
-    whole: Duration,
+    started: Instant,
+    limit: Duration,
 }
 
 impl Clock {
-    /// A night of so many hours, from now on.
-    #[allow(clippy::disallowed_methods, reason = "a night lasts for hours of real time")]
+    /// Starts the clock with a time limit of `hours`.
+    #[allow(clippy::disallowed_methods, reason = "the time limit is in wall-clock time")]
     pub(super) fn start(hours: f64) -> Clock {
-        Clock { began: Instant::now(), whole: Duration::from_secs_f64(hours * 3600.0) }
+        Clock { started: Instant::now(), limit: Duration::from_secs_f64(hours * 3600.0) }
     }
 
-    /// Seconds since the night began.
+    /// Returns the elapsed time in seconds.
     pub(super) fn seconds(&self) -> f64 {
-        self.began.elapsed().as_secs_f64()
+        self.started.elapsed().as_secs_f64()
     }
 
-    /// Seconds until the night ends.
+    /// Returns the remaining time in seconds, which is negative after the limit.
     pub(super) fn left(&self) -> f64 {
-        self.whole.as_secs_f64() - self.seconds()
+        self.limit.as_secs_f64() - self.seconds()
     }
 
-    /// The share of the night that is over.
+    /// Returns the elapsed fraction of the time limit.
     pub(super) fn share(&self) -> f64 {
-        self.seconds() / self.whole.as_secs_f64()
+        self.seconds() / self.limit.as_secs_f64()
     }
 }
 
-/// Today in UTC: `2026-12-18`.
-#[allow(clippy::disallowed_methods, reason = "a night is named after its date")]
+/// Returns today's date in UTC, such as `2026-12-18`.
+#[allow(clippy::disallowed_methods, reason = "a nightly run is named after the real date")]
 pub(super) fn date() -> String {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     date_of(since.as_secs() / 86_400)
 }
 
-/// The date so many days after 1970-01-01.
+/// Returns the date that is `days` days after 1970-01-01.
 fn date_of(days: u64) -> String {
     let is_leap = |year: u64| {
         year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))

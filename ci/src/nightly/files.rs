@@ -1,24 +1,24 @@
-//! The files of a night: its object, JUnit's XML and the page, as far as the night has come.
+//! Writes the output files of a nightly run: the JSON record, the JUnit XML and the HTML page.
 
 use std::path::Path;
 
-use super::record::Night;
+use super::record::NightlyRun;
 use super::{junit, page};
 
-/// Judges the night as it stands, and writes its three files.
-pub(super) fn write(folder: &Path, night: &mut Night) -> Result<(), String> {
-    night.judge().clone_into(&mut night.verdict);
-    replace(folder, &format!("{}.json", night.date), &night.json())?;
-    replace(folder, "junit.xml", &junit::text(night))?;
-    replace(folder, "index.html", &page::text(night, &page::kept(folder)))
+/// Updates the verdict from the results so far, and writes the three files.
+pub(super) fn write(directory: &Path, nightly: &mut NightlyRun) -> Result<(), String> {
+    nightly.compute_verdict().clone_into(&mut nightly.verdict);
+    replace(directory, &format!("{}.json", nightly.date), &nightly.json())?;
+    replace(directory, "junit.xml", &junit::text(nightly))?;
+    replace(directory, "index.html", &page::text(nightly, &page::load_recent(directory)))
 }
 
-/// A night may be ended at any instant, so a file gets its name only when it is whole.
-fn replace(folder: &Path, name: &str, text: &str) -> Result<(), String> {
-    let (path, begun) = (folder.join(name), folder.join(format!("{name}.part")));
-    std::fs::write(&begun, text)
-        .and_then(|()| std::fs::rename(&begun, &path))
-        .map_err(|cause| format!("{} cannot be written: {cause}", path.display()))
+/// Replaces a file atomically by a rename, because the nightly run may be killed at any time.
+fn replace(directory: &Path, name: &str, text: &str) -> Result<(), String> {
+    let (path, temporary) = (directory.join(name), directory.join(format!("{name}.part")));
+    std::fs::write(&temporary, text)
+        .and_then(|()| std::fs::rename(&temporary, &path))
+        .map_err(|cause| format!("cannot write {}: {cause}", path.display()))
 }
 
 #[cfg(test)]
@@ -26,26 +26,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_night_that_came_to_its_end_looks_green() {
-        let folder = std::env::temp_dir().join(format!("mettle-files-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).unwrap();
+    fn only_a_finished_run_is_green() {
+        let directory = std::env::temp_dir().join(format!("mettle-files-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).unwrap();
         let cases = [
             (true, None, "unfinished", 1),
             (false, Some("no result".to_owned()), "red", 1),
             (false, None, "green", 0),
         ];
-        for (is_unfinished, error, word, failures) in cases {
+        for (is_unfinished, error, expected, failures) in cases {
             let date = "2026-12-18".to_owned();
-            let mut night = Night { is_unfinished, error, date, ..Night::default() };
-            night.sweep.pass = 1;
-            write(&folder, &mut night).unwrap();
-            let read = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap();
-            assert!(read("2026-12-18.json").contains(&format!("\"verdict\": \"{word}\"")));
-            assert!(read("junit.xml").contains(&format!("failures=\"{failures}\"")), "{word}");
+            let mut nightly = NightlyRun { is_unfinished, error, date, ..NightlyRun::default() };
+            nightly.sweep.pass = 1;
+            write(&directory, &mut nightly).unwrap();
+            let read = |name: &str| std::fs::read_to_string(directory.join(name)).unwrap();
+            assert!(read("2026-12-18.json").contains(&format!("\"verdict\": \"{expected}\"")));
+            assert!(read("junit.xml").contains(&format!("failures=\"{failures}\"")), "{expected}");
             let page = read("index.html");
-            assert!(page.contains(&format!("class=\"verdict {word}\"")), "{page}");
-            assert!(page.contains(&format!("<rect class=\"{word}\"")), "{page}");
+            assert!(page.contains(&format!("class=\"verdict {expected}\"")), "{page}");
+            assert!(page.contains(&format!("<rect class=\"{expected}\"")), "{page}");
         }
-        std::fs::remove_dir_all(folder).unwrap();
+        std::fs::remove_dir_all(directory).unwrap();
     }
 }

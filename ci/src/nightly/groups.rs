@@ -1,10 +1,10 @@
-//! Merges the buckets of a sweep that have the same check and message, whatever their faults.
+//! Groups a sweep's failures by check and message, merging buckets that differ only in their faults.
 
 use mettle_checker::words::count;
 use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 
-use super::FOLDER;
+use super::OUTPUT_DIR;
 
 /// Failures with the same check, message and kinds of faults, as `sweep --json` lists them.
 #[derive(Deserialize)]
@@ -13,7 +13,7 @@ pub(super) struct Bucket {
     clause: String,
     count: u64,
     first: Failure,
-    /// A [`Small`], or the reason why there is none.
+    /// A [`Shrunk`], or the reason why the failure was not shrunk.
     #[serde(default)]
     shrunk: serde_json::Value,
 }
@@ -32,7 +32,7 @@ struct Failure {
 pub(super) struct Group {
     pub(super) verdict: String,
     pub(super) checker: String,
-    /// The message without its numbers.
+    /// The finding's message without the values that vary between runs.
     pub(super) sentence: String,
     pub(super) count: u64,
     pub(super) first_seed: u64,
@@ -42,16 +42,16 @@ pub(super) struct Group {
     /// The example's report, relative to the nightly page.
     pub(super) report: Option<String>,
     #[serde(default)]
-    pub(super) small: Option<Small>,
+    pub(super) small: Option<Shrunk>,
 }
 
 /// The shrunk example of a group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Small {
+pub(super) struct Shrunk {
     pub(super) left: Left,
-    /// Whether each remaining fault and operation is known to be needed.
+    /// Whether shrinking finished, so that every remaining fault and operation is necessary.
     pub(super) complete: bool,
-    /// Its report, relative to the nightly page.
+    /// The shrunk run's report directory, relative to the nightly page.
     pub(super) report: String,
     pub(super) repro: String,
 }
@@ -63,10 +63,10 @@ pub(super) struct Left {
     operations: usize,
 }
 
-impl Small {
-    /// Its size, as in `1 fault, 2 operations`.
-    pub(super) fn words(&self) -> String {
-        let end = if self.complete { "" } else { ", and perhaps fewer" };
+impl Shrunk {
+    /// Formats the size of the shrunk run, such as `1 fault, 2 operations`.
+    pub(super) fn size_text(&self) -> String {
+        let end = if self.complete { "" } else { ", may shrink further" };
         format!(
             "{}, {}{end}",
             count(self.left.faults, "fault"),
@@ -76,13 +76,13 @@ impl Small {
 }
 
 impl Group {
-    /// Whether the verdict is unknown, which is no failure of the server.
+    /// Returns whether the verdict is `unknown`, which does not imply a bug in the server.
     pub(super) fn is_undecided(&self) -> bool {
         self.verdict == "unknown"
     }
 }
 
-/// The groups of these buckets. The example of each is a shrunk one if possible, or else one with a report.
+/// Merges buckets into groups. Each group's example is a shrunk run if possible, or else a run with a report.
 pub(super) fn of(mut buckets: Vec<Bucket>) -> Vec<Group> {
     buckets.sort_by_key(|it| (!it.shrunk.is_object(), it.first.report.is_none(), it.first.seed));
     let mut groups: Vec<Group> = Vec::new();
@@ -98,7 +98,7 @@ pub(super) fn of(mut buckets: Vec<Bucket>) -> Vec<Group> {
         }
         let small = serde_json::from_value(shrunk)
             .ok()
-            .map(|it: Small| Small { report: link(&it.report), ..it });
+            .map(|it: Shrunk| Shrunk { report: link(&it.report), ..it });
         let report = report.as_deref().map(link);
         groups.push(Group {
             verdict,
@@ -115,7 +115,8 @@ pub(super) fn of(mut buckets: Vec<Bucket>) -> Vec<Group> {
     groups
 }
 
-/// A path from the workspace root, as a link from the nightly page.
+/// Converts a path relative to the workspace root into a link from the nightly page.
 fn link(path: &str) -> String {
-    path.strip_prefix(FOLDER).map_or_else(|| format!("../../{path}"), |rest| rest[1..].to_owned())
+    path.strip_prefix(OUTPUT_DIR)
+        .map_or_else(|| format!("../../{path}"), |rest| rest[1..].to_owned())
 }

@@ -2,37 +2,37 @@
 
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use super::record::{Night, Outcome, Part};
+use super::record::{NightlyRun, Outcome, Part};
 
-pub(super) fn text(night: &Night) -> String {
+pub(super) fn text(nightly: &NightlyRun) -> String {
     let mut cases = Vec::new();
     let mut add = |class: &str, name, status| {
         cases.push(Case { class: class.to_owned(), name, seconds: None, status });
     };
     let failure = |text| Status::Failure(Problem { kind: "nightly".to_owned(), text });
-    if let Some(why) = night.cut_short() {
+    if let Some(why) = nightly.incomplete_reason() {
         add("nightly", "completes".to_owned(), failure(why));
     }
-    let gaps = night.sweep.gaps();
+    let gaps = nightly.sweep.gaps();
     if !gaps.is_empty() {
         add("sweep", "fresh seeds".to_owned(), failure(gaps.join("\n")));
-    } else if night.groups.is_empty() {
+    } else if nightly.groups.is_empty() {
         add("sweep", "fresh seeds".to_owned(), Status::Pass);
     }
-    for group in &night.groups {
+    for group in &nightly.groups {
         let text = format!("{} times, first: {}\n{}", group.count, group.reason, group.repro);
         add("sweep", format!("{}: {}", group.checker, group.sentence), failure(text));
     }
-    for canary in &night.canaries {
+    for canary in &nightly.canaries {
         let why = canary.complaint.as_deref().unwrap_or("not caught");
         let status =
             if canary.caught { Status::Pass } else { failure(format!("{why}\n{}", canary.repro)) };
         add("planted bugs", format!("{}: {}", canary.bug, canary.wrong), status);
     }
-    let plans = night.plans.iter().map(|part| ("saved plans", part));
-    let slow_tier = night.slow_tier.iter().map(|part| ("cargo ci all", part));
+    let plans = nightly.plans.iter().map(|part| ("saved plans", part));
+    let slow_tier = nightly.slow_tier.iter().map(|part| ("cargo ci all", part));
     for (class, Part { name, outcome, note, repro }) in
-        plans.chain([("processes", &night.processes)]).chain(slow_tier)
+        plans.chain([("processes", &nightly.processes)]).chain(slow_tier)
     {
         let status = match outcome {
             Outcome::Pass => Status::Pass,
@@ -41,10 +41,10 @@ pub(super) fn text(night: &Night) -> String {
         };
         add(class, name.clone(), status);
     }
-    let name = format!("nightly {}", night.date);
+    let name = format!("nightly {}", nightly.date);
     junit::document(
         &name,
-        night.commit.as_deref().unwrap_or("unknown commit"),
+        nightly.commit.as_deref().unwrap_or("unknown commit"),
         &[Suite { name: name.clone(), cases }],
     )
 }
@@ -57,9 +57,9 @@ mod tests {
     #[test]
     fn a_missed_canary_is_a_failure() {
         let canary = Canary { bug: "R2".into(), wrong: "a < b".into(), ..Canary::default() };
-        let mut night = Night { canaries: vec![canary], ..Night::default() };
-        night.sweep.pass = 1;
-        let text = text(&night);
+        let mut nightly = NightlyRun { canaries: vec![canary], ..NightlyRun::default() };
+        nightly.sweep.pass = 1;
+        let text = text(&nightly);
         assert!(text.contains("tests=\"3\" failures=\"1\""), "{text}");
         assert!(
             text.contains("name=\"R2: a &lt; b\">\n      <failure") && text.contains(">not caught"),

@@ -1,14 +1,14 @@
-//! `cargo ci nightly`: kept plans, real processes, planted bugs, and fresh seeds until the time is up.
+//! `cargo ci nightly`: runs saved plans, real processes and planted bugs, then fresh seeds until the time limit.
 //!
-//! The parts of fixed length come first and the sweep last, so that the sweep can fill the time that
-//! is left: a night keeps to its hours, and at least 70 % of a long one are fresh seeds. All programs
-//! are built before the clock starts. A red run takes longer, to shrink its failures.
+//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run spends at least 70 % of
+//! its time on fresh seeds. All binaries are built before the clock starts. A failing run exceeds the limit in order to
+//! shrink its failures.
 //!
-//! A night is red when a guarantee broke, a cluster did not converge, the harness failed, a planted
-//! bug was missed, a kept plan failed, or the sweep shows too little: the judge could not decide a
-//! run, or the sweep has gaps (`record::Sweep::gaps`). An error that ends the night early makes it red too.
+//! The verdict is red if a check failed, a cluster did not converge, the harness failed, a planted bug was missed, a
+//! saved plan failed, or an error ended the run early. It is also red if the sweep is inconclusive: a simulation's
+//! verdict is unknown, or coverage has gaps (`record::Sweep::gaps`).
 //!
-//! The files of a night are written as it goes, and say `unfinished` until its end.
+//! The output files are also written during the run, and say `unfinished` until it ends.
 
 mod canaries;
 mod clock;
@@ -26,54 +26,54 @@ use std::path::Path;
 
 use clap::Args;
 use clock::Clock;
-use record::Night;
+use record::NightlyRun;
 
-/// Where a night leaves what it found, from the workspace root.
-const FOLDER: &str = "target/nightly";
+/// The output directory, relative to the workspace root.
+const OUTPUT_DIR: &str = "target/nightly";
 
-/// A nightly run of at least this many hours runs the slow tier first, outside its time limit, on shard 1 only.
+/// A run of at least this many hours starts with `cargo ci all`, outside its time limit and on shard 1 only.
 const SLOW_TIER_HOURS: f64 = 2.0;
 
-/// The words of `cargo ci nightly`.
+/// The arguments of `cargo ci nightly`.
 #[derive(Args)]
 pub(crate) struct NightlyArgs {
-    /// How long the night lasts after both programs are built, such as 8 or 0.2
+    /// Time limit in hours, not counting builds, such as 8 or 0.2
     #[arg(long, value_name = "H", value_parser = hours)]
     hours: f64,
-    /// What the seeds come from, such as a commit [default: the date in UTC]
+    /// Any text to derive the seeds from, such as a commit hash [default: the date in UTC]
     #[arg(long, value_name = "TEXT")]
     seed_base: Option<String>,
-    /// Take share I of N of the seeds [default: JOB_COMPLETION_INDEX and JOB_COMPLETIONS, if set]
+    /// Run shard I of N [default: from JOB_COMPLETION_INDEX and JOB_COMPLETIONS, if set]
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<String>,
 }
 
 fn hours(text: &str) -> Result<f64, String> {
     let number = text.parse().ok().filter(|hours| (0.01..=1000.0).contains(hours));
-    number.ok_or_else(|| "write a number of hours from 0.01 to 1000".to_owned())
+    number.ok_or_else(|| "expected a number of hours from 0.01 to 1000".to_owned())
 }
 
 fn shard(text: &str) -> Result<String, String> {
     let numbers =
         text.split_once('/').and_then(|(it, of)| Some((it.parse().ok()?, of.parse().ok()?)));
     let is_valid = numbers.is_some_and(|(number, of): (u32, u32)| (1..=of).contains(&number));
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| format!("{text} is no shard; write one such as 1/4"))
+    is_valid.then(|| text.to_owned()).ok_or_else(|| {
+        format!("invalid shard {text}: expected I/N with I from 1 to N, such as 1/4")
+    })
 }
 
-/// The shard of a pod in a Kubernetes Indexed Job, which counts from 0.
+/// Returns this pod's shard in a Kubernetes Indexed Job. Completion indexes start at 0 and shards at 1.
 fn shard_of_job() -> Option<Result<String, String>> {
     let (index, of) =
         (std::env::var("JOB_COMPLETION_INDEX").ok()?, std::env::var("JOB_COMPLETIONS").ok()?);
     Some(shard(&format!("{}/{of}", index.parse::<u32>().map_or(0, |index| u64::from(index) + 1))))
 }
 
-/// Makes a night; answers whether it is green.
+/// Performs a nightly run. Returns whether its verdict is green.
 pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
     let made = make(root, args);
     match made {
-        Ok(night) => night.is_green(),
+        Ok(nightly) => nightly.is_green(),
         Err(error) => {
             screen::warn(&format!("nightly: {error}"));
             false
@@ -81,51 +81,51 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
     }
 }
 
-fn make(root: &Path, args: &NightlyArgs) -> Result<Night, String> {
+fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     let shard = args.shard.clone().map(Ok).or_else(shard_of_job).transpose()?;
     let date = clock::date();
     let base = args.seed_base.clone().unwrap_or_else(|| date.clone());
-    let folder = root.join(FOLDER);
-    let reports = folder.join("reports");
+    let directory = root.join(OUTPUT_DIR);
+    let reports = directory.join("reports");
     if reports.exists() {
         std::fs::remove_dir_all(&reports)
-            .map_err(|cause| format!("{} cannot be emptied: {cause}", reports.display()))?;
+            .map_err(|cause| format!("cannot remove {}: {cause}", reports.display()))?;
     }
     std::fs::create_dir_all(&reports)
-        .map_err(|cause| format!("{} cannot be made: {cause}", reports.display()))?;
-    let mut night = Night {
+        .map_err(|cause| format!("cannot create {}: {cause}", reports.display()))?;
+    let mut nightly = NightlyRun {
         is_unfinished: true,
         date,
         commit: steps::commit(root),
         seed_base: base,
         shard,
         hours: args.hours,
-        ..Night::default()
+        ..NightlyRun::default()
     };
-    // The files of the night before must not pass for those of this night.
-    files::write(&folder, &mut night)?;
-    let is_first = night.shard.as_ref().is_none_or(|shard| shard.starts_with("1/"));
-    night.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut night).err();
-    night.is_unfinished = false;
-    let written = files::write(&folder, &mut night);
-    screen::summary(&night);
-    written.map(|()| night)
+    // Overwrite the previous run's files now, so that they cannot be mistaken for this run's results.
+    files::write(&directory, &mut nightly)?;
+    let is_first = nightly.shard.as_ref().is_none_or(|shard| shard.starts_with("1/"));
+    nightly.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly).err();
+    nightly.is_unfinished = false;
+    let written = files::write(&directory, &mut nightly);
+    screen::summary(&nightly);
+    written.map(|()| nightly)
 }
 
-/// Builds the programs and makes the parts of a night, one after the other.
-fn parts(root: &Path, runs_slow_tier: bool, night: &mut Night) -> Result<(), String> {
-    let (sweeper, with_processes) = steps::build(root, night.hours)?;
+/// Builds the binaries and runs the parts in order.
+fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
+    let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
     if runs_slow_tier {
-        night.slow_tier = steps::slow_tier(root);
+        nightly.slow_tier = steps::slow_tier(root);
     }
-    let clock = Clock::start(night.hours);
-    screen::say(&night.title());
-    night.plans = plans::run(root);
-    night.processes = steps::processes(root, with_processes);
-    night.canaries = canaries::run(root, &night.seed_base, &clock);
-    night.seconds = clock.seconds();
-    files::write(&root.join(FOLDER), night)?;
-    let swept = sweep::sweep(root, &sweeper, clock.left() / 3600.0, night);
-    night.seconds = clock.seconds();
+    let clock = Clock::start(nightly.hours);
+    screen::say(&nightly.title());
+    nightly.plans = plans::run(root);
+    nightly.processes = steps::processes(root, with_processes);
+    nightly.canaries = canaries::run(root, &nightly.seed_base, &clock);
+    nightly.seconds = clock.seconds();
+    files::write(&root.join(OUTPUT_DIR), nightly)?;
+    let swept = sweep::sweep(root, &sweeper, clock.left() / 3600.0, nightly);
+    nightly.seconds = clock.seconds();
     swept
 }

@@ -1,4 +1,4 @@
-//! A night as one self-contained page: its verdict, the trend, failures, canaries, what was not reached.
+//! Renders a nightly run as a self-contained HTML page: verdict, trend, failures, coverage gaps and canaries.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -7,64 +7,65 @@ use std::path::Path;
 use mettle_checker::words::xml as escaped;
 
 use super::groups::Group;
-use super::record::{Night, Outcome, Part};
+use super::record::{NightlyRun, Outcome, Part};
 
-/// The trend shows so many nights.
-const NIGHTS: usize = 30;
+/// The number of nightly runs in the trend charts.
+const TREND_LENGTH: usize = 30;
 
-/// The nights that the folder keeps, the oldest first.
-pub(super) fn kept(folder: &Path) -> Vec<Night> {
-    let files = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
+/// Loads the records of the most recent nightly runs in the directory, oldest first.
+pub(super) fn load_recent(directory: &Path) -> Vec<NightlyRun> {
+    let files =
+        std::fs::read_dir(directory).into_iter().flatten().flatten().map(|file| file.path());
     let files = files.filter(|path| path.extension().is_some_and(|ending| ending == "json"));
-    let read = |path| serde_json::from_str::<Night>(&std::fs::read_to_string(path).ok()?).ok();
-    let mut nights: Vec<Night> = files.filter_map(read).collect();
-    nights.sort_by(|a, b| a.date.cmp(&b.date));
-    nights.split_off(nights.len().saturating_sub(NIGHTS))
+    let read = |path| serde_json::from_str::<NightlyRun>(&std::fs::read_to_string(path).ok()?).ok();
+    let mut nightlies: Vec<NightlyRun> = files.filter_map(read).collect();
+    nightlies.sort_by(|a, b| a.date.cmp(&b.date));
+    nightlies.split_off(nightlies.len().saturating_sub(TREND_LENGTH))
 }
 
-/// The page of a night; `nights` are those of the trend, this one included.
-pub(super) fn text(night: &Night, nights: &[Night]) -> String {
-    let Night { verdict, date, .. } = night;
+/// Renders the page. The slice holds the runs for the trend charts, including this one.
+pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
+    let NightlyRun { verdict, date, .. } = nightly;
     let sections = [
-        head(night),
-        trends(nights),
-        failures(night),
-        unreached(night),
-        canaries(night),
-        parts(night),
-        speed(night),
+        head(nightly),
+        trends(nightlies),
+        failures(nightly),
+        unreached(nightly),
+        canaries(nightly),
+        parts(nightly),
+        speed(nightly),
     ];
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>{verdict}: night {date}</title>\n<style>\n{}</style></head><body>\n{}</body></html>\n",
+         <title>{verdict}: nightly run {date}</title>\n<style>\n{}</style></head><body>\n{}</body></html>\n",
         include_str!("page.css"),
         sections.concat(),
     )
 }
 
-fn head(night: &Night) -> String {
-    let Night { verdict, date, sweep, .. } = night;
-    let why = night.cut_short();
+fn head(nightly: &NightlyRun) -> String {
+    let NightlyRun { verdict, date, sweep, .. } = nightly;
+    let why = nightly.incomplete_reason();
     let why = why.map_or(String::new(), |why| format!("<p class=\"bad\">{}</p>", escaped(&why)));
     format!(
-        "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Night {date}</h1>\
+        "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Nightly run {date}</h1>\
          <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p>{why}</div></header>\n",
-        night.seconds / 60.0,
+        nightly.seconds / 60.0,
         sweep.runs,
         sweep.failed,
         sweep.undecided,
     )
 }
 
-fn speed(night: &Night) -> String {
-    let sweep = &night.sweep;
-    let title = night.title();
-    let (seeds, again) = title.split_once("\n  again: ").unwrap_or((&title, ""));
+fn speed(nightly: &NightlyRun) -> String {
+    let sweep = &nightly.sweep;
+    let title = nightly.title();
+    let (seeds, again) = title.split_once("\n  reproduce: ").unwrap_or((&title, ""));
     format!(
-        "<section><h2>Speed</h2><p>{:.0} runs a core-hour, {:.0} simulated seconds a CPU-second, \
-         {:.0} MB at most, {} acknowledged operations, {} runs made twice with the same result.</p>\
-         <p class=\"quiet\">{}. The same night again:</p><pre><code>{}</code></pre></section>\n",
+        "<section><h2>Speed</h2><p>{:.0} runs per core-hour, {:.0} simulated seconds per CPU-second, \
+         {:.0} MB peak memory, {} acknowledged operations, {} runs repeated with identical results.</p>\
+         <p class=\"quiet\">{}. To reproduce it:</p><pre><code>{}</code></pre></section>\n",
         sweep.runs_per_core_hour(),
         sweep.sim_seconds / sweep.core_seconds.max(0.001),
         sweep.peak_mb,
@@ -75,51 +76,53 @@ fn speed(night: &Night) -> String {
     )
 }
 
-fn trends(nights: &[Night]) -> String {
-    let runs = trend("runs", nights, |night| night.sweep.runs as f64);
-    let failures = trend("failures", nights, |night| night.sweep.failed as f64);
-    let speed = trend("runs a core-hour", nights, |night| night.sweep.runs_per_core_hour());
-    let count = nights.len();
-    let nights = if count == 1 { "1 night".to_owned() } else { format!("{count} nights") };
+fn trends(nightlies: &[NightlyRun]) -> String {
+    let runs = trend("runs", nightlies, |nightly| nightly.sweep.runs as f64);
+    let failures = trend("failures", nightlies, |nightly| nightly.sweep.failed as f64);
+    let speed =
+        trend("runs per core-hour", nightlies, |nightly| nightly.sweep.runs_per_core_hour());
+    let count = nightlies.len();
+    let nightlies =
+        if count == 1 { "1 nightly run".to_owned() } else { format!("{count} nightly runs") };
     format!(
-        "<section><h2>Trend <span class=\"quiet\">over {nights}; red nights are red, \
+        "<section><h2>Trend <span class=\"quiet\">over {nightlies}; failed ones are red, \
          unfinished ones amber</span></h2>\
          <div class=\"trends\">{runs}{failures}{speed}</div></section>\n"
     )
 }
 
-/// A bar for each night, the last one at the right.
-fn trend(name: &str, nights: &[Night], value: impl Fn(&Night) -> f64) -> String {
-    let most = nights.iter().map(&value).fold(1.0, f64::max);
-    let last = nights.last().map_or(0.0, &value);
+/// Renders a bar chart with one bar per nightly run, the latest on the right.
+fn trend(name: &str, nightlies: &[NightlyRun], value: impl Fn(&NightlyRun) -> f64) -> String {
+    let most = nightlies.iter().map(&value).fold(1.0, f64::max);
+    let last = nightlies.last().map_or(0.0, &value);
     let mut bars = String::new();
-    for (place, night) in (NIGHTS.saturating_sub(nights.len())..).zip(nights) {
-        let (x, height) = (place * 8, (value(night) / most * 46.0).max(1.0));
-        let (y, verdict) = (48.0 - height, &night.verdict);
-        let said = format!("{}: {:.0}", escaped(&night.date), value(night));
+    for (place, nightly) in (TREND_LENGTH.saturating_sub(nightlies.len())..).zip(nightlies) {
+        let (x, height) = (place * 8, (value(nightly) / most * 46.0).max(1.0));
+        let (y, verdict) = (48.0 - height, &nightly.verdict);
+        let tooltip = format!("{}: {:.0}", escaped(&nightly.date), value(nightly));
         let _ = write!(
             bars,
             "<rect class=\"{verdict}\" x=\"{x}\" y=\"{y:.1}\" width=\"6\" height=\"{height:.1}\">\
-             <title>{said}</title></rect>"
+             <title>{tooltip}</title></rect>"
         );
     }
-    let width = NIGHTS * 8;
+    let width = TREND_LENGTH * 8;
     format!(
         "<div><b>{last:.0}</b> <span class=\"quiet\">{name}</span><svg viewBox=\"0 0 {width} 48\" \
          preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}\">{bars}</svg></div>"
     )
 }
 
-fn failures(night: &Night) -> String {
-    let mut groups: Vec<&Group> = night.groups.iter().collect();
+fn failures(nightly: &NightlyRun) -> String {
+    let mut groups: Vec<&Group> = nightly.groups.iter().collect();
     groups.sort_by_key(|group| (group.is_undecided(), std::cmp::Reverse(group.count)));
     let articles: String = groups.into_iter().map(article).collect();
     let none = if articles.is_empty() { "<p class=\"good\">None.</p>" } else { "" };
-    format!("<section><h2>Failures of fresh seeds</h2>{none}{articles}</section>\n")
+    format!("<section><h2>Failures with fresh seeds</h2>{none}{articles}</section>\n")
 }
 
 fn article(group: &Group) -> String {
-    let (class, word) = if group.is_undecided() {
+    let (class, label) = if group.is_undecided() {
         ("doubt", "undecided".to_owned())
     } else {
         ("bad", group.verdict.replace('_', " "))
@@ -128,16 +131,17 @@ fn article(group: &Group) -> String {
         format!("; <a href=\"{0}/index.html\">its report</a>", escaped(report))
     });
     let small = group.small.as_ref().map_or(String::new(), |small| {
-        let (words, folder, repro) = (small.words(), escaped(&small.report), escaped(&small.repro));
+        let (size_text, directory, repro) =
+            (small.size_text(), escaped(&small.report), escaped(&small.repro));
         format!(
-            "<p>Made small: <a href=\"{folder}/index.html\">{words}</a></p>\
+            "<p>Shrunk to <a href=\"{directory}/index.html\">{size_text}</a></p>\
              <pre><code>{repro}</code></pre>"
         )
     });
     format!(
-        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{word}</span></p>\
+        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{label}</span></p>\
          <p>{}</p>{small}<p class=\"quiet\">first seed {}{report}</p><pre><code>{}</code></pre>\
-         <details><summary>What the first one said</summary><p>{}</p></details></article>",
+         <details><summary>Full message of the first failure</summary><p>{}</p></details></article>",
         group.count,
         escaped(&group.checker),
         escaped(&group.sentence),
@@ -147,10 +151,10 @@ fn article(group: &Group) -> String {
     )
 }
 
-fn canaries(night: &Night) -> String {
+fn canaries(nightly: &NightlyRun) -> String {
     let mut rows = String::new();
-    for canary in &night.canaries {
-        let (class, answer) = match &canary.checker {
+    for canary in &nightly.canaries {
+        let (class, caught_by) = match &canary.checker {
             Some(checker) if canary.caught => ("good", checker.as_str()),
             _ => ("bad", "MISSED"),
         };
@@ -163,20 +167,20 @@ fn canaries(night: &Night) -> String {
              <td class=\"number\">{}</td></tr>",
             escaped(&canary.bug),
             escaped(&canary.wrong),
-            escaped(answer),
+            escaped(caught_by),
             canary.seeds,
         );
     }
     format!(
         "<section><h2>Canaries <span class=\"quiet\">planted bugs that must be caught</span></h2>\
-         <table><tr><th>bug</th><th>what is done wrong, and who caught it</th>\
+         <table><tr><th>bug</th><th>description, and the check that caught it</th>\
          <th class=\"number\">seeds</th></tr>{rows}</table></section>\n"
     )
 }
 
-fn parts(night: &Night) -> String {
-    let passed = night.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
-    let failed = night.plans.iter().chain([&night.processes]).chain(&night.slow_tier);
+fn parts(nightly: &NightlyRun) -> String {
+    let passed = nightly.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
+    let failed = nightly.plans.iter().chain([&nightly.processes]).chain(&nightly.slow_tier);
     let mut text = String::new();
     for Part { name, note, repro, .. } in failed.filter(|part| part.outcome == Outcome::Fail) {
         let (name, note, repro) = (escaped(name), escaped(note), escaped(repro));
@@ -185,35 +189,36 @@ fn parts(night: &Night) -> String {
             "<article><b class=\"bad\">{name}</b><pre>{note}\n{repro}</pre></article>"
         );
     }
-    let (outcome, note) = (night.processes.outcome, &night.processes.note);
+    let (outcome, note) = (nightly.processes.outcome, &nightly.processes.note);
     let processes = match outcome {
         Outcome::Pass => format!("Real processes pass: {note}"),
         Outcome::Fail => "Real processes fail.".to_owned(),
         Outcome::Skipped => format!("Real processes were skipped: {note}"),
     };
     format!(
-        "<section><h2>Kept plans and real processes</h2><p>{passed} of {} kept plans pass.</p>\
+        "<section><h2>Saved plans and real processes</h2><p>{passed} of {} saved plans pass.</p>\
          <p>{}</p>{text}</section>\n",
-        night.plans.len(),
+        nightly.plans.len(),
         escaped(&processes),
     )
 }
 
-fn unreached(night: &Night) -> String {
-    let unreached = &night.sweep.unreached;
+fn unreached(nightly: &NightlyRun) -> String {
+    let unreached = &nightly.sweep.unreached;
     let lists = [
         ("Faults without any effect", &unreached.faults_without_effect),
-        ("Faults that never struck", &unreached.faults),
-        ("Probes that no member passed", &unreached.probes),
-        ("Methods that nobody called", &unreached.methods),
-        ("Guarantees that had nothing to look at", &unreached.guarantees),
-        ("Rules without a case", &unreached.rules),
-        ("Answers that no client met", &unreached.answers),
+        ("Faults that never fired", &unreached.faults),
+        ("Probes never reached", &unreached.probes),
+        ("gRPC methods never called", &unreached.methods),
+        ("History checks never exercised", &unreached.guarantees),
+        ("Run-time checks never exercised", &unreached.rules),
+        ("Responses that no client received", &unreached.answers),
     ];
     let lists: String = lists.into_iter().map(|(title, names)| list(title, names)).collect();
-    let gap = |gap: &String| format!("<p class=\"bad\">Too little: {}.</p>", escaped(gap));
-    let gaps = night.sweep.gaps().iter().map(gap).collect::<String>();
-    format!("<section><h2>Never reached this night</h2>{gaps}{lists}</section>\n")
+    let gap =
+        |gap: &String| format!("<p class=\"bad\">Insufficient coverage: {}.</p>", escaped(gap));
+    let gaps = nightly.sweep.gaps().iter().map(gap).collect::<String>();
+    format!("<section><h2>Not covered by this run</h2>{gaps}{lists}</section>\n")
 }
 
 fn list(title: &str, names: &BTreeSet<String>) -> String {
@@ -228,30 +233,30 @@ fn list(title: &str, names: &BTreeSet<String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nightly::groups::Small;
+    use crate::nightly::groups::Shrunk;
     use crate::nightly::record::Canary;
 
-    fn night(date: &str, verdict: &str) -> Night {
-        Night { date: date.into(), verdict: verdict.into(), ..Night::default() }
+    fn nightly(date: &str, verdict: &str) -> NightlyRun {
+        NightlyRun { date: date.into(), verdict: verdict.into(), ..NightlyRun::default() }
     }
 
     #[test]
     fn a_page_has_verdict_trend_failures_and_canaries() {
-        let mut today = night("2026-12-18", "red");
+        let mut today = nightly("2026-12-18", "red");
         today.groups.push(Group {
             verdict: "broken".into(),
             checker: "header".into(),
             sentence: "revision N < N".into(),
             count: 3,
             repro: "cargo sim run x --seed 7".into(),
-            small: Some(Small { report: "reports/x-7-small".into(), ..Small::default() }),
+            small: Some(Shrunk { report: "reports/x-7-small".into(), ..Shrunk::default() }),
             ..Group::default()
         });
         today.canaries.push(Canary { bug: "R2".into(), ..Canary::default() });
-        let page = text(&today, &[night("2026-12-17", "green"), today.clone()]);
+        let page = text(&today, &[nightly("2026-12-17", "green"), today.clone()]);
         for wanted in [
             "<span class=\"verdict red\">red</span>",
-            "over 2 nights",
+            "over 2 nightly runs",
             "3 × header",
             "revision N &lt; N",
             "cargo sim run x --seed 7",
@@ -261,6 +266,6 @@ mod tests {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }
         assert_eq!(page.matches("<rect").count(), 6);
-        assert!(!page.contains("http"), "the page needs nothing from elsewhere");
+        assert!(!page.contains("http"), "the page must not load external resources");
     }
 }

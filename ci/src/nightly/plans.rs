@@ -1,4 +1,4 @@
-//! The kept plans of a night: those of bugs that were fixed, and those of planted bugs.
+//! Runs the saved plans: the regression plans of fixed bugs, and the plans that catch planted bugs.
 
 use std::path::Path;
 
@@ -6,12 +6,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
-use super::{FOLDER, screen, steps};
+use super::{OUTPUT_DIR, screen, steps};
 
-/// The command that runs each plan of a planted bug with its bug and without.
+/// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
 const PLANTED: [&str; 2] = ["planted", "--kept"];
 
-/// What that command prints, as far as a night needs it.
+/// The fields of `cargo sim planted --kept --json` that a nightly run uses.
 #[derive(Deserialize)]
 struct Planted {
     bugs: Vec<Row>,
@@ -23,15 +23,15 @@ struct Row {
     complaint: Option<String>,
 }
 
-/// A part for each plan of a bug of ours, and one part for all plans of planted bugs.
+/// Runs all saved plans. Returns one result per regression plan, and one for all planted bugs together.
 pub(super) fn run(root: &Path) -> Vec<Part> {
     let mut parts = regressions(root);
-    screen::progress("kept plans of planted bugs");
-    parts.push(planted(steps::answer(root, &PLANTED)));
+    screen::progress("saved plans of planted bugs");
+    parts.push(planted(steps::sim_output(root, &PLANTED)));
     parts
 }
 
-/// Every plan that was kept for a bug of ours must pass.
+/// Runs every plan in `scenarios/regressions`. Each must pass.
 fn regressions(root: &Path) -> Vec<Part> {
     let entries = std::fs::read_dir(root.join("scenarios/regressions")).into_iter().flatten();
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
@@ -39,7 +39,7 @@ fn regressions(root: &Path) -> Vec<Part> {
     names.sort();
     let count = names.len();
     let one = |(done, name): (usize, String)| {
-        screen::progress(&format!("kept plans: {done} of {count}"));
+        screen::progress(&format!("regression plans: {done} of {count}"));
         plan(root, &name)
     };
     names.into_iter().enumerate().map(one).collect()
@@ -51,12 +51,12 @@ fn is_plan(name: &str) -> bool {
 
 fn plan(root: &Path, name: &str) -> Part {
     let file = format!("scenarios/regressions/{name}");
-    let report = format!("{FOLDER}/reports/{}", name.trim_end_matches(".json"));
+    let report = format!("{OUTPUT_DIR}/reports/{}", name.trim_end_matches(".json"));
     let verdict = steps::sim::<Value>(root, &["run", &file, "--report-dir", &report]);
     let text = |key: &str| verdict.as_ref().ok().and_then(|it| it[key].as_str()).unwrap_or("");
     let outcome = if text("verdict") == "pass" { Outcome::Pass } else { Outcome::Fail };
     if outcome == Outcome::Pass {
-        // A report that cannot be removed costs space only, and the next night empties the folder.
+        // Ignore errors: a leftover report only wastes space, and the next nightly run clears the directory.
         let _ = std::fs::remove_dir_all(root.join(report));
     }
     let note = match &verdict {
@@ -67,15 +67,15 @@ fn plan(root: &Path, name: &str) -> Part {
     Part { name: name.to_owned(), outcome, note, repro: format!("cargo sim run {file}") }
 }
 
-/// Every plan of a planted bug must fail with its bug and pass without.
-fn planted(answer: Result<(Planted, bool), String>) -> Part {
-    let note = match answer {
+/// Summarises the plans of planted bugs. Each must fail with its bug enabled and pass without it.
+fn planted(sim_output: Result<(Planted, bool), String>) -> Part {
+    let note = match sim_output {
         Ok((Planted { bugs }, _)) if bugs.is_empty() => Some("no plan was run".to_owned()),
         Ok((Planted { bugs }, succeeded)) => {
             let line = |row: &Row| Some(format!("{}: {}", row.bug, row.complaint.as_ref()?));
             let lines: Vec<String> = bugs.iter().filter_map(line).collect();
             if lines.is_empty() {
-                (!succeeded).then(|| "the command failed, and named no plan".to_owned())
+                (!succeeded).then(|| "the command failed but reported no failing plan".to_owned())
             } else {
                 Some(lines.join("\n"))
             }

@@ -1,4 +1,4 @@
-//! What a night came to: the object that is kept from night to night.
+//! The results of a nightly run. They are saved as JSON, and later runs read them for the trend charts.
 
 use std::collections::BTreeSet;
 
@@ -6,61 +6,60 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
 
-/// So many seeds of the whole swarm have to reach what is demanded, give each rule a case, and call each method. The
-/// rarest rule has a case in one seed of 16.
-const DEMANDED_FROM: u64 = 200;
+/// A sweep of at least this many seeds must reach every required situation, exercise every run-time check and call
+/// every gRPC method. The rarest check is exercised by one seed in 16.
+const COVERAGE_MIN_SEEDS: u64 = 200;
 
-/// One night.
+/// The results of one nightly run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Night {
-    /// `green`, `red`, or `unfinished` while nothing has failed so far.
+pub(super) struct NightlyRun {
+    /// `green`, `red`, or `unfinished` if the run is incomplete and nothing has failed so far.
     pub(super) verdict: String,
-    /// Whether the night still runs, or was ended from outside.
+    /// Whether the run is still in progress or was killed.
     pub(super) is_unfinished: bool,
-    /// What ended the night before its time.
+    /// The error that ended the run early, if any.
     pub(super) error: Option<String>,
     pub(super) date: String,
     pub(super) commit: Option<String>,
     pub(super) seed_base: String,
     pub(super) first_seed: u64,
     pub(super) shard: Option<String>,
-    /// What was asked for.
+    /// The requested time limit.
     pub(super) hours: f64,
-    /// What it took.
+    /// The elapsed time.
     pub(super) seconds: f64,
     pub(super) sweep: Sweep,
     pub(super) groups: Vec<Group>,
     pub(super) canaries: Vec<Canary>,
     pub(super) plans: Vec<Part>,
     pub(super) processes: Part,
-    /// The parts of `cargo ci all`; empty in a short night.
+    /// The results of the parts of `cargo ci all`. Empty for a short run, which skips them.
     pub(super) slow_tier: Vec<Part>,
 }
 
-/// All sweeps of the night together.
+/// The totals of the sweep over fresh seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Sweep {
-    /// Each seed is run with every scenario of the swarm.
+    /// The number of seeds. Each seed runs with every swarm scenario.
     pub(super) seeds: u64,
     pub(super) runs: u64,
     pub(super) pass: u64,
-    /// Broken, not converged, or an error of the harness.
+    /// Runs that failed a check, did not converge, or hit a harness error.
     pub(super) failed: u64,
-    /// The judge could not decide.
+    /// Runs with the verdict `unknown`.
     pub(super) undecided: u64,
-    /// Passes that were made twice and came to the same.
+    /// Passing runs that were repeated, with an identical result, to check determinism.
     pub(super) repeated: u64,
     pub(super) ok_operations: u64,
     pub(super) core_seconds: f64,
     pub(super) sim_seconds: f64,
     pub(super) peak_mb: f64,
-    /// What no run reached.
     pub(super) unreached: Unreached,
 }
 
-/// What no run reached, by name.
+/// Coverage gaps: the checks, probes, faults and other items that no run of the sweep reached.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Unreached {
@@ -69,15 +68,15 @@ pub(super) struct Unreached {
     pub(super) answers: BTreeSet<String>,
     pub(super) probes: BTreeSet<String>,
     pub(super) methods: BTreeSet<String>,
-    /// What a long sweep has to reach, in words.
+    /// Descriptions of the missing situations that a long sweep is required to reach.
     pub(super) demanded: BTreeSet<String>,
-    /// Faults that never struck.
+    /// Faults that never fired.
     pub(super) faults: BTreeSet<String>,
-    /// Faults that struck often and never changed anything.
+    /// Faults that fired often but never had an observable effect.
     pub(super) faults_without_effect: BTreeSet<String>,
 }
 
-/// A planted bug that had to be caught.
+/// The result of running a planted bug that must be caught.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Canary {
@@ -86,21 +85,21 @@ pub(super) struct Canary {
     pub(super) scenario: String,
     pub(super) caught: bool,
     pub(super) checker: Option<String>,
-    /// How many seeds were looked at.
+    /// The number of seeds tried.
     pub(super) seeds: u64,
-    /// Why there is no answer, or what is not as the table of planted bugs says.
+    /// The error that prevented a result, or how the result differs from the bug's entry in `planted.toml`.
     pub(super) complaint: Option<String>,
-    /// The command that looks again.
+    /// The command that repeats the search for this bug.
     pub(super) repro: String,
 }
 
-/// A kept plan, or the test of real processes.
+/// The result of a saved plan, of the tests with real processes, or of a part of `cargo ci all`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Part {
     pub(super) name: String,
     pub(super) outcome: Outcome,
-    /// What there is to say beside the outcome.
+    /// Details of the outcome, such as the failure message.
     pub(super) note: String,
     pub(super) repro: String,
 }
@@ -115,32 +114,35 @@ pub(super) enum Outcome {
 }
 
 impl Sweep {
-    /// Runs that one core makes in an hour.
+    /// Returns the sweep's throughput, or 0 if it used no CPU time.
     pub(super) fn runs_per_core_hour(&self) -> f64 {
         if self.core_seconds > 0.0 { self.runs as f64 * 3600.0 / self.core_seconds } else { 0.0 }
     }
 
-    /// Why the sweep shows too little to count as a pass, a sentence for each reason.
+    /// Returns a message for each coverage gap that keeps the sweep from counting as a pass.
     pub(super) fn gaps(&self) -> Vec<String> {
         let Sweep { seeds, unreached, .. } = self;
         let none = (self.pass == 0).then(|| "no run passed".to_owned());
         let idle = unreached.faults_without_effect.iter();
-        let idle = idle.map(|name| format!("the fault {name} struck often, and changed nothing"));
-        let absent = unreached.demanded.iter().filter(|_| *seeds >= DEMANDED_FROM);
+        let idle = idle.map(|name| format!("the fault {name} fired often but never had an effect"));
+        let absent = unreached.demanded.iter().filter(|_| *seeds >= COVERAGE_MIN_SEEDS);
         let absent = absent.map(|what| format!("none of {seeds} seeds had {what}"));
-        let rules = unreached.rules.iter().filter(|_| *seeds >= DEMANDED_FROM);
+        let rules = unreached.rules.iter().filter(|_| *seeds >= COVERAGE_MIN_SEEDS);
         let rules = rules.map(|name| {
-            format!("none of {seeds} seeds had a case for {}", mettle_scenarios::checks::id(name))
+            format!(
+                "none of {seeds} seeds exercised the check {}",
+                mettle_scenarios::checks::id(name)
+            )
         });
-        let calls = unreached.methods.iter().filter(|_| *seeds >= DEMANDED_FROM);
+        let calls = unreached.methods.iter().filter(|_| *seeds >= COVERAGE_MIN_SEEDS);
         let calls = calls.map(|path| format!("none of {seeds} seeds called {path}"));
         none.into_iter().chain(idle).chain(absent).chain(rules).chain(calls).collect()
     }
 }
 
-impl Night {
-    /// The night in a word.
-    pub(super) fn judge(&self) -> &'static str {
+impl NightlyRun {
+    /// Returns the verdict: `green`, `red` or `unfinished`.
+    pub(super) fn compute_verdict(&self) -> &'static str {
         let failed = |part: &Part| part.outcome == Outcome::Fail;
         let is_red = self.sweep.failed > 0
             || self.sweep.undecided > 0
@@ -156,31 +158,32 @@ impl Night {
         }
     }
 
-    /// Why the night did not come to its end, if it did not.
-    pub(super) fn cut_short(&self) -> Option<String> {
-        let error = self.error.as_ref().map(|error| format!("The night ended early: {error}"));
-        let unfinished = "The night is unfinished: it still runs, or it was stopped.";
+    /// Returns why the run is incomplete, or `None` if it ran to the end.
+    pub(super) fn incomplete_reason(&self) -> Option<String> {
+        let error =
+            self.error.as_ref().map(|error| format!("The nightly run ended early: {error}"));
+        let unfinished = "The nightly run is unfinished: it is still running or was killed.";
         error.or_else(|| self.is_unfinished.then(|| unfinished.to_owned()))
     }
 
     pub(super) fn is_green(&self) -> bool {
-        self.judge() == "green"
+        self.compute_verdict() == "green"
     }
 
-    /// Which night it is, and how to make it again.
+    /// Returns two lines: the run's date and commit, and the command that reproduces it.
     pub(super) fn title(&self) -> String {
-        let Night { date, hours, seed_base, .. } = self;
+        let NightlyRun { date, hours, seed_base, .. } = self;
         let commit = self.commit.as_ref().map_or(String::new(), |it| format!(" of {it}"));
         let shard = self.shard.as_ref().map_or(String::new(), |it| format!(" --shard {it}"));
         format!(
             "nightly run {date}{commit}\n  \
-             again: cargo ci nightly --hours {hours} --seed-base {seed_base}{shard}"
+             reproduce: cargo ci nightly --hours {hours} --seed-base {seed_base}{shard}"
         )
     }
 
-    /// As the file that is kept.
+    /// Returns the contents of the run's JSON file.
     pub(super) fn json(&self) -> String {
-        let text = serde_json::to_string_pretty(self).expect("a night has only string keys");
+        let text = serde_json::to_string_pretty(self).expect("the record has only string keys");
         text + "\n"
     }
 }
@@ -189,47 +192,51 @@ impl Night {
 mod tests {
     use super::*;
 
-    fn good() -> Night {
-        let mut sweep = Sweep { seeds: DEMANDED_FROM - 1, pass: 9, ..Sweep::default() };
+    fn good() -> NightlyRun {
+        let mut sweep = Sweep { seeds: COVERAGE_MIN_SEEDS - 1, pass: 9, ..Sweep::default() };
         sweep.unreached.demanded.insert("a refusal".to_owned());
-        Night { sweep, ..Night::default() }
+        NightlyRun { sweep, ..NightlyRun::default() }
     }
 
     #[test]
-    fn a_night_is_red_for_each_reason_alone() {
+    fn each_reason_alone_makes_a_run_red() {
         assert!(good().is_green());
-        let mut nights = vec![good(); 12];
-        nights[11].slow_tier.push(Part { outcome: Outcome::Fail, ..Part::default() });
-        nights[0].sweep.failed = 1;
-        nights[1].sweep.pass = 0;
-        nights[2].canaries.push(Canary::default());
-        nights[3].plans.push(Part { outcome: Outcome::Fail, ..Part::default() });
-        nights[4].processes.outcome = Outcome::Fail;
-        nights[5].sweep.undecided = 1;
-        nights[6].sweep.unreached.faults_without_effect.insert("pause".to_owned());
-        nights[7].sweep.seeds = DEMANDED_FROM;
-        nights[8].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
-        nights[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
-        nights[9].error = Some("no result".to_owned());
-        nights[10].sweep = Sweep { seeds: DEMANDED_FROM, pass: 9, ..Sweep::default() };
-        nights[10].sweep.unreached.methods.insert("/etcdserverpb.KV/Put".to_owned());
-        assert!(nights.iter().all(|night| night.judge() == "red"));
+        let mut nightlies = vec![good(); 12];
+        nightlies[11].slow_tier.push(Part { outcome: Outcome::Fail, ..Part::default() });
+        nightlies[0].sweep.failed = 1;
+        nightlies[1].sweep.pass = 0;
+        nightlies[2].canaries.push(Canary::default());
+        nightlies[3].plans.push(Part { outcome: Outcome::Fail, ..Part::default() });
+        nightlies[4].processes.outcome = Outcome::Fail;
+        nightlies[5].sweep.undecided = 1;
+        nightlies[6].sweep.unreached.faults_without_effect.insert("pause".to_owned());
+        nightlies[7].sweep.seeds = COVERAGE_MIN_SEEDS;
+        nightlies[8].sweep = Sweep { seeds: COVERAGE_MIN_SEEDS, pass: 9, ..Sweep::default() };
+        nightlies[8].sweep.unreached.rules.insert("observe.logs_are_cut".to_owned());
+        nightlies[9].error = Some("no result".to_owned());
+        nightlies[10].sweep = Sweep { seeds: COVERAGE_MIN_SEEDS, pass: 9, ..Sweep::default() };
+        nightlies[10].sweep.unreached.methods.insert("/etcdserverpb.KV/Put".to_owned());
+        assert!(nightlies.iter().all(|nightly| nightly.compute_verdict() == "red"));
     }
 
     #[test]
-    fn an_unfinished_night_is_never_green() {
-        let mut night = Night { is_unfinished: true, ..good() };
-        assert_eq!(night.judge(), "unfinished");
-        night.sweep.pass = 0;
-        assert_eq!(night.judge(), "unfinished", "a gap may still close");
-        night.sweep.failed = 1;
-        assert_eq!(night.judge(), "red");
+    fn an_unfinished_run_is_never_green() {
+        let mut nightly = NightlyRun { is_unfinished: true, ..good() };
+        assert_eq!(nightly.compute_verdict(), "unfinished");
+        nightly.sweep.pass = 0;
+        assert_eq!(
+            nightly.compute_verdict(),
+            "unfinished",
+            "an unfinished run may still close a coverage gap"
+        );
+        nightly.sweep.failed = 1;
+        assert_eq!(nightly.compute_verdict(), "red");
     }
 
     #[test]
-    fn a_kept_night_reads_back_and_older_ones_too() {
-        let night = good();
-        assert_eq!(serde_json::from_str::<Night>(&night.json()).unwrap(), night);
-        assert!(serde_json::from_str::<Night>("{\"date\":\"2026-12-18\",\"gone\":1}").is_ok());
+    fn current_and_older_records_can_be_read() {
+        let nightly = good();
+        assert_eq!(serde_json::from_str::<NightlyRun>(&nightly.json()).unwrap(), nightly);
+        assert!(serde_json::from_str::<NightlyRun>("{\"date\":\"2026-12-18\",\"gone\":1}").is_ok());
     }
 }

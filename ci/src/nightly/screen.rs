@@ -1,14 +1,14 @@
-//! What a night says on the terminal: one line while it runs, one screen at its end.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
+//! Terminal output of a nightly run: a progress line, and a final summary that fits one screen.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 
 use std::io::{IsTerminal as _, Write as _};
 
 use anstream::{eprintln, println};
 
-use super::FOLDER;
-use super::record::{Night, Outcome, Part};
+use super::OUTPUT_DIR;
+use super::record::{NightlyRun, Outcome, Part};
 
-/// Groups that the last screen shows; the page has all.
+/// The maximum number of failures in the summary. The HTML page lists all of them.
 const GROUPS: usize = 4;
 
 pub(super) fn say(text: &str) {
@@ -20,7 +20,7 @@ pub(super) fn warn(text: &str) {
     eprintln!("{text}");
 }
 
-/// Replaces the line that tells how far the night is. A file gets lines instead.
+/// Overwrites the progress line. If stderr is not a terminal, prints a new line instead.
 pub(super) fn progress(text: &str) {
     clear();
     if std::io::stderr().is_terminal() {
@@ -37,18 +37,18 @@ fn clear() {
     }
 }
 
-/// The last screen.
-pub(super) fn summary(night: &Night) {
+/// Prints the final summary.
+pub(super) fn summary(nightly: &NightlyRun) {
     clear();
-    println!("{}", text(night));
+    println!("{}", text(nightly));
 }
 
-fn text(night: &Night) -> String {
-    let sweep = &night.sweep;
+fn text(nightly: &NightlyRun) -> String {
+    let sweep = &nightly.sweep;
     let mut lines = vec![
-        format!("{}: {}", night.verdict.to_uppercase(), night.title()),
+        format!("{}: {}", nightly.verdict.to_uppercase(), nightly.title()),
         format!(
-            "  sweep      {} runs: {} pass, {} failed, {} undecided; {:.0} runs a core-hour",
+            "  sweep      {} runs: {} pass, {} failed, {} undecided; {:.0} runs per core-hour",
             sweep.runs,
             sweep.pass,
             sweep.failed,
@@ -56,29 +56,29 @@ fn text(night: &Night) -> String {
             sweep.runs_per_core_hour()
         ),
     ];
-    let caught = night.canaries.iter().filter(|canary| canary.caught).count();
-    let odd = night.canaries.iter().filter(|canary| canary.caught && canary.complaint.is_some());
+    let caught = nightly.canaries.iter().filter(|canary| canary.caught).count();
+    let odd = nightly.canaries.iter().filter(|canary| canary.caught && canary.complaint.is_some());
     let odd = match odd.count() {
         0 => String::new(),
-        odd => format!(", {odd} not as the table of planted bugs says"),
+        odd => format!(", {odd} of them not in the way that planted.toml expects"),
     };
-    lines.push(format!("  canaries   {caught} of {} caught{odd}", night.canaries.len()));
-    let passed = night.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
-    lines.push(format!("  plans      {passed} of {} pass", night.plans.len()));
-    let outcome = match night.processes.outcome {
+    lines.push(format!("  canaries   {caught} of {} caught{odd}", nightly.canaries.len()));
+    let passed = nightly.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
+    lines.push(format!("  plans      {passed} of {} pass", nightly.plans.len()));
+    let outcome = match nightly.processes.outcome {
         Outcome::Pass => "pass",
         Outcome::Fail => "FAILED",
         Outcome::Skipped => "skipped",
     };
-    let note = night.processes.note.lines().last().unwrap_or_default();
+    let note = nightly.processes.note.lines().last().unwrap_or_default();
     lines.push(format!("  processes  {outcome}: {note}"));
-    let missed = night.canaries.iter().filter(|canary| !canary.caught);
+    let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
-    let failed = night.plans.iter().chain([&night.processes]).chain(&night.slow_tier);
+    let failed = nightly.plans.iter().chain([&nightly.processes]).chain(&nightly.slow_tier);
     let failed = failed.filter(|part| part.outcome == Outcome::Fail);
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
-    let groups = night.groups.iter().map(|it| {
-        let small = it.small.as_ref().map(|small| format!(" ({} left)", small.words()));
+    let groups = nightly.groups.iter().map(|it| {
+        let small = it.small.as_ref().map(|small| format!(" (shrunk to {})", small.size_text()));
         let small = small.unwrap_or_default();
         (format!("{} × {}: {}{small}", it.count, it.checker, it.sentence), &it.repro)
     });
@@ -90,11 +90,11 @@ fn text(night: &Night) -> String {
         lines.push(format!("  and {} more", bad.len() - GROUPS));
     }
     if let [gap, others @ ..] = sweep.gaps().as_slice() {
-        let more = if others.is_empty() { "" } else { "; the page has more" };
-        lines.push(format!("  too little {gap}{more}"));
+        let more = if others.is_empty() { "" } else { "; see the page for more gaps" };
+        lines.push(format!("  coverage   {gap}{more}"));
     }
-    lines.extend(night.cut_short().map(|why| format!("  {why}")));
-    lines.push(format!("  page       {FOLDER}/index.html"));
+    lines.extend(nightly.incomplete_reason().map(|why| format!("  {why}")));
+    lines.push(format!("  page       {OUTPUT_DIR}/index.html"));
     lines.join("\n")
 }
 
@@ -106,8 +106,8 @@ mod tests {
     #[test]
     fn the_last_screen_is_one_screen() {
         let canary = Canary { bug: "R2".into(), repro: "again".into(), ..Canary::default() };
-        let night = Night { canaries: vec![canary; 30], ..Night::default() };
-        let text = text(&night);
+        let nightly = NightlyRun { canaries: vec![canary; 30], ..NightlyRun::default() };
+        let text = text(&nightly);
         assert!(text.lines().count() <= 24 && text.contains("and 26 more"), "{text}");
     }
 }

@@ -1,4 +1,4 @@
-//! The parts of a night that take as long as they take: builds and real processes.
+//! The steps of a nightly run that ignore its time limit: builds, tests with real processes, and `cargo ci all`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -14,41 +14,43 @@ use crate::tune::tune;
 
 const PROCESSES: [&str; 5] = ["test", "--test", "it", "--test", "real"];
 
-/// A simulator that sweeps.
+/// The simulator build that runs the sweep.
 pub(super) enum Sweeper {
-    /// A command of cargo.
+    /// A Cargo alias: `sim` or `sim-lto`.
     Cargo(&'static str),
-    /// A program of its own.
+    /// The path of the binary built by `cargo ci tune`.
     Program(PathBuf),
 }
 
 impl Sweeper {
-    /// Builds the one that makes most runs in so many hours, its build included in the thought.
-    /// `cargo sim` is built already.
+    /// Builds the simulator variant that completes the most runs in `hours`, allowing for its build time.
+    /// The caller has already built `cargo sim`.
     fn build(root: &Path, hours: f64) -> Result<Sweeper, String> {
         if hours >= 3.0 {
             match tune(root) {
                 Ok(program) => return Ok(Sweeper::Program(program)),
                 Err(error) => {
-                    screen::warn(&format!("nightly: runs take longer than they could: {error}"));
+                    screen::warn(&format!(
+                        "nightly: using a slower simulator because `cargo ci tune` failed: {error}"
+                    ));
                 }
             }
         }
-        optimised(hours).map_or(Ok(Sweeper::Cargo("sim")), |word| Sweeper::of_cargo(root, word))
+        optimised(hours).map_or(Ok(Sweeper::Cargo("sim")), |alias| Sweeper::of_cargo(root, alias))
     }
 
-    /// Builds the simulator behind a command of cargo.
-    fn of_cargo(root: &Path, word: &'static str) -> Result<Sweeper, String> {
-        builds(cargo(root).args([word, "list"])).then_some(Sweeper::Cargo(word)).ok_or_else(|| {
-            format!("the simulator does not build: see what `cargo {word} list` says")
-        })
+    /// Builds the simulator that a Cargo alias runs.
+    fn of_cargo(root: &Path, alias: &'static str) -> Result<Sweeper, String> {
+        builds(cargo(root).args([alias, "list"])).then_some(Sweeper::Cargo(alias)).ok_or_else(
+            || format!("cannot build the simulator: run `cargo {alias} list` to see the errors"),
+        )
     }
 
     pub(super) fn command(&self, root: &Path) -> Command {
         match self {
-            Sweeper::Cargo(word) => {
+            Sweeper::Cargo(alias) => {
                 let mut command = cargo(root);
-                command.arg(word);
+                command.arg(alias);
                 command
             }
             Sweeper::Program(program) => {
@@ -60,8 +62,8 @@ impl Sweeper {
     }
 }
 
-/// The command of a second build, if that build pays in so many hours. docs/simulator.md
-/// has the figures.
+/// Returns the alias of the optimised simulator, if a sweep of `hours` is long enough to repay its build time.
+/// See `docs/simulator.md` for the measurements.
 fn optimised(hours: f64) -> Option<&'static str> {
     (hours >= 0.5).then_some("sim-lto")
 }
@@ -70,17 +72,17 @@ fn builds(command: &mut Command) -> bool {
     command.stdout(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
-/// Builds the simulator, the one that sweeps too, and the tests of real processes; answers whether the
-/// latter can be built.
+/// Builds `cargo sim`, the simulator for the sweep, and the tests with real processes. The returned flag says whether
+/// those tests compiled.
 pub(super) fn build(root: &Path, hours: f64) -> Result<(Sweeper, bool), String> {
-    screen::say("nightly: builds the simulator; the clock starts when all is built");
+    screen::say("nightly: building the simulator; the clock starts after all builds");
     Sweeper::of_cargo(root, "sim")?;
     let sweeper = Sweeper::build(root, hours)?;
-    screen::say("nightly: builds the test of real processes, which takes minutes the first time");
+    screen::say("nightly: building the tests with real processes (takes minutes the first time)");
     Ok((sweeper, builds(cargo(root).args(PROCESSES).args(["--no-run", "--quiet"]))))
 }
 
-/// The commit of the tree, if git knows it.
+/// Returns the short hash of `HEAD`, or `None` outside a git checkout.
 pub(super) fn commit(root: &Path) -> Option<String> {
     let mut git = Command::new("git");
     let output = git.current_dir(root).args(["rev-parse", "--short", "HEAD"]).output().ok()?;
@@ -88,31 +90,32 @@ pub(super) fn commit(root: &Path) -> Option<String> {
     Some(text.trim().to_owned())
 }
 
-/// What `cargo sim … --json` printed.
-pub(super) fn sim<T: DeserializeOwned>(root: &Path, words: &[&str]) -> Result<T, String> {
-    answer(root, words).map(|(object, _)| object)
+/// Runs `cargo sim … --json` and parses its output.
+pub(super) fn sim<T: DeserializeOwned>(root: &Path, arguments: &[&str]) -> Result<T, String> {
+    sim_output(root, arguments).map(|(object, _)| object)
 }
 
-/// The JSON of a command, and whether its exit code was 0.
-pub(super) fn answer<T: DeserializeOwned>(
+/// Runs `cargo sim … --json`. Returns the parsed output and whether the exit code was 0.
+pub(super) fn sim_output<T: DeserializeOwned>(
     root: &Path,
-    words: &[&str],
+    arguments: &[&str],
 ) -> Result<(T, bool), String> {
-    let output = cargo(root).arg("sim").args(words).arg("--json").output();
-    let output = output.map_err(|cause| format!("the simulator cannot be started: {cause}"))?;
-    let object = serde_json::from_slice(&output.stdout)
-        .map_err(|_| format!("cargo sim {} gave no result: {}", words.join(" "), end(&output)))?;
+    let output = cargo(root).arg("sim").args(arguments).arg("--json").output();
+    let output = output.map_err(|cause| format!("cannot start the simulator: {cause}"))?;
+    let object = serde_json::from_slice(&output.stdout).map_err(|_| {
+        format!("cargo sim {} printed no valid JSON: {}", arguments.join(" "), stderr_tail(&output))
+    })?;
     Ok((object, output.status.success()))
 }
 
-/// The last lines of what a command had to say.
-fn end(output: &Output) -> String {
+/// Returns the last five non-empty lines of a command's stderr.
+fn stderr_tail(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(5)..].join("\n")
 }
 
-/// Real processes on this machine.
+/// Runs the tests that start real server processes on this machine.
 pub(super) fn processes(root: &Path, are_built: bool) -> Part {
     let mut part = Part {
         name: "real processes".to_owned(),
@@ -121,7 +124,7 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
         ..Part::default()
     };
     if !are_built {
-        "the tests do not compile; the command shows why".clone_into(&mut part.note);
+        "the tests do not compile; run the command to see why".clone_into(&mut part.note);
         return part;
     }
     screen::progress("real processes");
@@ -129,14 +132,14 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
         Ok(output) => {
             let success = output.status.success();
             part.outcome = if success { Outcome::Pass } else { Outcome::Fail };
-            part.note = told(&String::from_utf8_lossy(&output.stdout));
+            part.note = test_summary(&String::from_utf8_lossy(&output.stdout));
         }
-        Err(cause) => part.note = format!("cargo cannot be started: {cause}"),
+        Err(cause) => part.note = format!("cannot start cargo: {cause}"),
     }
     part
 }
 
-/// Every part of `cargo ci all` but the swarm, which the night sweeps itself.
+/// Runs every part of `cargo ci all` except `swarm`, which the nightly sweep covers.
 pub(super) fn slow_tier(root: &Path) -> Vec<Part> {
     let run = |part: &all::Part| Part {
         name: part.name(),
@@ -147,8 +150,8 @@ pub(super) fn slow_tier(root: &Path) -> Vec<Part> {
     all::Part::value_variants().iter().filter(|part| **part != all::Part::Swarm).map(run).collect()
 }
 
-/// The tests that failed, and the sum.
-fn told(text: &str) -> String {
+/// Extracts the failed tests and the totals from the output of `cargo test`.
+fn test_summary(text: &str) -> String {
     let failed = text.lines().filter(|line| line.starts_with("test ") && line.ends_with("FAILED"));
     let sum = text.lines().filter_map(|line| line.strip_prefix("test result: "));
     let sum = sum.map(|line| line.split("; finished").next().unwrap_or(line));
@@ -160,16 +163,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_test_run_is_told_by_its_failures_and_its_sum() {
+    fn a_test_summary_has_failures_and_totals() {
         let text = "running 2 tests\ntest a ... ok\ntest b ... FAILED\n\n\
                     test result: FAILED. 1 passed; 1 failed; finished in 0.1s\n";
-        assert_eq!(told(text), "test b ... FAILED\nFAILED. 1 passed; 1 failed");
+        assert_eq!(test_summary(text), "test b ... FAILED\nFAILED. 1 passed; 1 failed");
     }
 
     #[test]
-    fn a_short_night_builds_no_second_simulator() {
+    fn a_short_run_builds_no_second_simulator() {
         assert_eq!((optimised(0.4), optimised(0.5)), (None, Some("sim-lto")));
-        // No cargo can start in a folder that is not there.
+        // Starting Cargo in a missing directory fails, so success shows that nothing was built.
         let sweeper = Sweeper::build(Path::new("/no/such/folder"), 0.4);
         assert!(matches!(sweeper, Ok(Sweeper::Cargo("sim"))));
     }

@@ -1,19 +1,19 @@
-//! The sweep of a nightly run: one `sweep` command over fresh seeds of every swarm, until the time is up.
+//! Runs the nightly sweep: one `sweep` command over fresh seeds of every swarm scenario, until the time limit.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use serde::Deserialize;
 
-use super::FOLDER;
+use super::OUTPUT_DIR;
 use super::groups::{self, Bucket};
-use super::record::{Night, Sweep, Unreached};
+use super::record::{NightlyRun, Sweep, Unreached};
 use super::steps::Sweeper;
 
 /// The sweep ends after this many failures, which limits the disk space of reports and the time for shrinking.
 const FAILURES_MAX: &str = "20";
 
-/// The sweep lasts this long even if the other parts used up the time.
+/// The minimum duration of the sweep, even if the other parts used up the time limit.
 const HOURS_MIN: f64 = 0.01;
 
 /// The fields of `sweep --json` that a nightly run uses.
@@ -45,31 +45,31 @@ pub(super) fn sweep(
     root: &Path,
     sweeper: &Sweeper,
     hours: f64,
-    night: &mut Night,
+    nightly: &mut NightlyRun,
 ) -> Result<(), String> {
-    let (reports, hours) = (format!("{FOLDER}/reports"), hours.max(HOURS_MIN).to_string());
+    let (reports, hours) = (format!("{OUTPUT_DIR}/reports"), hours.max(HOURS_MIN).to_string());
     let mut command = sweeper.command(root);
     command.args([
         "sweep",
         "scenarios/swarm",
         "--fresh",
         "--seed-base",
-        &night.seed_base,
+        &nightly.seed_base,
         "--hours",
         &hours,
     ]);
     command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--shrink", "--json"]);
     command.args(["--report-dir", &reports, "--keep", &format!("{reports}/sweep.ndjson")]);
-    command.args(night.shard.iter().flat_map(|shard| ["--shard", shard]));
+    command.args(nightly.shard.iter().flat_map(|shard| ["--shard", shard]));
     let output = command.stderr(Stdio::inherit()).output();
     let output = output.map_err(|cause| format!("cannot start the simulator: {cause}"))?;
     let summary = serde_json::from_slice(&output.stdout)
         .map_err(|_| format!("the sweep ended without a result ({})", output.status))?;
-    record(summary, night);
+    record(summary, nightly);
     Ok(())
 }
 
-fn record(summary: Summary, night: &mut Night) {
+fn record(summary: Summary, nightly: &mut NightlyRun) {
     let has_fired = |name: &&str| summary.faults.iter().any(|it| it.name == *name && it.fired > 0);
     let unreached = Unreached {
         faults: mettle_scenarios::fault::words()
@@ -81,12 +81,12 @@ fn record(summary: Summary, night: &mut Night) {
         ..summary.unreached
     };
     let (first, end) = summary.seeds.split_once("..").unwrap_or_default();
-    night.first_seed = first.parse().unwrap_or(0);
-    // The shards of a sweep share its seeds, and each makes only some of a seed's runs.
-    let shards = night.shard.as_ref().and_then(|shard| shard.split_once('/')?.1.parse().ok());
+    nightly.first_seed = first.parse().unwrap_or(0);
+    // Each shard performs only some of a seed's runs, so the seed count is divided by the number of shards.
+    let shards = nightly.shard.as_ref().and_then(|shard| shard.split_once('/')?.1.parse().ok());
     let core_seconds = summary.runs as f64 * 3600.0 / summary.runs_per_core_hour.max(0.001);
-    night.sweep = Sweep {
-        seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(night.first_seed)
+    nightly.sweep = Sweep {
+        seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(nightly.first_seed)
             / shards.unwrap_or(1),
         runs: summary.runs,
         pass: summary.pass,
@@ -99,7 +99,7 @@ fn record(summary: Summary, night: &mut Night) {
         peak_mb: summary.peak_mb,
         unreached,
     };
-    night.groups = groups::of(summary.buckets);
+    nightly.groups = groups::of(summary.buckets);
 }
 
 #[cfg(test)]
@@ -123,19 +123,19 @@ mod tests {
             "buckets": [bucket(100, None, json!("no time")), bucket(104, Some("target/nightly/reports/x"), shrunk)],
             "faults": [{ "name": "kill", "fired": 3 }], "faults_without_effect": ["kill"], "unreached": {},
         });
-        let mut night = Night { shard: Some("1/2".to_owned()), ..Night::default() };
-        record(serde_json::from_value(summary).unwrap(), &mut night);
-        assert_eq!((night.first_seed, night.sweep.seeds, night.sweep.failed), (100, 3, 4));
-        let faults = &night.sweep.unreached.faults;
+        let mut nightly = NightlyRun { shard: Some("1/2".to_owned()), ..NightlyRun::default() };
+        record(serde_json::from_value(summary).unwrap(), &mut nightly);
+        assert_eq!((nightly.first_seed, nightly.sweep.seeds, nightly.sweep.failed), (100, 3, 4));
+        let faults = &nightly.sweep.unreached.faults;
         assert!(faults.contains("pause") && !faults.contains("kill"));
-        let [group] = &night.groups[..] else { panic!("{:?}", night.groups) };
+        let [group] = &nightly.groups[..] else { panic!("{:?}", nightly.groups) };
         assert_eq!(
             (&*group.checker, group.count, group.report.as_deref()),
             ("raft.one_leader", 4, Some("reports/x"))
         );
         let small = group.small.as_ref().unwrap();
         assert_eq!(
-            (&*small.report, small.words()),
+            (&*small.report, small.size_text()),
             ("../../target/shrunk/x", "1 fault, 2 operations".into())
         );
     }

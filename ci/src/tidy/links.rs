@@ -1,10 +1,10 @@
-//! The relative links of Markdown pages lead to files and headings that exist, and so do the source paths they quote.
+//! Checks that relative links and quoted source paths in Markdown files refer to files and headings that exist.
 
 use std::path::Path;
 
 use super::{Finding, files};
 
-/// Quoted text that starts with one of these is a path from the root.
+/// Text in backticks that starts with one of these prefixes is treated as a path from the repository root.
 const DIRECTORIES: [&str; 7] =
     ["server/", "sim/", "checker/", "reports/", "ci/", "docs/", "scenarios/src/"];
 
@@ -42,7 +42,7 @@ pub(super) fn check(root: &Path) -> Vec<Finding> {
     findings
 }
 
-/// The anchors that GitHub gives the headings of a page.
+/// Returns the anchors that GitHub generates for the headings of a page.
 fn anchors(page: &str) -> impl Iterator<Item = String> {
     page.lines().filter(|line| line.starts_with('#')).map(|line| {
         let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");

@@ -1,5 +1,6 @@
-//! The lock files of crates that are workspaces of their own. `cargo build` in the root does not look at them, so
-//! they stay behind when a library comes to a crate that such a workspace uses.
+//! Checks that the lock files of nested workspaces are up to date.
+//!
+//! `cargo build` in the root ignores them, so they go stale when a crate that they depend on gains a dependency.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,30 +9,34 @@ use super::{Finding, Source};
 use crate::cargo;
 
 pub(super) fn check(root: &Path, sources: &[Source]) -> Vec<Finding> {
-    let is_current = |folder: &PathBuf| {
-        let manifest = folder.join("Cargo.toml");
+    let is_current = |directory: &PathBuf| {
+        let manifest = directory.join("Cargo.toml");
         let manifest = manifest.to_string_lossy();
-        let words = ["update", "--quiet", "--workspace", "--locked", "--manifest-path", &*manifest];
-        cargo::output(root, &words).is_some()
+        let args = ["update", "--quiet", "--workspace", "--locked", "--manifest-path", &*manifest];
+        cargo::output(root, &args).is_some()
     };
-    let old = workspaces(root, sources).into_iter().filter(|folder| !is_current(folder));
-    old.map(|folder| {
-        let folder = folder.display();
-        let remedy = format!("cargo update --workspace --manifest-path {folder}/Cargo.toml");
-        Finding { place: format!("{folder}/Cargo.lock"), what: format!("is out of date: {remedy}") }
+    let old = workspaces(root, sources).into_iter().filter(|directory| !is_current(directory));
+    old.map(|directory| {
+        let directory = directory.display();
+        let remedy = format!("cargo update --workspace --manifest-path {directory}/Cargo.toml");
+        Finding {
+            place: format!("{directory}/Cargo.lock"),
+            what: format!("is out of date: {remedy}"),
+        }
     })
     .collect()
 }
 
-/// The folders below the root whose manifest begins a workspace.
+/// Returns the directories under `root` whose manifest has a `[workspace]` table.
 fn workspaces(root: &Path, sources: &[Source]) -> BTreeSet<PathBuf> {
-    let folders = sources.iter().flat_map(|source| Path::new(&source.path).ancestors().skip(1));
-    let folders: BTreeSet<&Path> = folders.filter(|folder| *folder != Path::new("")).collect();
-    let begins_one = |folder: &&Path| {
-        let manifest = std::fs::read_to_string(root.join(folder).join("Cargo.toml"));
+    let directories = sources.iter().flat_map(|source| Path::new(&source.path).ancestors().skip(1));
+    let directories: BTreeSet<&Path> =
+        directories.filter(|directory| *directory != Path::new("")).collect();
+    let is_workspace = |directory: &&Path| {
+        let manifest = std::fs::read_to_string(root.join(directory).join("Cargo.toml"));
         manifest.is_ok_and(|text| text.lines().any(|line| line.trim() == "[workspace]"))
     };
-    folders.into_iter().filter(begins_one).map(Path::to_owned).collect()
+    directories.into_iter().filter(is_workspace).map(Path::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -39,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn workspaces_of_their_own_are_found_and_the_root_is_not() {
+    fn nested_workspaces_are_found_and_the_root_is_not() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the root");
         let found = workspaces(root, &crate::tidy::sources(root));
         let found: Vec<String> = found.iter().map(|it| it.display().to_string()).collect();

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use anstream::{eprintln, println};
 
-/// A broken rule: the place, the problem, and the remedy.
+/// A rule violation: its location, and a message that gives the problem and the remedy.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) place: String,
@@ -24,14 +24,14 @@ impl fmt::Display for Finding {
     }
 }
 
-/// A source file: its path below the root and its text.
+/// A source file: its path relative to the workspace root, and its text.
 pub(crate) struct Source {
     pub(crate) path: String,
     pub(crate) text: String,
 }
 
 impl Source {
-    /// The text without its tests: nothing of a file that is all tests or benches.
+    /// Returns the text before the test module, or nothing for a test, benchmark or fuzz file.
     fn without_tests(&self) -> &str {
         let is_test =
             ["/tests/", "/benches/", "/fuzz/"].iter().any(|part| self.path.contains(part))
@@ -44,8 +44,8 @@ impl Source {
     }
 }
 
-/// Prints the findings of all rules. Returns whether there is none.
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
+/// Runs all rules and prints their findings. Returns `true` if there are none.
+#[allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 pub(crate) fn run(root: &Path) -> bool {
     let findings = all(root);
     for finding in &findings {
@@ -59,7 +59,7 @@ pub(crate) fn run(root: &Path) -> bool {
     findings.is_empty()
 }
 
-/// All rules over the whole tree.
+/// Runs all rules on the whole repository.
 fn all(root: &Path) -> Vec<Finding> {
     let sources = sources(root);
     let mut findings: Vec<Finding> = sources.iter().flat_map(source::check).collect();
@@ -70,7 +70,7 @@ fn all(root: &Path) -> Vec<Finding> {
     findings
 }
 
-/// Every Rust file of ours, sorted.
+/// Reads every Rust file in the repository, sorted by path.
 fn sources(root: &Path) -> Vec<Source> {
     let read = |path: PathBuf| {
         let text = std::fs::read_to_string(root.join(&path)).ok()?;
@@ -79,7 +79,7 @@ fn sources(root: &Path) -> Vec<Source> {
     files(root, "rs").into_iter().filter_map(read).collect()
 }
 
-/// Every file of ours with this extension, sorted, relative to the root.
+/// Returns the sorted paths, relative to `root`, of all files with this extension outside build output.
 pub(crate) fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut directories = vec![PathBuf::new()];

@@ -1,4 +1,6 @@
-//! Each `planted!` in the server names a bug of `planted.toml` and is a statement of its own, and each bug has a site.
+//! Checks the server's `planted!` sites against `planted.toml`.
+//!
+//! Each site must name a known bug and be a statement of its own, and each bug must have a site.
 
 use std::collections::BTreeSet;
 
@@ -32,17 +34,18 @@ fn against(sources: &[Source], bugs: &BTreeSet<&str>) -> Vec<Finding> {
             for name in site.split(')').next().unwrap_or_default().split('"').skip(1).step_by(2) {
                 unplanted.remove(name);
                 if !bugs.contains(name) {
-                    find(format!("{name} is no label in {TABLE}"));
+                    find(format!("{name} is not a label in {TABLE}"));
                 }
             }
         }
     }
-    let missing = |name| Finding { place: TABLE.into(), what: format!("{name} has no site") };
+    let missing =
+        |name| Finding { place: TABLE.into(), what: format!("{name} has no planted! site") };
     findings.extend(unplanted.into_iter().map(missing));
     findings
 }
 
-/// Whether the site is in a statement that can be deleted without touching correct code.
+/// Returns whether the site is a statement that can be deleted without touching correct code.
 fn is_statement(before: &str, site: &str) -> bool {
     let Some(before) = before.strip_suffix("if ") else { return false };
     let mut depth = 0;
@@ -73,7 +76,7 @@ mod tests {
     fn sites_and_labels_must_match() {
         assert_eq!(
             found(r#"if planted!("b") {}"#),
-            [format!("b is no label in {TABLE}"), "a has no site".into()]
+            [format!("b is not a label in {TABLE}"), "a has no planted! site".into()]
         );
     }
 

@@ -1,11 +1,11 @@
-//! Rules for one source file: its size, its module doc, biased selects, no test that never runs.
+//! Per-file rules: a size limit, a module doc, only biased `select!`, and no test that never runs.
 
 use super::{Finding, Source};
 
-/// Lines of a file without its tests. Aim at 100-250.
+/// The maximum number of lines in a file, not counting its tests. Aim for 100-250.
 const LINES_MAX: usize = 500;
 
-/// Marks a test for the slow tier.
+/// The attribute that marks a slow test.
 const SLOW: &str = "#[ignore = \"slow: `cargo ci all` runs it\"]";
 
 /// The test targets that use `mettle-testing` in place of libtest.
@@ -29,7 +29,7 @@ pub(super) fn check(source: &Source) -> Vec<Finding> {
     for (at, line) in source.text.lines().enumerate() {
         let line = line.trim_start();
         if line.starts_with("#[ignore") && line != SLOW {
-            find(at + 1, format!("only slow tests are ignored: write {SLOW}"));
+            find(at + 1, format!("only slow tests may be ignored: write {SLOW}"));
         }
         let has_own_harness = OWN_HARNESS.iter().any(|target| source.path.starts_with(target));
         if has_own_harness && (line.starts_with("#[tokio::test") || line.starts_with("#[ignore")) {
@@ -43,7 +43,7 @@ pub(super) fn check(source: &Source) -> Vec<Finding> {
     findings
 }
 
-/// `select!` whose next word is not `biased;`.
+/// Returns the line number and text of each `select!` that does not start with `biased;`.
 fn unbiased_selects(text: &str) -> Vec<(usize, String)> {
     let lines: Vec<&str> = text.lines().collect();
     let mut found = Vec::new();
@@ -74,12 +74,12 @@ mod tests {
     #[test]
     fn a_file_without_a_module_doc_is_found() {
         assert_eq!(places("a.rs", "fn main() {}\n").len(), 1);
-        assert!(places("a.rs", "//! A room.\nfn main() {}\n").is_empty());
+        assert!(places("a.rs", "//! A module.\nfn main() {}\n").is_empty());
     }
 
     #[test]
     fn a_select_that_is_not_biased_is_found() {
-        let fair = "//! A room.\ntokio::select! {\n    biased;\n    x = y => {}\n}\n";
+        let fair = "//! A module.\ntokio::select! {\n    biased;\n    x = y => {}\n}\n";
         assert!(places("a.rs", fair).is_empty());
         let unfair = fair.replace("    biased;\n", "");
         assert_eq!(places("a.rs", &unfair).len(), 1);
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn an_ignored_test_is_found() {
-        let run = "//! A room.\n#[test]\nfn f() {}\n";
+        let run = "//! A module.\n#[test]\nfn f() {}\n";
         assert!(places("a.rs", run).is_empty());
         let ignored = run.replace("#[test]", "#[test]\n#[ignore = \"long\"]");
         assert_eq!(places("a.rs", &ignored).len(), 1);
@@ -100,9 +100,9 @@ mod tests {
 
     #[test]
     fn a_long_file_is_found_and_its_tests_do_not_count() {
-        let long = format!("//! A room.\n{}", "fn f() {}\n".repeat(LINES_MAX));
+        let long = format!("//! A module.\n{}", "fn f() {}\n".repeat(LINES_MAX));
         assert_eq!(places("a.rs", &long).len(), 1);
-        let tests = format!("//! A room.\n\n#[cfg(test)]\nmod tests {{\n{}", "\n".repeat(700));
+        let tests = format!("//! A module.\n\n#[cfg(test)]\nmod tests {{\n{}", "\n".repeat(700));
         assert!(places("a.rs", &tests).is_empty());
     }
 }

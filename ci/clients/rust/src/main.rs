@@ -1,14 +1,15 @@
-//! The story of `ci/clients/README.md` with `etcd-client`.
+//! Exercises KV, transactions, watches, leases and cluster status through the `etcd-client` crate.
 
 use std::time::Duration;
 
 use etcd_client::{
-    Client, Compare, CompareOp, DeleteOptions, Error, EventType, PutOptions, Txn, TxnOp, WatchOptions,
+    Client, Compare, CompareOp, DeleteOptions, Error, EventType, PutOptions, Txn, TxnOp,
+    WatchOptions,
 };
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
-    let endpoint = std::env::var("ENDPOINT").expect("ENDPOINT says where the server is");
+    let endpoint = std::env::var("ENDPOINT").expect("set ENDPOINT to the server's address");
     let mut client = Client::connect([endpoint], None).await?;
 
     client.put("rust/a", "1", None).await?;
@@ -27,7 +28,7 @@ async fn main() -> Result<(), Error> {
     client.delete("rust/watched/x", None).await?;
     let mut seen = Vec::new();
     while seen.len() < 2 {
-        let told = watch.message().await?.expect("the stream goes on");
+        let told = watch.message().await?.expect("the watch stream must stay open");
         seen.extend(told.events().iter().map(etcd_client::Event::event_type));
     }
     assert_eq!(seen, [EventType::Put, EventType::Delete]);
@@ -40,7 +41,10 @@ async fn main() -> Result<(), Error> {
     for _ in 0..6 {
         tokio::time::sleep(Duration::from_millis(600)).await;
         keeper.keep_alive().await?;
-        assert_eq!(answers.message().await?.expect("the stream goes on").ttl(), 2);
+        assert_eq!(
+            answers.message().await?.expect("the keep-alive stream must stay open").ttl(),
+            2
+        );
     }
     assert_eq!(client.get("rust/kept", None).await?.kvs().len(), 1);
     assert!(client.get("rust/ends", None).await?.kvs().is_empty());

@@ -1,6 +1,6 @@
-//! What a source file imports from its own crate: `use` trees, paths in code, and paths in macros.
+//! Finds what a source file imports from its own crate: `use` trees, paths in code, and paths in macro arguments.
 //!
-//! Test modules are left out. A name that `lib.rs` only hands on counts for the room that defines it.
+//! Test modules are skipped. A name that `lib.rs` re-exports counts as an import of the module that defines it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,54 +11,59 @@ use syn::visit::{self, Visit};
 use super::super::Finding;
 use super::layout::{Crate, File};
 
-/// A room that a file imports, and where.
+/// An import of a top-level module, with its line number.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Import {
-    pub(super) room: String,
+    pub(super) top_module: String,
     pub(super) line: usize,
 }
 
-/// The rooms that a file imports, its own room included, in the order of the file.
+/// Returns the file's imports of top-level modules, including its own module, in source order.
 pub(super) fn of(
     file: &File<'_>,
     layout: &Crate<'_>,
-    doors: &BTreeMap<String, String>,
+    reexports: &BTreeMap<String, String>,
 ) -> Result<Vec<Import>, Finding> {
     let parsed = parse(file)?;
-    let rooms: BTreeSet<&str> = layout.files.iter().map(|file| file.room.as_str()).collect();
-    // In `lib.rs` and `main.rs` a path may also start with the room itself.
-    let bare = if file.module.is_empty() { rooms.clone() } else { BTreeSet::new() };
+    let top_modules: BTreeSet<&str> =
+        layout.files.iter().map(|file| file.top_module.as_str()).collect();
+    // In `lib.rs` and `main.rs`, a path may start with a top-level module's name, without `crate::`.
+    let bare = if file.module.is_empty() { top_modules.clone() } else { BTreeSet::new() };
     let mut collector = Collector { module: file.module.clone(), bare, paths: Vec::new() };
     collector.visit_file(&parsed);
-    let room = |path: &[String]| -> Option<String> {
+    let top_module = |path: &[String]| -> Option<String> {
         let first = path.first()?;
-        if rooms.contains(first.as_str()) {
+        if top_modules.contains(first.as_str()) {
             return Some(first.clone());
         }
-        let known = doors.get(first).or_else(|| layout.macros.get(first));
+        let known = reexports.get(first).or_else(|| layout.macros.get(first));
         match known {
-            // What `lib.rs` re-exports from another crate belongs to no module of this one.
-            Some(room) => rooms.contains(room.as_str()).then(|| room.clone()),
+            // A name that `lib.rs` re-exports from another crate belongs to no module of this crate.
+            Some(top_module) => {
+                top_modules.contains(top_module.as_str()).then(|| top_module.clone())
+            }
             None => Some("lib".to_owned()),
         }
     };
     let found = collector.paths.into_iter();
-    Ok(found.filter_map(|(path, line)| Some(Import { room: room(&path)?, line })).collect())
+    Ok(found
+        .filter_map(|(path, line)| Some(Import { top_module: top_module(&path)?, line }))
+        .collect())
 }
 
 fn parse(file: &File<'_>) -> Result<syn::File, Finding> {
     syn::parse_file(file.text).map_err(|error| Finding {
         place: format!("{}:{}", file.path, error.span().start().line),
-        what: format!("cannot be parsed: {error}"),
+        what: format!("cannot parse the file: {error}"),
     })
 }
 
-/// The names that `lib.rs` hands on, and the room that each comes from.
-pub(super) fn doors(layout: &Crate<'_>) -> Result<BTreeMap<String, String>, Finding> {
-    let Some(lib) = layout.files.iter().find(|file| file.room == "lib") else {
+/// Maps each name that `lib.rs` re-exports to the top-level module that it comes from.
+pub(super) fn reexports(layout: &Crate<'_>) -> Result<BTreeMap<String, String>, Finding> {
+    let Some(lib) = layout.files.iter().find(|file| file.top_module == "lib") else {
         return Ok(BTreeMap::new());
     };
-    let mut doors = BTreeMap::new();
+    let mut reexports = BTreeMap::new();
     for item in parse(lib)?.items {
         let syn::Item::Use(item) = item else { continue };
         let mut paths = Vec::new();
@@ -66,15 +71,15 @@ pub(super) fn doors(layout: &Crate<'_>) -> Result<BTreeMap<String, String>, Find
         for path in paths {
             let start =
                 usize::from(path.first().is_some_and(|word| word == "crate" || word == "self"));
-            if let (Some(room), Some(name)) = (path.get(start), path.last()) {
-                doors.insert(name.clone(), room.clone());
+            if let (Some(top_module), Some(name)) = (path.get(start), path.last()) {
+                reexports.insert(name.clone(), top_module.clone());
             }
         }
     }
-    Ok(doors)
+    Ok(reexports)
 }
 
-/// Every path of a `use` tree; the last word is the name as the file then calls it.
+/// Appends every path of a `use` tree to `paths`. A renamed import keeps its original name.
 fn flatten(tree: &syn::UseTree, before: &mut Vec<String>, paths: &mut Vec<Vec<String>>) {
     match tree {
         syn::UseTree::Path(path) => {
@@ -99,23 +104,23 @@ fn with(before: &[String], last: String) -> Vec<String> {
     path
 }
 
-/// Walks a file and keeps the paths that lead into the crate, as seen from the crate.
+/// Collects a file's paths into its own crate, resolved relative to the crate root.
 struct Collector<'a> {
-    /// The module that is being walked.
+    /// The path of the module being visited.
     module: Vec<String>,
-    /// Rooms that a path may start with.
+    /// The top-level modules that a path may start with, without `crate::`.
     bare: BTreeSet<&'a str>,
-    /// Paths below the crate, each with its line.
+    /// The resolved paths, each with its line number.
     paths: Vec<(Vec<String>, usize)>,
 }
 
 impl Collector<'_> {
-    /// Keeps a path that starts with `crate`, `self`, `super` or a bare room.
+    /// Resolves and records `path` if it starts with `crate`, `self`, `super` or a module in `bare`.
     fn keep(&mut self, path: &[String], line: usize) {
         let mut base = match path.first().map(String::as_str) {
             Some("crate") => Vec::new(),
             Some("self" | "super") => self.module.clone(),
-            Some(room) if self.bare.contains(room) => Vec::new(),
+            Some(top_module) if self.bare.contains(top_module) => Vec::new(),
             _ => return,
         };
         let mut rest = path;
@@ -133,7 +138,7 @@ impl Collector<'_> {
         self.paths.push((base, line));
     }
 
-    /// Keeps the paths that stand in the tokens of a macro.
+    /// Records the paths that appear in a macro's arguments.
     fn keep_tokens(&mut self, tokens: TokenStream) {
         let trees: Vec<TokenTree> = tokens.into_iter().collect();
         let mut at = 0;
@@ -154,7 +159,7 @@ impl Collector<'_> {
     }
 }
 
-/// The path that starts at a token, and the place after it.
+/// Returns the path that starts at token `start`, and the index of the token after it.
 fn path_at(trees: &[TokenTree], start: usize) -> (Vec<String>, usize) {
     let mut path = Vec::new();
     let mut at = start;
@@ -170,7 +175,7 @@ fn path_at(trees: &[TokenTree], start: usize) -> (Vec<String>, usize) {
     (path, at)
 }
 
-/// Whether an item stands under `#[cfg(test)]`.
+/// Returns whether the attributes include `#[cfg(test)]`.
 fn is_test(attributes: &[syn::Attribute]) -> bool {
     attributes.iter().any(|attribute| {
         attribute.path().is_ident("cfg")
@@ -217,6 +222,6 @@ impl<'ast> Visit<'ast> for Collector<'_> {
         visit::visit_macro(self, item);
     }
 
-    // `pub(crate)` and `pub(in crate::a)` are no imports.
+    // `pub(crate)` and `pub(in crate::a)` are not imports.
     fn visit_visibility(&mut self, _: &'ast syn::Visibility) {}
 }

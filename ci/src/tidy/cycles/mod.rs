@@ -1,4 +1,4 @@
-//! The top-level modules of a crate import each other without cycles.
+//! Checks that there are no import cycles among the top-level modules of a crate.
 
 mod imports;
 mod layout;
@@ -7,86 +7,90 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, Source};
 
-/// Where one room imports another: the file and the line.
-type Place = (String, usize);
+/// The file and line of an import.
+type Location = (String, usize);
 
-/// The arrows of a crate: from a room to a room, with the first place that draws each.
-type Arrows = BTreeMap<(String, String), Place>;
+/// A crate's import graph: maps each (importer, imported) pair of top-level modules to its first occurrence.
+type ImportGraph = BTreeMap<(String, String), Location>;
 
 pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
-    let of_crate = |layout: layout::Crate<'_>| match arrows(&layout) {
-        Ok(arrows) => circles(&layout.name, &layout.rooms(), &arrows),
+    let of_crate = |layout: layout::Crate<'_>| match import_graph(&layout) {
+        Ok(graph) => cycles(&layout.name, &layout.top_modules(), &graph),
         Err(unparsed) => vec![unparsed],
     };
     layout::crates(sources).into_iter().flat_map(of_crate).collect()
 }
 
-/// The arrows between the rooms of a crate.
-fn arrows(layout: &layout::Crate<'_>) -> Result<Arrows, Finding> {
-    let mut arrows = Arrows::new();
-    let doors = imports::doors(layout)?;
+/// Builds the graph of imports between a crate's top-level modules.
+fn import_graph(layout: &layout::Crate<'_>) -> Result<ImportGraph, Finding> {
+    let mut graph = ImportGraph::new();
+    let reexports = imports::reexports(layout)?;
     for file in &layout.files {
-        for import in imports::of(file, layout, &doors)? {
-            if import.room != file.room {
+        for import in imports::of(file, layout, &reexports)? {
+            if import.top_module != file.top_module {
                 let place = (file.path.to_owned(), import.line);
-                arrows.entry((file.room.clone(), import.room)).or_insert(place);
+                graph.entry((file.top_module.clone(), import.top_module)).or_insert(place);
             }
         }
     }
-    Ok(arrows)
+    Ok(graph)
 }
 
-/// A finding for each circle of rooms.
-fn circles(name: &str, rooms: &BTreeSet<String>, arrows: &Arrows) -> Vec<Finding> {
-    let reached: BTreeMap<&str, BTreeSet<&str>> =
-        rooms.iter().map(|room| (room.as_str(), reach(room, arrows))).collect();
-    let mut told: BTreeSet<&str> = BTreeSet::new();
+/// Returns a finding for each set of modules that import each other (a strongly connected component).
+fn cycles(name: &str, top_modules: &BTreeSet<String>, graph: &ImportGraph) -> Vec<Finding> {
+    let reached: BTreeMap<&str, BTreeSet<&str>> = top_modules
+        .iter()
+        .map(|top_module| (top_module.as_str(), reachable(top_module, graph)))
+        .collect();
+    let mut reported: BTreeSet<&str> = BTreeSet::new();
     let mut findings = Vec::new();
-    for room in rooms {
-        let circle: Vec<&str> = reached[room.as_str()]
+    for top_module in top_modules {
+        let cycle: Vec<&str> = reached[top_module.as_str()]
             .iter()
             .copied()
-            .filter(|other| reached.get(other).is_some_and(|back| back.contains(room.as_str())))
+            .filter(|other| {
+                reached.get(other).is_some_and(|back| back.contains(top_module.as_str()))
+            })
             .collect();
-        if circle.is_empty() || told.contains(room.as_str()) {
+        if cycle.is_empty() || reported.contains(top_module.as_str()) {
             continue;
         }
-        told.extend(&circle);
+        reported.extend(&cycle);
         let inside = |(from, to): &&(String, String)| {
-            circle.contains(&from.as_str()) && circle.contains(&to.as_str())
+            cycle.contains(&from.as_str()) && cycle.contains(&to.as_str())
         };
-        let ties: Vec<String> = arrows
+        let edges: Vec<String> = graph
             .keys()
             .filter(inside)
-            .map(|key| format!("{} -> {} ({}:{})", key.0, key.1, arrows[key].0, arrows[key].1))
+            .map(|key| format!("{} -> {} ({}:{})", key.0, key.1, graph[key].0, graph[key].1))
             .collect();
         findings.push(Finding {
             place: name.to_owned(),
             what: format!(
                 "the modules {} import each other in a cycle: {}",
-                circle.join(", "),
-                ties.join(", ")
+                cycle.join(", "),
+                edges.join(", ")
             ),
         });
     }
     findings
 }
 
-/// The rooms that a room reaches over one arrow or more.
-fn reach<'a>(room: &str, arrows: &'a Arrows) -> BTreeSet<&'a str> {
+/// Returns the modules that the given module imports, directly or transitively.
+fn reachable<'a>(top_module: &str, graph: &'a ImportGraph) -> BTreeSet<&'a str> {
     let mut seen: BTreeSet<&str> = BTreeSet::new();
-    let mut next: Vec<&str> = targets(room, arrows).collect();
-    while let Some(room) = next.pop() {
-        if seen.insert(room) {
-            next.extend(targets(room, arrows));
+    let mut next: Vec<&str> = targets(top_module, graph).collect();
+    while let Some(top_module) = next.pop() {
+        if seen.insert(top_module) {
+            next.extend(targets(top_module, graph));
         }
     }
     seen
 }
 
-fn targets<'a>(room: &str, arrows: &'a Arrows) -> impl Iterator<Item = &'a str> {
-    let room = room.to_owned();
-    arrows.keys().filter(move |(from, _)| *from == room).map(|(_, to)| to.as_str())
+fn targets<'a>(top_module: &str, graph: &'a ImportGraph) -> impl Iterator<Item = &'a str> {
+    let top_module = top_module.to_owned();
+    graph.keys().filter(move |(from, _)| *from == top_module).map(|(_, to)| to.as_str())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Cycles in small crates.
+//! Tests cycle detection on small example crates.
 
 use super::*;
 
