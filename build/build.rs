@@ -1,4 +1,4 @@
-//! Records the compiler's version, which Cargo tells only build scripts.
+//! Records the compiler's version. Cargo exposes the compiler's path only to build scripts.
 
 use std::process::Command;
 

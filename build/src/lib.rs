@@ -1,7 +1,7 @@
-//! Embeds the commit and the compiler in a program.
+//! Embeds the git commit and the compiler version in a binary.
 //!
-//! This is a macro rather than a build script, because a macro runs again exactly when its caller is recompiled: after
-//! a change to any crate below it. Only the top crates call it, so a commit does not rebuild the server.
+//! This is a macro rather than a build script, because a macro runs again exactly when its caller is recompiled, that
+//! is, after a change to any dependency. Only top-level crates call it, so a commit does not rebuild the server.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,14 +28,14 @@ pub fn this_build(_: TokenStream) -> TokenStream {
 /// The state of the source tree.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Source {
-    /// Empty if unknown.
+    /// The commit hash, or empty if unknown.
     commit: String,
     dirty: bool,
-    /// A file that changes with each commit and checkout.
+    /// The path of a git file that changes with each commit and checkout.
     tracked: Option<String>,
 }
 
-/// `cargo package` records the commit in a file of the package.
+/// Reads the commit from `.cargo_vcs_info.json`, which `cargo package` adds to a package.
 fn packaged(package: &Path) -> Option<Source> {
     let text = std::fs::read_to_string(package.join(".cargo_vcs_info.json")).ok()?;
     let commit = text.split_once("\"sha1\"")?.1.split('"').nth(1)?.to_owned();
@@ -49,7 +49,7 @@ fn checked_out(package: &Path) -> Option<Source> {
             git.arg("--no-optional-locks").args(args).current_dir(package).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
-    // An unpacked archive may lie inside an unrelated repository.
+    // An unpacked archive may be inside an unrelated git repository, so check that git tracks this manifest.
     git(&["ls-files", "--error-unmatch", "Cargo.toml"])?;
     let tracked = ["logs/HEAD", "HEAD"].into_iter().find_map(|name| {
         let path = package.join(git(&["rev-parse", "--git-path", name])?);

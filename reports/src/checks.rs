@@ -1,5 +1,7 @@
-//! Describes every check that a verdict can name. The declarations are with the checks: those of histories and of
-//! availability in the checker, and those that run during a simulation in [`mettle_scenarios::checks`].
+//! Describes every check that a verdict can name.
+//!
+//! The checker crate declares the history and availability checks. [`mettle_scenarios::checks`] declares the checks
+//! that run during a simulation.
 
 #[cfg(test)]
 mod page;
@@ -7,7 +9,7 @@ mod page;
 use mettle_checker::{GUARANTEES, epochs, service};
 use mettle_scenarios::checks::{self, Anomaly};
 
-/// The checks of a run as a whole: name, anomaly and meaning.
+/// The checks on a run as a whole: name, anomaly and description.
 const OF_RUN: [(&str, &str, &str); 5] = [
     ("no_panic", "panic", "No member panics."),
     ("members_stay_up", "crash", "A member exits only if an injected fault explains it."),
@@ -24,7 +26,7 @@ const OF_RUN: [(&str, &str, &str); 5] = [
     ("hash_sensitive", Anomaly::Response.name(), "A further put changes each member's `HashKV`."),
 ];
 
-/// The checks of the history of a maintenance run.
+/// The checks on the history of a maintenance run: name and description.
 const OF_EPOCHS: [(&str, &str); 2] = [
     (
         epochs::DURABLE,
@@ -36,13 +38,13 @@ const OF_EPOCHS: [(&str, &str); 2] = [
     ),
 ];
 
-/// The checks that make a verdict unknown.
+/// The checks that a run did enough work. If one fails, the verdict is `unknown`.
 const OF_ACTIVITY: [(&str, &str); 2] = [
     ("floor", "The run reached the minimum activity of the scenario's `[floor]`."),
-    ("examined", "Each check that every such run exercises had a case."),
+    ("examined", "Every check that this kind of run should exercise had at least one case."),
 ];
 
-/// What must hold, for the id or the long name of a check.
+/// Returns the property that a check verifies, given its id or its long name.
 pub fn meaning(name: &str) -> Option<&'static str> {
     let of_history = GUARANTEES.iter().map(|guarantee| (guarantee.name, guarantee.question));
     let of_run = OF_RUN.map(|(name, _, meaning)| (name, meaning));
@@ -52,7 +54,8 @@ pub fn meaning(name: &str) -> Option<&'static str> {
     other.or_else(|| Some(checks::find(name)?.meaning))
 }
 
-/// The words with which the harness begins a finding. The checker names the findings about a history itself.
+/// Returns the anomaly name that the harness puts at the start of a check's findings. Returns `None` for history
+/// checks, whose findings the checker labels itself.
 pub fn anomaly(name: &str) -> Option<&'static str> {
     match OF_RUN.iter().find(|(known, ..)| *known == name) {
         Some((_, anomaly, _)) => Some(anomaly),

@@ -1,16 +1,16 @@
-//! The commands that go on from a report.
+//! The follow-up commands that a report suggests.
 
 use serde::{Deserialize, Serialize};
 
-/// Commands as a shell takes them.
+/// Shell commands for investigating a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commands {
-    /// Makes the same run again.
+    /// The command that reproduces the run.
     pub again: String,
-    /// Looks for the smallest run that fails alike.
+    /// The command that searches for the smallest run with the same failure.
     pub shrink: String,
-    /// Asks since when the failure was certain, and which faults decided it.
+    /// The command that finds when the failure became inevitable, and which faults caused it.
     pub why: String,
-    /// Runs the recorded plan again; what is to be seen is put behind it.
+    /// The command that replays the recorded plan. The caller appends the options that select what to show.
     pub replay: String,
 }

@@ -1,4 +1,4 @@
-//! A small judged run for the tests of this crate.
+//! A small example run, with its history, plan and verdict, for this crate's tests.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::verdict::{FaultCount, Finding, Operations, Status, VERSION, Verdict};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// Two clients: a put, a stale read of it, and a put that was never answered.
+/// Returns a history with two puts, a stale read, a put that times out, and a later put.
 pub(crate) fn history() -> History {
     let header = |revision| Some(Header { revision, ..Header::default() });
     let put = |value: &str| {

@@ -1,4 +1,4 @@
-//! What a verdict rests on: each guarantee, what it asks, and how much it looked at.
+//! Lists the checks behind a verdict: what each one verifies, and how many cases it examined.
 
 use std::cmp::Reverse;
 
@@ -7,29 +7,28 @@ use serde::Serialize;
 
 use crate::verdict::Verdict;
 
-/// The observer's rules have names that begin so, and ask what the rest of the name says.
+/// The prefix of the long names of run-time checks. The rest of such a name describes the check.
 const OBSERVED: &str = "observe.";
 
-/// A guarantee in a run.
+/// One check's results in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Examined<'a> {
-    /// Its name, as a finding has it.
+    /// The check's long name, as in `Finding::checker`.
     pub name: &'a str,
-    /// Its id.
+    /// The check's short id, such as `raft.one_leader`.
     pub id: &'a str,
-    /// What it asks.
+    /// The property that the check verifies.
     pub question: String,
-    /// How many operations, responses, entries or moments it looked at.
+    /// The number of cases examined: operations, responses, log entries or points in time.
     pub examined: u64,
-    /// How many findings are its.
+    /// The number of findings that the check reported.
     pub found: usize,
 }
 
-/// The guarantees that had something to look at: those with findings first, then those that looked at
-/// most.
+/// Returns the checks that examined at least one case: those with findings first, then by descending case count.
 pub fn examined(verdict: &Verdict) -> Vec<Examined<'_>> {
-    let looked = verdict.examined.iter().filter(|(_, examined)| **examined > 0);
-    let mut all: Vec<Examined<'_>> = looked
+    let exercised = verdict.examined.iter().filter(|(_, examined)| **examined > 0);
+    let mut all: Vec<Examined<'_>> = exercised
         .map(|(name, examined)| Examined {
             name,
             id: checks::id(name),
@@ -42,7 +41,7 @@ pub fn examined(verdict: &Verdict) -> Vec<Examined<'_>> {
     all
 }
 
-/// Whether a finding is the observer's, who looks inside the members.
+/// Returns whether `checker` names a run-time check, which sees the members' internal state.
 pub(crate) fn is_observed(checker: &str) -> bool {
     checker.starts_with(OBSERVED)
 }
@@ -58,7 +57,7 @@ mod tests {
     use crate::fixture;
 
     #[test]
-    fn a_guarantee_with_a_finding_stands_first_and_one_that_saw_nothing_is_left_out() {
+    fn failed_checks_come_first_and_checks_without_cases_are_omitted() {
         let mut verdict = fixture::broken().verdict;
         verdict.findings[0].checker = "lease".to_owned();
         let names = ["observe.one_leader_per_term", "service.latency", "lease", "header"];

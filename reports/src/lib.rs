@@ -1,14 +1,14 @@
-//! Reports: a verdict turned into what people and machines read.
+//! Renders the verdict of a simulation run as terminal text, JSON and HTML.
 //!
-//! | room | gives | read by |
+//! | module | output | used by |
 //! |---|---|---|
-//! | [`verdict`] | `verdict.json`, equal bytes for equal seeds | `replay`, `sweep` |
-//! | [`guarantees`] | what the verdict rests on, with counts | people who distrust a pass |
-//! | [`summary`] | the one-line object of `run --json` | other programs |
-//! | [`text`] | the page on the terminal | people in a hurry |
-//! | [`html`] | `index.html`, self-contained | people who want to see what happened |
+//! | [`verdict`] | `verdict.json`, byte-identical for the same build and seed | `replay`, `sweep` |
+//! | [`guarantees`] | the checks that ran, with their case counts | the terminal and HTML reports |
+//! | [`summary`] | the one-line JSON object of `run --json` | scripts |
+//! | [`text`] | the terminal report | `run` |
+//! | [`html`] | `index.html`, a self-contained page | a browser |
 //!
-//! Nothing here knows how a run was made: all comes in as plain values.
+//! This crate does not depend on the simulator: all input arrives as plain values.
 
 pub mod checks;
 pub mod commands;

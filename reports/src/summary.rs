@@ -1,4 +1,4 @@
-//! A run as a command sums it up: the verdict, and what differs from one machine to the next.
+//! The summary of a run: its verdict, plus machine-dependent data such as timings and the report path.
 
 mod course;
 #[cfg(test)]
@@ -15,24 +15,24 @@ use crate::verdict::{FaultCount, Finding, Operations, Status, Verdict};
 pub use course::course;
 pub(crate) use course::operation;
 
-/// A judged run, its cost, and where its report lies.
+/// A run's verdict, resource usage and report location.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunSummary {
-    /// What the run came to.
+    /// The result of the run.
     pub verdict: Verdict,
-    /// How long it took, judging and report included (s).
+    /// Wall-clock time in seconds, including checking and writing the report.
     pub wall_seconds: f64,
-    /// User and system time it took (s).
+    /// User plus system CPU time in seconds.
     pub cpu_seconds: f64,
-    /// Most memory it held at once (MB).
+    /// Peak memory use in MB.
     pub peak_mb: f64,
-    /// The report folder, when one was written.
+    /// The report directory, if a report was written.
     pub report: Option<String>,
-    /// The commands that go on from here.
+    /// The commands for investigating the run.
     pub commands: Commands,
 }
 
-/// The object of `run --json`: names and order are promised to other programs.
+/// The JSON object that `run --json` prints. Its field names and their order are a stable interface.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line<'a> {
     sim: &'static str,
@@ -58,7 +58,7 @@ pub struct Line<'a> {
 }
 
 impl RunSummary {
-    /// The object that other programs read.
+    /// Returns the object that `run --json` prints.
     pub fn line(&self) -> Line<'_> {
         let verdict = &self.verdict;
         Line {
@@ -86,7 +86,7 @@ impl RunSummary {
 }
 
 impl Verdict {
-    /// The command that shows the same run again, for a shipped scenario.
+    /// Returns the command that reproduces the run, assuming that its scenario is a shipped one.
     pub fn repro(&self) -> String {
         let sim = mettle_scenarios::invocation::command();
         let mut command =

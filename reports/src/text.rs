@@ -1,5 +1,7 @@
-//! The page on the terminal: ten lines for a pass. Everything else fits one screen of 24 lines: what
-//! broke, how it came to be, the commands that go on, and the verdict once more at the end.
+//! Renders the terminal report of a run.
+//!
+//! A pass takes about ten lines. Any other verdict fits a 24-line screen: the finding, the events that led to it, the
+//! follow-up commands, and the verdict again on the last line.
 
 #[cfg(test)]
 mod tests;
@@ -16,22 +18,22 @@ use crate::guarantees::{self, is_observed};
 use crate::summary::{RunSummary, operation};
 use crate::verdict::{FaultCount, Finding, Moment, Status, Verdict};
 
-/// So many lines of a sentence are printed.
+/// The maximum number of lines printed of a finding's message.
 const REASON_LINES: usize = 6;
-/// So many records of evidence are printed beside what came before them.
+/// The maximum number of evidence operations printed in addition to those in the finding's timeline.
 const EVIDENCE_MAX: usize = 4;
-/// So many further kinds of findings are printed.
+/// The maximum number of other failed checks printed.
 const FURTHER_MAX: usize = 3;
-/// Where the words of a moment begin.
+/// The column at which an event's description starts.
 const MOMENT: usize = 16;
-/// Where the value of a row begins.
+/// The column at which a row's value starts.
 const VALUE: usize = 13;
-/// The way from a failure to its fix.
+/// The guide to debugging a failed run.
 const GUIDE: &str = "docs/nightly.md";
 
 const PLAIN: Style = Style::new();
 
-/// The styles of the page.
+/// The text styles of the terminal report.
 #[derive(Clone, Copy, Debug)]
 pub struct Palette {
     good: Style,
@@ -42,13 +44,13 @@ pub struct Palette {
 }
 
 impl Palette {
-    /// No styles at all.
+    /// Returns a palette without colours or other styles.
     pub const fn plain() -> Palette {
         let none = Style::new();
         Palette { good: none, bad: none, doubtful: none, quiet: none, strong: none }
     }
 
-    /// Colours that a terminal shows.
+    /// Returns a palette with ANSI colours.
     pub fn coloured() -> Palette {
         Palette {
             good: AnsiColor::Green.on_default().bold(),
@@ -68,17 +70,17 @@ impl Palette {
     }
 }
 
-/// What the page is printed on.
+/// The properties of the output terminal.
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
-    /// Its styles.
+    /// The text styles.
     pub palette: Palette,
-    /// The longest line, in characters. Only commands and paths may be longer, so that they can be copied.
+    /// The maximum line length in characters. Commands and paths are never wrapped, so that they can be copied.
     pub width: usize,
 }
 
-/// The page, with a line feed at its end. `history` shows the evidence in words; without it, only
-/// the ids of the records are named.
+/// Renders the report, ending with a newline. With `history`, evidence operations are described in full. Without it,
+/// only their record ids are listed.
 pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) -> String {
     let mut page = Page { text: String::new(), screen };
     let verdict = &summary.verdict;
@@ -97,16 +99,20 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
         page.line(&format!("  {line}"));
         page.evidence(seen, &[], history);
     }
-    // What is only in doubt says nothing beside what broke.
+    // If a check definitely failed, omit the inconclusive findings: they add nothing.
     let counts = |finding: &&Finding| {
         (finding.verdict == Status::Unknown) == (first.verdict == Status::Unknown)
     };
-    let told = |finding: &&Finding| {
+    let is_printed = |finding: &&Finding| {
         let is_of = |one: &Finding| one.checker == finding.checker;
         is_of(first) || seen.is_some_and(is_of)
     };
     let most = FURTHER_MAX - usize::from(seen.is_some());
-    page.further("also", further.iter().filter(counts).filter(|finding| !told(finding)), most);
+    page.further(
+        "also",
+        further.iter().filter(counts).filter(|finding| !is_printed(finding)),
+        most,
+    );
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
@@ -114,8 +120,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.text
 }
 
-/// The run in one line, without a line feed: the verdict, and of a failure who found it and the
-/// report.
+/// Renders the run as one line without a newline: the verdict and, for a failure, the check and the report path.
 pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
     let mut page = Page { text: String::new(), screen };
     page.head(&summary.verdict);
@@ -128,7 +133,7 @@ pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
     parts.join("  ")
 }
 
-/// The contradiction that clients saw, where what counts was seen inside the members.
+/// If the primary finding concerns the members' internal state, returns the first violation that clients saw.
 fn seen_by_clients(findings: &[Finding]) -> Option<&Finding> {
     let by_clients = |finding: &&Finding| {
         finding.verdict == Status::Broken && CHECKERS.contains(&finding.checker.as_str())
@@ -137,7 +142,7 @@ fn seen_by_clients(findings: &[Finding]) -> Option<&Finding> {
     seen.filter(|_| is_observed(&findings[0].checker))
 }
 
-/// Who found it, how often, and the first line of what was found.
+/// Formats the check's id, the number of its findings, and the first line of the message.
 fn brief(finding: &Finding, count: usize) -> String {
     let times = if count > 1 { format!(" ×{count}") } else { String::new() };
     format!(
@@ -162,7 +167,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// A line of parts with their styles. All text of the page passes through here, and is escaped.
+    /// Writes a line of styled parts. All output goes through here, so that control characters are always escaped.
     fn styled(&mut self, parts: &[(Style, &str)]) {
         for (style, text) in parts {
             let _ = write!(self.text, "{style}{}{style:#}", words::printable(text));
@@ -175,17 +180,17 @@ impl Page<'_> {
         self.styled(&[(PLAIN, line)]);
     }
 
-    /// A name and its value, on as many lines as it needs.
+    /// Writes a label and its value, wrapping the value as needed.
     fn row(&mut self, name: &str, value: &str) {
         let mut name = name;
         for line in words::folded(value, self.screen.width - VALUE) {
-            self.whole(name, &line);
+            self.unwrapped(name, &line);
             name = "";
         }
     }
 
-    /// A name and a value that stays on one line.
-    fn whole(&mut self, name: &str, value: &str) {
+    /// Writes a label and its value on one line, without wrapping.
+    fn unwrapped(&mut self, name: &str, value: &str) {
         self.named(name, PLAIN, value);
     }
 
@@ -194,7 +199,7 @@ impl Page<'_> {
         self.styled(&[(PLAIN, "  "), (self.screen.palette.quiet, &name), (style, value)]);
     }
 
-    /// The verdict in capitals, and something behind it.
+    /// Writes the verdict in capitals, followed by `rest`.
     fn word(&mut self, verdict: Status, rest: &str) {
         self.styled(&[(self.screen.palette.verdict(verdict), capitals(verdict)), (PLAIN, rest)]);
     }
@@ -219,19 +224,19 @@ impl Page<'_> {
             self.line(&format!("  {line}"));
         }
         if reason.len() > REASON_LINES {
-            self.line("  … the report has the rest");
+            self.line("  … see the report for the full message");
         }
         self.line("");
     }
 
-    /// How the finding came to be, and what else shows it, a line each.
+    /// Writes the events that led to the finding, then its remaining evidence operations, one per line.
     fn evidence(&mut self, finding: &Finding, moments: &[Moment], history: Option<&History>) {
         for moment in moments {
             self.moment(&words::time(moment.at_ns), &moment.words);
         }
-        let is_told = |id: &&u64| moments.iter().any(|moment| moment.record == Some(**id));
+        let is_in_timeline = |id: &&u64| moments.iter().any(|moment| moment.record == Some(**id));
         let record = |id: u64| history?.records.iter().find(|record| record.id == id);
-        let mut left: Vec<&u64> = finding.records.iter().filter(|id| !is_told(id)).collect();
+        let mut left: Vec<&u64> = finding.records.iter().filter(|id| !is_in_timeline(id)).collect();
         left.sort_by_key(|id| record(**id).map(|record| record.call_ns));
         for id in left.iter().copied().take(EVIDENCE_MAX) {
             match record(*id) {
@@ -253,8 +258,8 @@ impl Page<'_> {
         self.styled(&[(PLAIN, "  "), (quiet, &format!("{at:>12}")), (PLAIN, &format!("  {what}"))]);
     }
 
-    /// What else broke, by who found it: often one cause, seen again and again. What clients felt stands
-    /// before what was seen inside the members.
+    /// Writes the other findings, one line per check, because one cause often fails a check repeatedly. Violations that
+    /// clients can see come before those in the members' internal state.
     fn further<'f>(
         &mut self,
         mut name: &str,
@@ -271,17 +276,17 @@ impl Page<'_> {
         groups.sort_by_key(|(first, _)| is_observed(&first.checker));
         for (first, count) in groups.iter().take(most) {
             let line = brief(first, *count);
-            self.whole(name, &words::fitted(&line, self.screen.width - VALUE));
+            self.unwrapped(name, &words::fitted(&line, self.screen.width - VALUE));
             name = "";
         }
         match groups.len().saturating_sub(most) {
             0 => {}
-            1 => self.whole("", "and 1 more guarantee"),
-            more => self.whole("", &format!("and {more} more guarantees")),
+            1 => self.unwrapped("", "and 1 more check"),
+            more => self.unwrapped("", &format!("and {more} more checks")),
         }
     }
 
-    /// What a failing run was, in a line.
+    /// Writes the statistics of a failing run: duration, operations, faults and elections.
     fn cost(&mut self, summary: &RunSummary) {
         let Verdict { sim_seconds, operations, faults, leaders, .. } = &summary.verdict;
         let fired: u64 = faults.iter().map(|fault| fault.fired).sum();
@@ -299,7 +304,7 @@ impl Page<'_> {
         let verdict = &summary.verdict;
         let simulated = verdict.sim_seconds;
         let (wall, cpu, peak) = (summary.wall_seconds, summary.cpu_seconds, summary.peak_mb);
-        // Real processes have no events to hash, and tell nobody of their rare paths.
+        // A run with real processes has an all-zero event hash and reports no probes.
         let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
         let took = format!("{wall:.2} s ({cpu:.2} CPU-seconds, {peak:.0} MB)");
         let time = if is_real { took } else { format!("{simulated:.1} s simulated in {took}") };
@@ -345,28 +350,27 @@ impl Page<'_> {
 
     fn report(&mut self, summary: &RunSummary) {
         if let Some(report) = &summary.report {
-            self.whole("report", &format!("{}/index.html", report.trim_end_matches('/')));
+            self.unwrapped("report", &format!("{}/index.html", report.trim_end_matches('/')));
         }
     }
 
-    /// The verdict once more. The guide stands behind it where there is room, and so costs no line.
+    /// Repeats the verdict, with a pointer to the debugging guide if that fits on the same line.
     fn end(&mut self, verdict: Status, checker: &str) {
         let guided = format!(": {checker}  (guide: {GUIDE})");
-        let has_room = capitals(verdict).len() + guided.len() <= self.screen.width;
-        let rest =
-            if has_room && verdict != Status::Unknown { guided } else { format!(": {checker}") };
+        let fits = capitals(verdict).len() + guided.len() <= self.screen.width;
+        let rest = if fits && verdict != Status::Unknown { guided } else { format!(": {checker}") };
         self.word(verdict, &rest);
     }
 
-    /// What to do next.
+    /// Writes the commands for investigating the failure.
     fn commands(&mut self, summary: &RunSummary) {
         let strong = self.screen.palette.strong;
         let commands = &summary.commands;
         self.named("reproduce", strong, &summary.verdict.with_build(&commands.again));
-        let can_go_on = summary.report.is_some() && !commands.why.is_empty();
-        if can_go_on && summary.verdict.verdict != Status::Unknown {
-            self.whole("smaller", &commands.shrink);
-            self.whole("why", &commands.why);
+        let can_investigate = summary.report.is_some() && !commands.why.is_empty();
+        if can_investigate && summary.verdict.verdict != Status::Unknown {
+            self.unwrapped("smaller", &commands.shrink);
+            self.unwrapped("why", &commands.why);
         }
     }
 }

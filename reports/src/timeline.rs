@@ -1,88 +1,87 @@
-//! What happened when, beside what the clients saw. The page is given all of it as one value.
+//! The events of a run other than client operations, as input for the HTML report.
 
 use serde::Serialize;
 
-/// Faults, leaders and stops over simulated time.
+/// The faults, leader changes and member exits of a run, in simulated time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Timeline {
     /// Length of the run (ns).
     pub end_ns: u64,
-    /// When each fault held. The page is given them with their families.
+    /// When each fault was active. Not serialized here, because the page receives faults with their families.
     #[serde(skip)]
     pub faults: Vec<FaultSpan>,
     /// Each time a member became leader, in order.
     pub leaders: Vec<Leadership>,
-    /// Each time a member's role, term or leader changed, in order; none in runs without a report.
+    /// Every change of a member's role, term or leader, in order. Empty if the run writes no report.
     pub roles: Vec<RoleChange>,
-    /// How far each member's log had come, in order; none in runs without a report.
+    /// Samples of each member's commit index and durable index, in order. Empty if the run writes no report.
     pub progress: Vec<Progress>,
-    /// Members' processes that ended on their own: a refusal, a panic.
+    /// The times that a member's process exited by itself, such as on a fatal error or a panic.
     pub stops: Vec<Stop>,
-    /// The messages of consensus, in the order in which they were sent; none in runs without a
-    /// report. The page is given some of them.
+    /// The Raft messages in send order. Empty if the run writes no report. The page includes only a selection.
     #[serde(skip)]
     pub messages: Vec<Message>,
-    /// The members' own log, with the columns of a listing; none in runs without a report.
+    /// The members' log output, formatted as an event listing. Empty if the run writes no report.
     pub log: String,
-    /// Which writes of unknown outcome made which revisions, as the judge found: (revision, id).
+    /// The revisions that the checker attributed to writes of unknown outcome, as (revision, record id).
     #[serde(skip)]
     pub placed: Vec<(i64, u64)>,
 }
 
-/// One stretch of time in which a fault held.
+/// An interval during which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpan {
     /// The fault's id in the plan.
     pub id: u32,
-    /// Its kind, such as `partition`.
+    /// The kind of fault, such as `partition`.
     pub name: String,
-    /// Whom it struck: `m1`, `m1 | m2 m3`, `m1 -> m2`.
+    /// The affected members or links, such as `m1`, `m1 | m2 m3` or `m1 -> m2`.
     pub target: String,
-    /// Begin (ns).
+    /// Start time (ns).
     pub start_ns: u64,
-    /// End (ns); `None` when it held to the end of the run, or had no length.
+    /// End time (ns), or `None` if the fault was instantaneous or lasted until the end of the run.
     pub end_ns: Option<u64>,
 }
 
 /// A member became leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Leadership {
-    /// When (ns).
+    /// Time of the election (ns).
     pub at_ns: u64,
-    /// In which term.
+    /// The leader's term.
     pub term: u64,
-    /// Which member, from 1.
+    /// The leader's member number, starting at 1.
     pub member: u32,
 }
 
 /// A member's role, term or leader changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RoleChange {
-    /// When (ns).
+    /// Time of the change (ns).
     pub at_ns: u64,
-    /// Which member, from 1.
+    /// The member's number, starting at 1.
     pub member: u32,
     /// `follower`, `pre-candidate`, `candidate` or `leader`.
     pub role: &'static str,
-    /// In which term.
+    /// The member's current term.
     pub term: u64,
-    /// Whom it takes for the leader; 0 for nobody.
+    /// The number of the leader that this member knows of, or 0 if none.
     pub leader: u32,
-    /// How often its process has started; `None` for real processes, whose starts nobody tells.
+    /// The member's boot count, or `None` for real processes, which do not report it.
     pub life: Option<u32>,
 }
 
-/// How far a member's log had come. In JSON a list of the four numbers, since there are thousands.
+/// A sample of a member's log positions. Serialized as an array of four numbers, because there are thousands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "[u64; 4]")]
 pub struct Progress {
-    /// When (ns).
+    /// Time of the sample (ns).
     pub at_ns: u64,
-    /// Which member, from 1.
+    /// The member's number, starting at 1.
     pub member: u32,
-    /// Last entry known to be committed.
+    /// The member's commit index.
     pub commit: u64,
-    /// Last entry that is durable.
+    /// The index of the last log entry that is durable on the member's disk.
     pub durable: u64,
 }
 
@@ -92,34 +91,34 @@ impl From<Progress> for [u64; 4] {
     }
 }
 
-/// A message of consensus from one member to another.
+/// A Raft message from one member to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// When it was sent (ns).
+    /// Send time (ns).
     pub at_ns: u64,
-    /// When it arrived (ns); `None` when it was lost, or still under way at the end.
+    /// Arrival time (ns), or `None` if the message was lost or still in flight when the run ended.
     pub arrived_ns: Option<u64>,
-    /// The member that sent it, from 1.
+    /// The sender's member number, starting at 1.
     pub from: u32,
-    /// The member that it was for, from 1.
+    /// The receiver's member number, starting at 1.
     pub to: u32,
-    /// What it says, with its term: `t7 Append 41@7..+3 commit 40`.
+    /// A summary of the message, starting with its term, such as `t7 Append 41@7..+3 commit 40`.
     pub words: String,
 }
 
-/// A member's process ended on its own.
+/// A member's process exited by itself, without being killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Stop {
-    /// Which member, from 1.
+    /// The member's number, starting at 1.
     pub member: u32,
-    /// When (ns).
+    /// Time of the exit (ns).
     pub at_ns: u64,
-    /// When it had opened its files again (ns), if it did.
+    /// When the restarted member had reopened its data files (ns), if it did.
     pub back_ns: Option<u64>,
-    /// What it said.
+    /// The error or panic message.
     pub reason: String,
-    /// Whether it stays down from then on.
+    /// Whether the member stayed down for the rest of the run.
     pub last: bool,
-    /// Whether a fault that was injected explains it.
+    /// Whether an injected fault explains the exit.
     pub explained: bool,
 }

@@ -1,6 +1,7 @@
-//! The verdict on one run, as `verdict.json` holds it: equal bytes for equal builds and seeds.
+//! The verdict of one run, as stored in `verdict.json`.
 //!
-//! It holds no wall time and no path; what a command adds of these stands beside it.
+//! The same build and seed give a byte-identical file, so it contains no wall-clock times and no paths. Those are in
+//! [`RunSummary`](crate::summary::RunSummary).
 
 mod bucket;
 
@@ -11,25 +12,25 @@ use serde::{Deserialize, Serialize};
 
 pub use bucket::Bucket;
 
-/// Version of the format.
+/// The version of the `verdict.json` format.
 pub const VERSION: u32 = 1;
 
-/// The one word.
+/// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// Every guarantee held, and enough happened to say so.
+    /// Every check passed, and the run did enough work for that to be meaningful.
     Pass,
-    /// A guarantee is broken.
+    /// A check found a violation.
     Broken,
-    /// The cluster did not come back in time after all faults were healed.
+    /// The cluster did not recover in time after all faults were healed.
     NoConvergence,
-    /// The run did too little, or the checker ran out of budget.
+    /// Inconclusive: the run did too little work, or the checker exhausted its search budget.
     Unknown,
 }
 
 impl Status {
-    /// As in JSON.
+    /// Returns the name used in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Status::Pass => "pass",
@@ -39,7 +40,7 @@ impl Status {
         }
     }
 
-    /// The process's exit code.
+    /// Returns the simulator's exit code for this result.
     pub fn exit_code(self) -> u8 {
         match self {
             Status::Pass => 0,
@@ -50,139 +51,139 @@ impl Status {
     }
 }
 
-/// Everything a run came to.
+/// The result of a run, with its findings and statistics.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
     /// Always [`VERSION`].
     pub version: u32,
-    /// Folder and name of the scenario.
+    /// The scenario's directory and name, such as `faults/leader-partition`.
     pub scenario: String,
-    /// Its seed.
+    /// The run's seed.
     pub seed: u64,
-    /// The planted bugs that were awake: `R2`, `C1@m2`.
+    /// The enabled planted bugs, such as `R2`, or `C1@m2` for a bug enabled on one member.
     pub plants: Vec<String>,
-    /// The one word.
+    /// The overall result.
     pub verdict: Status,
-    /// Who found it; nothing for a pass.
+    /// The long name of the check that reported the primary finding. `None` for a pass.
     pub checker: Option<String>,
-    /// The id of that check, such as `raft.vote_durable`.
+    /// The short id of the check in `checker`, such as `raft.vote_durable`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
-    /// What was found, in a sentence or a few; nothing for a pass.
+    /// The message of the primary finding. `None` for a pass.
     pub reason: Option<String>,
-    /// All that was found, the one that counts first.
+    /// All findings. The first is the primary finding, which determines the result.
     pub findings: Vec<Finding>,
-    /// How the finding that counts came to be.
+    /// The events that led to the primary finding, in time order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub course: Vec<Moment>,
     /// Length of the run in simulated seconds.
     pub sim_seconds: f64,
     /// Client operations by outcome.
     pub operations: Operations,
-    /// What else traffic came to, by the words of a scenario's floor.
+    /// Further workload counters, named as in a scenario's minimum activity table, `[floor]`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traffic: BTreeMap<String, u64>,
-    /// One for each fault of the plan.
+    /// The counters of each fault in the plan.
     pub faults: Vec<FaultCount>,
-    /// Rare paths reached, and how often.
+    /// How often each probe (an instrumented rare code path) was reached.
     pub probes: BTreeMap<String, u64>,
-    /// How much each guarantee looked at, by the name of its checker.
+    /// The number of cases that each check examined, by the check's long name.
     #[serde(default)]
     pub examined: BTreeMap<String, u64>,
-    /// What was met, and how often: kinds of operations, refusals, rare answers to watchers; and what
-    /// faults did to network and disks.
+    /// Coverage counters: kinds of operations, rejections, rare watch responses, and the effects of faults on the
+    /// network and the disks.
     #[serde(default)]
     pub seen: BTreeMap<String, u64>,
     /// How often a member became leader.
     pub leaders: u64,
-    /// Hash over every event, 32 hex digits.
+    /// A hash of all simulation events, as 32 hex digits.
     pub trace_hash: String,
-    /// Hash over the plan's text without its tape, 32 hex digits.
+    /// A hash of the plan without its recorded workload, as 32 hex digits.
     pub plan_hash: String,
-    /// What ran: `mettle` for the simulated server. Reports up to commit 4ad87ed3 do not say.
+    /// The system under test: `mettle` for the simulated server. Absent in reports from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
-    /// The build that made the run. Reports up to commit 4ad87ed3 do not say.
+    /// The simulator build that performed the run. Absent in reports from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Build>,
-    /// Findings that do not count, since they concern promises that this system does not make.
+    /// Findings that do not affect the result, because the system under test does not promise what they check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Finding>,
     /// The directed tests that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directed_tests: Vec<String>,
-    /// The share of the run, per member, that was exempt from the availability checks. Older reports lack it.
+    /// The fraction of member time exempt from the availability checks, in permille. Absent in older reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exempt_permille: Option<u32>,
 }
 
-/// A line of how a finding came to be.
+/// One event in the timeline that leads to a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// When (ns).
+    /// Time of the event (ns).
     pub at_ns: u64,
-    /// What happened.
+    /// A one-line description of the event.
     pub words: String,
-    /// The record that it tells of, if it tells of one.
+    /// The id of the history record, if the event is a client operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<u64>,
 }
 
-/// One thing that was found.
+/// A violation or an inconclusive result, reported by one check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// What it means for the verdict.
+    /// The result that this finding implies for the run.
     pub verdict: Status,
-    /// Who found it.
+    /// The long name of the check that reported it.
     pub checker: String,
-    /// What.
+    /// The message that describes the finding.
     pub reason: String,
-    /// When (ns of simulated time), if it has a place in time.
+    /// The simulated time of the finding (ns), if it has one.
     pub at_ns: Option<u64>,
-    /// Ids of the history's records that show it.
+    /// The ids of the history records that are its evidence.
     pub records: Vec<u64>,
 }
 
 /// Client operations by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operations {
-    /// Answered.
+    /// Operations that succeeded.
     pub ok: u64,
-    /// Certainly did not happen.
+    /// Operations that failed and definitely had no effect.
     pub fail: u64,
-    /// May have happened.
+    /// Operations that may or may not have taken effect, such as those that timed out.
     pub unknown: u64,
 }
 
-/// How one fault fared.
+/// How often a fault was scheduled, fired and had an effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCount {
-    /// Its kind.
+    /// The kind of fault, such as `partition`.
     pub name: String,
-    /// How often it was meant to happen.
+    /// How often the fault was scheduled.
     pub armed: u64,
-    /// How often it happened.
+    /// How often the fault fired.
     pub fired: u64,
-    /// How often something observable changed because of it.
+    /// How often the fault had an observable effect.
     pub effect: u64,
-    /// How often there was nobody to strike, or no more copies might be damaged. A fault that a swarm
-    /// drew and that was impossible counts here too, and not as armed.
+    /// How often the fault was skipped because it had no target or the fault budget allowed no more corruption. A
+    /// swarm fault that is impossible in this cluster counts here too, but not in `armed`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub skipped: u64,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
 impl Verdict {
-    /// A command that reproduces the run, with the build that it needs.
+    /// Annotates a reproduction command with the build that it needs, if the build is known.
     pub fn with_build(&self, command: &str) -> String {
         self.build.as_ref().map_or_else(|| command.to_owned(), |build| build.annotate(command))
     }
 
-    /// As text: pretty JSON with a line feed at its end.
+    /// Returns the verdict as pretty-printed JSON with a trailing newline.
     pub fn print(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a verdict has only string keys");
         text.push('\n');

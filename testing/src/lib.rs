@@ -1,8 +1,8 @@
 //! A test harness in which a test that cannot run never passes.
 //!
 //! libtest decides at compile time whether a test is ignored, so a test that finds no `etcdctl` can only pass or fail.
-//! Here a test declares what it [`needs`]. If that is missing at run time, the test is reported as ignored with the
-//! reason. With `CI=true` it fails instead, if `.ci/run` installs the missing tool.
+//! Here a test declares what it [`needs`]. If a need is missing at run time, the test is reported as ignored, with the
+//! reason. With `CI=true`, a missing tool that `.ci/run` should have installed fails the test instead.
 //!
 //! A test target sets `harness = false` in its manifest, and begins like this:
 //!
@@ -18,7 +18,7 @@
 //! fn a_put_is_read_back() {}
 //! ```
 //!
-//! An async test has `#[test]` above `#[tokio::main]`. `#[tokio::test]` would be dropped silently, so tidy rejects it.
+//! Write an async test as `#[test]` above `#[tokio::main]`. `#[tokio::test]` would never run, so tidy rejects it.
 
 pub mod needs;
 
@@ -31,10 +31,10 @@ use libtest_mimic::{Arguments, Completion, Trial};
 pub use mettle_testing_macros::test;
 pub use needs::Need;
 
-/// Why a slow test is ignored. libtest's own slow tests have the same text in `#[ignore]`.
+/// The reason shown for an ignored slow test. Slow tests that use libtest have the same text in `#[ignore]`.
 const SLOW: &str = "slow: `cargo ci all` runs it";
 
-/// One test.
+/// A test, with its needs and whether it is slow.
 #[must_use]
 pub struct Test {
     name: String,
@@ -44,7 +44,7 @@ pub struct Test {
 }
 
 impl Test {
-    /// A test that needs nothing and runs in every `cargo test`.
+    /// Creates a test that has no needs and runs in every `cargo test`.
     pub fn new(
         name: impl Into<String>,
         body: impl FnOnce() -> Result<(), Failed> + Send + 'static,
@@ -52,19 +52,19 @@ impl Test {
         Test { name: name.into(), body: Box::new(body), needs: &[], is_slow: false }
     }
 
-    /// Runs only where these are present.
+    /// Makes the test run only if all of `needs` are present.
     pub fn needs(self, needs: &'static [Need]) -> Test {
         Test { needs, ..self }
     }
 
-    /// Runs only with `--ignored` or `--include-ignored`.
+    /// Makes the test run only with `--ignored` or `--include-ignored`.
     pub fn slow(self) -> Test {
         Test { is_slow: true, ..self }
     }
 
     fn into_trial(self, arguments: &Arguments) -> Trial {
         let wants_slow = arguments.ignored || arguments.include_ignored;
-        // libtest-mimic prints no reason for a flagged test, so the flag is set only where it selects tests.
+        // libtest-mimic prints no reason for a test flagged as ignored, so flag it only to select or list tests.
         let is_flagged = self.is_slow && (wants_slow || arguments.list);
         let is_ci = std::env::var_os("CI").is_some_and(|value| value == "true");
         let name = self.name.clone();
@@ -75,7 +75,7 @@ impl Test {
         .with_ignored_flag(is_flagged)
     }
 
-    /// Why the test does not run, if it does not. An error if CI must not skip it.
+    /// Returns the reason to skip the test, if any. Fails if a need that CI installs is missing in CI.
     fn skip_reason(&self, wants_slow: bool, is_ci: bool) -> Result<Option<String>, String> {
         if self.is_slow && !wants_slow {
             return Ok(Some(SLOW.to_owned()));
@@ -88,7 +88,7 @@ impl Test {
         Ok((!missing.is_empty()).then(|| format!("needs {}", missing.join(" and "))))
     }
 
-    /// Runs on a thread with the test's name, as libtest does, so that a panic names its test.
+    /// Runs the test on a thread named after it, as libtest does, so that a panic message names the test.
     #[allow(clippy::disallowed_methods, reason = "the harness is not simulated")]
     fn run(self) -> Result<(), Failed> {
         let thread = std::thread::Builder::new().name(self.name).spawn(self.body)?;
@@ -96,13 +96,13 @@ impl Test {
     }
 }
 
-/// Runs these tests, with libtest's command line.
+/// Runs `tests`, accepting the same command-line arguments as libtest.
 pub fn run(tests: Vec<Test>) -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // Many of these tests wait for real processes, so one more than there are cores keeps the cores busy.
+    // Many tests spend time waiting for child processes, so one extra thread keeps the cores busy.
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let asked = std::env::var("RUST_TEST_THREADS").ok().and_then(|count| count.parse().ok());
-    arguments.test_threads = arguments.test_threads.or(asked).or(Some(cores + 1));
+    let requested = std::env::var("RUST_TEST_THREADS").ok().and_then(|count| count.parse().ok());
+    arguments.test_threads = arguments.test_threads.or(requested).or(Some(cores + 1));
     let trials = tests.into_iter().map(|test| test.into_trial(&arguments)).collect();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 /// Something outside the repository that a test cannot run without.
 #[derive(Clone, Copy, Debug)]
 pub struct Need {
-    /// Completes the sentence "needs …".
+    /// A description for the skip message, which reads "needs {what}".
     pub what: &'static str,
-    /// Whether it is present.
+    /// Returns whether the tool or data is present.
     pub is_met: fn() -> bool,
-    /// `.ci/run` installs it, so its absence fails the test when `CI=true`.
+    /// Whether `.ci/run` installs it. If so, its absence fails the test when `CI=true`.
     pub is_installed_by_ci: bool,
 }
 
@@ -24,11 +24,11 @@ pub const ETCDCTL: Need = Need {
     is_installed_by_ci: true,
 };
 
-/// curl.
+/// The `curl` binary.
 pub const CURL: Need =
     Need { what: "curl on PATH", is_met: || on_path("curl").is_some(), is_installed_by_ci: true };
 
-/// The path of a program, if it is on `PATH`.
+/// Returns the path of the binary `name`, if it is on `PATH`.
 pub fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())

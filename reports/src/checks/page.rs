@@ -40,7 +40,7 @@ These also see the members' Raft messages and the durable bytes of their disks, 
 see it. Commands and the `check` field of `verdict.json` use the id. The fields `checker` and `examined` use a
 [long name](reference/check-names.md), which commands accept too.";
 
-/// The guarantee that a check serves.
+/// Returns the API guarantee that a check covers.
 fn guarantee(name: &str) -> &'static str {
     use Anomaly::*;
     match (checks::find(name).map(|check| check.anomaly), name) {
@@ -64,7 +64,7 @@ fn section(page: &mut String, head: &str, names: impl IntoIterator<Item = &'stat
         .unwrap();
     for name in names {
         let long = checks::in_verdict(name);
-        // The bug with the fewest checks is the most specific to this one.
+        // Prefer the bug that the fewest checks catch, since it is the most specific to this check.
         let bugs = Bug::all().filter(|bug| bug.checkers().contains(&&*long));
         let bug = bugs.min_by_key(|bug| bug.checkers().len());
         let bug = bug.map_or_else(String::new, |bug| format!("`{}`", bug.label()));

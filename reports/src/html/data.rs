@@ -1,4 +1,4 @@
-//! What the page shows of a run: what the checker's page has, and faults, leaders and probes.
+//! Collects the data for the HTML report: the checker's history view, plus faults, leaders and probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ use crate::summary::course;
 use crate::timeline::{FaultSpan, Timeline};
 use crate::verdict::{self, Moment, Verdict};
 
-/// What the page is told of a run besides its history and its faults, as one value: a new part of
-/// the timeline needs nothing here.
+/// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
+/// needs no change here.
 #[derive(Serialize)]
 struct Run<'a> {
     #[serde(flatten)]
     timeline: &'a Timeline,
     probes: &'a BTreeMap<String, u64>,
-    /// How the first finding of each checker came to be, by the name of the checker.
+    /// The events that led to each check's first finding, by check name.
     courses: BTreeMap<&'a str, Vec<Moment>>,
     traffic_end_ns: u64,
     messages: Messages<'a>,
@@ -96,7 +96,7 @@ pub(super) fn collect<'a>(
     }
 }
 
-/// A fault with what the table of faults says of it; a name that is not there has no family.
+/// Converts a fault for the page, adding its family and its effect on the process. An unknown fault has no family.
 fn fault(span: &FaultSpan) -> Fault<'_> {
     let row = table::named(&span.name);
     Fault {
@@ -123,7 +123,11 @@ fn figures(verdict: &Verdict, end_ns: u64) -> Vec<(String, String, String)> {
     ];
     all.extend(verdict.faults.iter().map(|fault| {
         let fired = format!("{}/{}", fault.fired, fault.armed);
-        figure(&fault.name.replace('_', " "), fired, format!(" fired · effect {}", fault.effect))
+        figure(
+            &fault.name.replace('_', " "),
+            fired,
+            format!(" fired · {} with effect", fault.effect),
+        )
     }));
     all.extend(verdict.exempt_permille.map(|permille| {
         figure(
@@ -142,27 +146,27 @@ fn courses<'a>(
     timeline: &Timeline,
     history: &History,
 ) -> BTreeMap<&'a str, Vec<Moment>> {
-    let told = |finding: &'a verdict::Finding| {
+    let with_course = |finding: &'a verdict::Finding| {
         (&*finding.checker, course(finding, timeline, &history.records))
     };
-    // Of several findings of a checker the first one stays.
-    verdict.findings.iter().rev().map(told).collect()
+    // Iterate in reverse, so that each check's first finding overwrites its later ones in the map.
+    verdict.findings.iter().rev().map(with_course).collect()
 }
 
-/// The moments that somebody will look at: what was found and what shows it; of a pass the elections.
+/// Returns the times of interest: those of the findings and their evidence or, for a passing run, of the elections.
 fn moments(verdict: &Verdict, timeline: &Timeline, history: &History) -> Vec<u64> {
     let Some(first) = verdict.findings.first() else {
         return timeline.leaders.iter().map(|leader| leader.at_ns).collect();
     };
     let evidence = history.records.iter().filter(|record| first.records.contains(&record.id));
-    // A broken rule is often broken again and again.
+    // A check that fails once often fails repeatedly, so use only its first finding.
     let mut checkers = BTreeSet::new();
     let found = verdict.findings.iter().filter(|finding| checkers.insert(&finding.checker));
     let found = found.filter_map(|finding| finding.at_ns);
     evidence.map(|record| record.call_ns).chain(found).collect()
 }
 
-/// When the first finding showed: its own time, or when the last record of its evidence ended.
+/// Returns the time of the first finding. If it has none, returns when its last evidence operation ended.
 fn violation(verdict: &Verdict, history: &History) -> Option<u64> {
     let first = verdict.findings.first()?;
     let evidence = history.records.iter().filter(|record| first.records.contains(&record.id));

@@ -1,4 +1,4 @@
-//! The messages that a page has: votes, and those around the moments that matter.
+//! Selects the Raft messages for the HTML report: vote messages, and messages close to the times of interest.
 
 use std::collections::BTreeMap;
 
@@ -6,35 +6,35 @@ use serde::Serialize;
 
 use crate::timeline::Message;
 
-/// The most messages of a page, votes not counted.
+/// The maximum number of messages included for being close to a time of interest.
 const NEAR: usize = 1_500;
-/// The most votes of a page, with their answers.
+/// The maximum number of additional vote requests and responses.
 const VOTES: usize = 500;
 
-/// Some messages of a run, compact enough for thousands.
+/// A selection of a run's Raft messages, in a compact encoding because there are thousands.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Messages<'a> {
-    /// Sent, time to arrival or -1, sender, receiver, place of its words.
+    /// Per message: send time (ns), latency (ns, or -1 if undelivered), sender, receiver, and index into `words`.
     sent: Vec<(u64, i64, u32, u32, usize)>,
     words: Vec<&'a str>,
-    /// The stretches of time of which no message is left out.
+    /// The time intervals in which every message is included.
     whole: Vec<(u64, u64)>,
 }
 
-/// The messages that lie nearest to some moments, as many as a page can hold.
+/// Selects the `NEAR` messages closest to any time in `moments`, plus up to `VOTES` vote messages.
 pub(super) fn near<'a>(all: &'a [Message], moments: &[u64], end_ns: u64) -> Messages<'a> {
-    let away = |message: &Message| {
+    let distance = |message: &Message| {
         moments.iter().map(|at| at.abs_diff(message.at_ns)).min().unwrap_or(message.at_ns)
     };
-    let mut distances: Vec<u64> = all.iter().map(away).collect();
+    let mut distances: Vec<u64> = all.iter().map(distance).collect();
     distances.sort_unstable();
-    // The first that is too far away, and all that are as far, are left out.
+    // The cutoff is exclusive: all messages at this distance are dropped, so that ties cannot exceed the limit.
     let reach = distances.get(NEAR).copied();
     let mut votes = VOTES;
     let mut page = Messages { whole: whole(moments, reach, end_ns), ..Messages::default() };
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
     for message in all {
-        let is_near = reach.is_none_or(|reach| away(message) < reach);
+        let is_near = reach.is_none_or(|reach| distance(message) < reach);
         if !is_near && (votes == 0 || !message.words.contains("Vote")) {
             continue;
         }
@@ -50,7 +50,7 @@ pub(super) fn near<'a>(all: &'a [Message], moments: &[u64], end_ns: u64) -> Mess
     page
 }
 
-/// The stretches of time that lie nearer to a moment than `reach`, one after the other.
+/// Returns the merged, sorted intervals within `reach` of any time in `moments`.
 fn whole(moments: &[u64], reach: Option<u64>, end_ns: u64) -> Vec<(u64, u64)> {
     let Some(reach) = reach else { return vec![(0, end_ns)] };
     let mut moments = moments.to_vec();
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_run_votes_are_left_and_what_is_near() {
+    fn a_long_run_keeps_votes_and_nearby_messages() {
         let mut all: Vec<Message> = (0..10_000).map(|at| sent(at, "t1 Heartbeat")).collect();
         all[3].words = "t1 PreVote".to_owned();
         let page = near(&all, &[5_000, 5_100], 10_000);

@@ -1,7 +1,6 @@
-//! The page that opens from the report folder: the checker's page ([`mettle_page`]), with what a run
-//! knows besides its history.
+//! Renders a report's `index.html`: the checker's history page ([`mettle_page`]), extended with simulator data.
 //!
-//! Commands that look at a report later write what they learn into its page ([`learns`]).
+//! The `why` and `shrink` commands add their results to an existing page with [`learns`].
 
 mod data;
 mod messages;
@@ -16,16 +15,16 @@ use crate::commands::Commands;
 use crate::timeline::Timeline;
 use crate::verdict::Verdict;
 
-/// What can be learnt of a report after it was written.
+/// A kind of result that a later command can add to an existing page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lesson {
-    /// Since when the failure was certain, and which faults decided it.
+    /// The result of `why`: when the failure became inevitable, and which faults caused it.
     Why,
-    /// What is left of the smallest run that fails alike.
+    /// The result of `shrink`: the smallest run with the same failure.
     Shrunk,
 }
 
-/// The page as text.
+/// Renders the page as HTML.
 pub fn page(
     plan: &Plan,
     history: &History,
@@ -36,7 +35,7 @@ pub fn page(
     data::collect(plan, history, verdict, timeline, commands).render()
 }
 
-/// The page with something that was learnt later; nothing if the text is no page of ours.
+/// Returns `page` with the result of `why` or `shrink` embedded, or `None` if it is not a report page.
 pub fn learns(page: &str, lesson: Lesson, learnt: &impl Serialize) -> Option<String> {
     let place = match lesson {
         Lesson::Why => "why",

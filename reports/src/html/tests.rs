@@ -1,4 +1,4 @@
-//! The page: self-contained, its data intact, its lanes sensible.
+//! Tests that the HTML report is self-contained, embeds its data intact, and assigns clients to lanes correctly.
 
 use mettle_checker::history::{ErrorAnswer, PutRequest, Record, Request};
 use mettle_checker::words::row::{of_history, of_record};
@@ -10,7 +10,7 @@ use crate::commands::Commands;
 use crate::fixture::{broken, history, plan};
 use crate::timeline::{FaultSpan, Leadership, Timeline};
 
-fn whole() -> String {
+fn full_page() -> String {
     with(vec![(3, 4)])
 }
 
@@ -33,8 +33,8 @@ fn with(placed: Vec<(i64, u64)>) -> String {
 }
 
 #[test]
-fn an_unknown_write_is_shown_where_the_judge_put_it() {
-    let (placed, nowhere) = (whole(), with(Vec::new()));
+fn an_unknown_write_is_shown_where_the_checker_placed_it() {
+    let (placed, nowhere) = (full_page(), with(Vec::new()));
     let differ = placed.lines().zip(nowhere.lines()).filter(|(one, other)| one != other);
     let differ: Vec<(&str, &str)> = differ.collect();
     assert!(!differ.is_empty() && placed.lines().count() == nowhere.lines().count());
@@ -43,12 +43,12 @@ fn an_unknown_write_is_shown_where_the_judge_put_it() {
 
 #[test]
 fn the_page_needs_nothing_from_outside() {
-    let page = whole();
+    let page = full_page();
     for outside in ["http://", "https://", "src=", "@import", "url(", "<link", "fetch(", "import("]
     {
         assert!(!page.contains(outside), "{outside}");
     }
-    assert!(!page.contains("{{"), "a place was left open");
+    assert!(!page.contains("{{"), "a template placeholder was not filled in");
 }
 
 fn data(page: &str) -> serde_json::Value {
@@ -59,7 +59,7 @@ fn data(page: &str) -> serde_json::Value {
 
 #[test]
 fn a_fault_has_the_family_of_the_table_and_another_name_has_none() {
-    let shown = data(&whole());
+    let shown = data(&full_page());
     let shown = ["family", "meanwhile"].map(|key| {
         let faults = shown["faults"].as_array().unwrap().iter();
         faults.map(|fault| fault[key].as_str().unwrap_or("null").to_owned()).collect::<Vec<_>>()
@@ -70,7 +70,7 @@ fn a_fault_has_the_family_of_the_table_and_another_name_has_none() {
 
 #[test]
 fn every_family_has_a_colour() {
-    let page = whole();
+    let page = full_page();
     for family in FAMILIES {
         let (style, ink) = (format!("--{}: #", family.name), format!("\"{}\", ", family.name));
         assert!(page.matches(&style).count() == 2 && page.contains(&ink), "{}", family.name);
@@ -79,7 +79,7 @@ fn every_family_has_a_colour() {
 
 #[test]
 fn the_data_survives_hostile_values() {
-    let data = data(&whole());
+    let data = data(&full_page());
     assert_eq!(data["records"]["id"].as_array().unwrap().len(), 5);
     assert_eq!(data["records"]["words"][0], "put /a=</script>");
     assert_eq!(data["violation"], 31_000_000);
@@ -89,8 +89,8 @@ fn the_data_survives_hostile_values() {
 }
 
 #[test]
-fn what_is_learnt_later_stands_on_the_page() {
-    let page = whole();
+fn later_results_are_embedded_in_the_page() {
+    let page = full_page();
     assert!(page.contains("id=\"why\">null</script>"));
     let once = learns(&page, Lesson::Why, &"</script> one").unwrap();
     let twice = learns(&once, Lesson::Why, &"two").unwrap();

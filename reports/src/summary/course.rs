@@ -1,5 +1,5 @@
-//! How a finding came to be, in a few lines: the faults that held, elections, members that stopped,
-//! and the operations that show it, in the order of time.
+//! Builds the short timeline that leads to a finding: faults, elections, member exits, and the operations that are
+//! its evidence.
 
 use std::cmp::Reverse;
 
@@ -10,14 +10,14 @@ use mettle_scenarios::directed::DirectedTest;
 use crate::timeline::{FaultSpan, Timeline};
 use crate::verdict::{Finding, Moment};
 
-/// So many lines at most.
+/// The maximum number of lines in the timeline.
 const LINES_MAX: usize = 7;
-/// What lay before the evidence is told only until there are so many lines.
+/// Events that ended before the evidence began are added only while the timeline has fewer lines than this.
 const LINES_ENOUGH: usize = 4;
-/// Characters of the reason for which a member stopped.
+/// The maximum length of a member's exit reason, in characters.
 const REASON_CHARS: usize = 120;
 
-/// The kinds of moments, each with the most that are told of it.
+/// A kind of event. The discriminant is both its priority and the maximum number of its lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Evidence = 4,
@@ -26,18 +26,18 @@ enum Kind {
     Election = 1,
 }
 
-/// Something that may be told.
+/// An event that may be included in the timeline.
 #[derive(Debug)]
 struct Candidate {
     kind: Kind,
     moment: Moment,
-    /// How long it had been over when the evidence began (ns).
+    /// The time from the end of the event to the start of the evidence (ns), or 0 if it ended later.
     before_ns: u64,
-    /// How long it lay before the finding (ns).
+    /// The time from the start of the event to the finding (ns).
     away_ns: u64,
 }
 
-/// The moments that led to a finding; none if nothing is known to have happened before it.
+/// Returns the events that led to `finding`, in time order. Empty if no earlier event is known.
 pub fn course(finding: &Finding, timeline: &Timeline, records: &[Record]) -> Vec<Moment> {
     let evidence: Vec<&Record> =
         records.iter().filter(|record| finding.records.contains(&record.id)).collect();
@@ -52,9 +52,9 @@ pub fn course(finding: &Finding, timeline: &Timeline, records: &[Record]) -> Vec
     };
     let mut all: Vec<Candidate> = Vec::new();
     all.extend(evidence.iter().map(|record| {
-        let mut told = candidate(Kind::Evidence, record.call_ns, from_ns, operation(record));
-        told.moment.record = Some(record.id);
-        told
+        let mut picked = candidate(Kind::Evidence, record.call_ns, from_ns, operation(record));
+        picked.moment.record = Some(record.id);
+        picked
     }));
     all.extend(timeline.faults.iter().map(|span| {
         candidate(Kind::Fault, span.start_ns, span.end_ns.unwrap_or(span.start_ns), fault(span))
@@ -72,21 +72,21 @@ pub fn course(finding: &Finding, timeline: &Timeline, records: &[Record]) -> Vec
     chosen(all)
 }
 
-/// The most relevant ones: the evidence, then what happened during it, then what came right before.
+/// Picks the most relevant events: the evidence, then events concurrent with it, then the latest earlier ones.
 fn chosen(mut all: Vec<Candidate>) -> Vec<Moment> {
     all.sort_by_key(|one| (one.before_ns, Reverse(one.kind as usize), one.away_ns));
-    let mut told: Vec<Candidate> = Vec::new();
+    let mut picked: Vec<Candidate> = Vec::new();
     for one in all {
-        let alike = told.iter().filter(|other| other.kind == one.kind).count();
+        let alike = picked.iter().filter(|other| other.kind == one.kind).count();
         let is_early = one.before_ns > 0;
-        let room = if is_early { LINES_ENOUGH } else { LINES_MAX };
-        // Before the evidence, the latest election alone says who led.
+        let limit = if is_early { LINES_ENOUGH } else { LINES_MAX };
+        // One election before the evidence is enough to identify the leader. Allow a second one during the evidence.
         let most = one.kind as usize + usize::from(one.kind == Kind::Election && !is_early);
-        if told.len() < room && alike < most {
-            told.push(one);
+        if picked.len() < limit && alike < most {
+            picked.push(one);
         }
     }
-    let mut moments: Vec<Moment> = told.into_iter().map(|one| one.moment).collect();
+    let mut moments: Vec<Moment> = picked.into_iter().map(|one| one.moment).collect();
     moments.sort_by_key(|moment| moment.at_ns);
     moments
 }
@@ -101,16 +101,16 @@ fn fault(span: &FaultSpan) -> String {
     format!("{name} {}{until}", span.target)
 }
 
-/// `#31 c3 at m2: get /a → revision 26: /a=v1 @20`
+/// Formats an operation, such as `#31 c3 at m2: get /a → revision 26: /a=v1 @20`.
 pub(crate) fn operation(record: &Record) -> String {
     let outcome = match record.outcome {
         Outcome::Ok => "",
         Outcome::Fail => "fail, ",
         Outcome::Unknown => "unknown, ",
     };
-    let (who, asked) = (words::who(record.process), words::request(&record.request));
+    let (who, call) = (words::who(record.process), words::request(&record.request));
     let answer = words::answer(record);
-    format!("#{} {who} at m{}: {asked} → {outcome}{answer}", record.id, record.member)
+    format!("#{} {who} at m{}: {call} → {outcome}{answer}", record.id, record.member)
 }
 
 #[cfg(test)]
@@ -130,7 +130,7 @@ mod tests {
         Leadership { at_ns: at_ms * MS, term, member: 2 }
     }
 
-    fn told(finding: &Finding, timeline: &Timeline) -> Vec<String> {
+    fn lines_of(finding: &Finding, timeline: &Timeline) -> Vec<String> {
         let moments = course(finding, timeline, &fixture::history().records);
         moments.iter().map(|one| format!("{} {}", one.at_ns / MS, one.words)).collect()
     }
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_evidence_and_what_happened_meanwhile_stand_in_the_order_of_time() {
+    fn evidence_and_concurrent_events_are_in_time_order() {
         let stop = Stop {
             back_ns: None,
             member: 3,
@@ -168,11 +168,11 @@ mod tests {
             "29 m3 stops: disk",
             "30 #3 c2 at m3: get /a → revision 2: /a=</script> @2",
         ];
-        assert_eq!(told(&finding(None, &[3, 2]), &timeline), expected);
+        assert_eq!(lines_of(&finding(None, &[3, 2]), &timeline), expected);
     }
 
     #[test]
-    fn without_evidence_the_latest_moments_before_it_are_told() {
+    fn without_evidence_the_latest_earlier_events_are_shown() {
         let faults = (0..9).map(|at| fault("kill", 10 * at, Some(10 * at + 1))).collect();
         let leaders = vec![leads(1, 1), leads(44, 2), leads(77, 3)];
         let timeline = Timeline { faults, leaders, ..Timeline::default() };
@@ -182,8 +182,8 @@ mod tests {
             "44 m2 leads term 2",
             "50 kill m1, until 0.051000 s",
         ];
-        assert_eq!(told(&finding(Some(55), &[]), &timeline), expected);
-        assert!(told(&finding(Some(55), &[]), &Timeline::default()).is_empty());
+        assert_eq!(lines_of(&finding(Some(55), &[]), &timeline), expected);
+        assert!(lines_of(&finding(Some(55), &[]), &Timeline::default()).is_empty());
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         let faults = (0..9).map(|at| fault("pause", 12 + at, Some(40))).collect();
         let leaders = (1..9).map(|term| leads(20 + term, term)).collect();
         let timeline = Timeline { faults, leaders, ..Timeline::default() };
-        let lines = told(&finding(None, &[1, 2, 3, 4, 5]), &timeline);
+        let lines = lines_of(&finding(None, &[1, 2, 3, 4, 5]), &timeline);
         assert_eq!(lines.len(), LINES_MAX);
         assert!(lines.iter().filter(|line| line.contains('#')).count() == 4, "{lines:?}");
     }

@@ -1,4 +1,4 @@
-//! The line for machines, golden.
+//! Golden tests of the `run --json` output.
 
 use expect_test::expect;
 

@@ -1,4 +1,4 @@
-//! The terminal page, golden.
+//! Golden tests of the terminal report.
 #![expect(clippy::needless_raw_string_hashes, reason = "expect-test writes them")]
 
 use expect_test::expect;
@@ -27,15 +27,15 @@ fn a_pass_fits_a_dozen_lines() {
 }
 
 #[test]
-fn a_fault_that_did_not_strike_says_why() {
+fn a_fault_that_did_not_fire_says_why() {
     let mut summary = passed();
     let faults = &mut summary.verdict.faults;
     (faults[0].fired, faults[0].skipped) = (0, 4);
     (faults[1].fired, faults[1].effect) = (0, 0);
     let page = page(&summary, None, &PLAIN);
     let page = page.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(page.contains("partition 0 of 4 (skipped: nobody to strike)"), "{page}");
-    assert!(page.contains("kill 0 of 1 (never due)"), "{page}");
+    assert!(page.contains("partition 0 of 4 (skipped: no target)"), "{page}");
+    assert!(page.contains("kill 0 of 1 (never triggered)"), "{page}");
 }
 
 #[test]
@@ -57,13 +57,13 @@ fn a_failure_shows_reason_evidence_and_command() {
           reproduce  cargo sim run scenarios/faults/leader-partition.toml --seed 7 --plant C3 --plant R2@m1
           smaller    cargo sim shrink target/reports/faults-leader-partition-7
           why        cargo sim why target/reports/faults-leader-partition-7
-        BROKEN: linearizable  (guide: ci/nightly/README.md)
+        BROKEN: linearizable  (guide: docs/nightly.md)
     "#]]
     .assert_eq(&page(&broken(), Some(&history()), &PLAIN));
 }
 
 #[test]
-fn what_clients_saw_stands_below_what_was_seen_inside_the_members() {
+fn client_visible_violations_follow_the_internal_finding() {
     let mut summary = broken();
     let findings = &mut summary.verdict.findings;
     let found = |verdict, checker: &str| Finding {
@@ -91,14 +91,14 @@ fn what_clients_saw_stands_below_what_was_seen_inside_the_members() {
 
           also       converge: m2 never answered
                      session: it is so
-                     and 2 more guarantees
+                     and 2 more checks
           run        64.2 s in 0.6 s; 1204 operations ok, 3 fail, 17 unknown; 5 faults,
                      5 elections
           report     target/reports/faults-leader-partition-7/index.html
           reproduce  cargo sim run scenarios/faults/leader-partition.toml --seed 7 --plant C3 --plant R2@m1
           smaller    cargo sim shrink target/reports/faults-leader-partition-7
           why        cargo sim why target/reports/faults-leader-partition-7
-        BROKEN: observe.one_leader_per_term  (guide: ci/nightly/README.md)
+        BROKEN: observe.one_leader_per_term  (guide: docs/nightly.md)
     "#]].assert_eq(&page(&summary, Some(&history()), &PLAIN));
 }
 

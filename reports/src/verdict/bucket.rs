@@ -1,8 +1,8 @@
-//! Which findings are one and the same, whatever the numbers, keys, members and times in them.
+//! Classifies findings, so that the same failure is recognised across runs with different numbers, keys and times.
 //!
-//! A shrinker has to keep to the guarantee that it began with, and a sweep groups its failures. Both
-//! ask for the [`Bucket`] of a finding: the checker, and the clause of the sentence that says what is
-//! wrong. The words of that clause stay; `…` stands for everything that differs from run to run.
+//! The shrinker must preserve the failure that it started with, and a sweep groups its failures. Both compare the
+//! [`Bucket`] of a finding: its check, and the first clause of its message with every run-specific value replaced
+//! by `…`.
 
 use std::fmt;
 
@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Finding;
 
-/// What all findings of one kind have in common.
+/// The signature that all findings of one kind share.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bucket {
-    /// Who found it.
+    /// The long name of the check that reported the finding.
     pub checker: String,
-    /// The first clause of what was found, without what differs from run to run.
+    /// The first clause of the finding's message, with run-specific values replaced by `…`.
     pub clause: String,
 }
 
@@ -28,7 +28,7 @@ impl fmt::Display for Bucket {
 }
 
 impl Finding {
-    /// The bucket that it belongs to.
+    /// Returns the bucket of this finding.
     pub fn bucket(&self) -> Bucket {
         let quotes = QUOTING.contains(&self.checker.as_str());
         Bucket {
@@ -38,10 +38,10 @@ impl Finding {
     }
 }
 
-/// Checkers whose sentence ends in what a program said: that is what tells one finding from another.
+/// Checks whose message ends by quoting the server's error or panic. Only that quote distinguishes their findings.
 const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
 
-/// How the description of an operation begins; it ends with `by c3`.
+/// The prefixes that start the description of an operation in a message. It ends with the client, as in `by c3`.
 const OPERATIONS: [&str; 11] = [
     "put ",
     "get ",
@@ -56,18 +56,19 @@ const OPERATIONS: [&str; 11] = [
     "quiet: ",
 ];
 
-/// Kinds of operations outside of a description, and what is said of them.
+/// Words that vary with the kind of operation, and are masked even outside an operation's description.
 const KINDS: [&str; 9] =
     ["put", "get", "delete", "deletion", "transaction", "read", "prev_kv", "key", "keys"];
 
-/// What follows a number.
+/// Units, which are masked together with the number before them.
 const UNITS: [&str; 6] = ["ns", "us", "ms", "s", "MB", "KB"];
 
-/// The first clause of a sentence that says something, or with `whole` all up to a semicolon.
+/// Returns the first meaningful clause of `reason`, with run-specific values masked. A clause ends at a comma, colon
+/// or semicolon, or only at a semicolon if `whole` is set.
 fn clause(reason: &str, whole: bool) -> String {
     let text = without_operations(reason);
     let mut words: Vec<&str> = Vec::new();
-    let (mut said, mut quoted) = (false, false);
+    let (mut has_content, mut quoted) = (false, false);
     for token in text.split_whitespace() {
         quoted ^= token.matches('"').count() % 2 == 1;
         let word = token.trim_matches(|c: char| !c.is_alphanumeric());
@@ -78,22 +79,22 @@ fn clause(reason: &str, whole: bool) -> String {
             }
         } else {
             words.push(word);
-            said |= word != "at";
+            has_content |= word != "at";
         }
         let ends = token.ends_with(';') || (!whole && token.ends_with([',', ':']));
-        if said && ends && !quoted {
+        if has_content && ends && !quoted {
             break;
         }
     }
     words.join(" ")
 }
 
-/// Whether a token is a word of the language: no number, no name, no key and no value.
+/// Returns whether a token is ordinary text, rather than a number, a member name, a key or a value.
 fn is_word(token: &str) -> bool {
     !token.is_empty() && token.chars().all(|c| c.is_alphabetic() || "-'_./:".contains(c))
 }
 
-/// The text with `…` in the place of each described operation, its member and its time.
+/// Replaces each operation's description, including its member and call time, with `…`.
 fn without_operations(text: &str) -> String {
     let mut left = String::new();
     let mut rest = text;
@@ -105,7 +106,7 @@ fn without_operations(text: &str) -> String {
     left + rest
 }
 
-/// What stands before and after the next `by c3`.
+/// Splits `text` around the next client reference, such as `by c3`.
 fn client(text: &str) -> Option<(&str, &str)> {
     const BY: &str = " by c";
     text.match_indices(BY).find_map(|(at, _)| {
@@ -115,8 +116,8 @@ fn client(text: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// Where the description of an operation begins that ends with the text. Only a transaction has a
-/// semicolon in it.
+/// Returns the start offset of the operation description at the end of `text`. Only a transaction's description can
+/// contain a semicolon.
 fn begin(text: &str) -> Option<usize> {
     let first = |from: usize, start: &&str| {
         let found = text[from..].match_indices(*start).map(|(at, _)| from + at);
@@ -127,7 +128,7 @@ fn begin(text: &str) -> Option<usize> {
     first(0, &"txn ").or_else(|| OPERATIONS.iter().filter_map(|start| first(clause, start)).min())
 }
 
-/// Leaves out ` at m1` and `, called at 12.345678 s,` at the beginning.
+/// Strips a leading member and call time, such as ` at m1` and `, called at 12.345678 s,`.
 fn without_place(text: &str) -> &str {
     let member = text.strip_prefix(" at m");
     let text = member.map_or(text, |at| at.trim_start_matches(|c: char| c.is_ascii_digit()));
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_breach_has_one_clause_whatever_the_run() {
+    fn the_same_violation_has_the_same_clause_in_every_run() {
         let same = [
             (
                 "linearizability",
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_program_said_tells_findings_apart() {
+    fn quoted_server_errors_distinguish_findings() {
         let stopped = "m3 ended by itself, and no fault that was injected explains it: log: ";
         let of = |why: &str| clause_of("members_stay_up", &format!("{stopped}{why}"));
         let sync =
@@ -214,11 +215,15 @@ mod tests {
         assert_ne!(sync, of("segment 7 is damaged at 4711"));
         let panics =
             |at| clause_of("no_panic", &format!("m1 panicked at a/b.rs:{at}: gone: 7 < 9"));
-        assert_eq!(panics("12:5"), panics("13:9"), "a line more above it is no other bug");
+        assert_eq!(
+            panics("12:5"),
+            panics("13:9"),
+            "a panic's line number must not affect its bucket"
+        );
     }
 
     #[test]
-    fn other_breaches_of_a_checker_are_others() {
+    fn different_violations_of_a_check_have_different_clauses() {
         let ended = "get k1 by c1 at m2, called at 4.8 s, ended with \"etcdserver: no leader\" \
                      (Unavailable), 4.8 s after the start";
         assert_eq!(
