@@ -1,4 +1,4 @@
-//! How long a judgement takes: `cargo bench -p mettle-check --bench judge`.
+//! Benchmarks the time to check a history: `cargo bench -p mettle-check --bench judge`.
 
 mod shapes;
 #[path = "../tests/it/string_histories.rs"]
@@ -50,7 +50,7 @@ fn general(criterion: &mut Criterion) {
 }
 
 fn imported(criterion: &mut Criterion) {
-    let mut group = criterion.benchmark_group("formats of others");
+    let mut group = criterion.benchmark_group("imported formats");
     group.sample_size(10);
     let strings = strings().into_iter().map(|(name, input)| (name, vec![input]));
     for (name, inputs) in strings.chain(recorded()) {

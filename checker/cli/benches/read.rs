@@ -1,4 +1,4 @@
-//! How long reading a history takes, as lines and in the compact form:
+//! Benchmarks reading a history in the NDJSON and binary formats:
 //! `cargo bench -p mettle-check --bench read`.
 
 #[path = "../../tests/it/world/mod.rs"]
@@ -25,8 +25,8 @@ fn reading(criterion: &mut Criterion) {
             ..Shape::default()
         });
         let forms = [
-            ("lines", history.write_to(Vec::new()).expect("memory")),
-            ("binary", history.write_binary_to(Vec::new()).expect("memory")),
+            ("lines", history.write_to(Vec::new()).expect("writing to memory cannot fail")),
+            ("binary", history.write_binary_to(Vec::new()).expect("writing to memory cannot fail")),
         ];
         for (form, bytes) in &forms {
             let name = format!("{form}, {watchers} watcher, {} bytes", bytes.len());
@@ -34,7 +34,8 @@ fn reading(criterion: &mut Criterion) {
             group.bench_function(name, |bencher| {
                 bencher.iter_with_large_drop(|| {
                     let stream = black_box(&bytes[..]);
-                    read_stream(String::new(), stream, Limits::default()).expect("a history")
+                    read_stream(String::new(), stream, Limits::default())
+                        .expect("the history parses")
                 });
             });
         }

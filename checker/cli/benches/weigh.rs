@@ -1,11 +1,10 @@
-//! What a judgement costs in processor time and memory, once for each history:
+//! Prints the CPU time and memory that checking each history takes:
 //! `cargo bench -p mettle-check --bench weigh [-- PART_OF_A_NAME]`.
 //!
-//! Time is the processor's, of this process, so that what else runs on the machine counts less;
-//! the least of five runs (short judgements: the least average of as many as take 50 ms). Memory is
-//! the peak of the resident set during the first judgement, and what the history itself takes of
-//! it. Both come from Linux's /proc; elsewhere they are 0.
-#![allow(clippy::print_stdout, reason = "a table for people")]
+//! The time is this process's CPU time, to reduce noise from other load. It is the minimum of five runs; each run
+//! averages short checks over at least 50 ms. The memory columns are the peak resident set size during the first check,
+//! and the share of the history itself. All figures come from Linux's `/proc`.
+#![allow(clippy::print_stdout, reason = "benchmarks report on stdout")]
 
 mod shapes;
 #[path = "../tests/it/string_histories.rs"]
@@ -27,7 +26,7 @@ use world::legal;
 const RUNS: usize = 5;
 
 fn main() {
-    // Cargo passes --bench.
+    // Cargo passes `--bench`.
     let wanted: Vec<String> = std::env::args().skip(1).filter(|word| word != "--bench").collect();
     let wants = |name: &str| wanted.iter().all(|word| name.contains(word.as_str()));
     println!("{:68} {:>10} {:>9} {:>9}  verdict", "history", "ms", "peak MB", "history");
@@ -73,12 +72,12 @@ fn outcome(outcome: &mettle_search::Outcome) -> &'static str {
 }
 
 fn weigh(name: &str, own: u64, judge: impl Fn() -> &'static str) {
-    let _ = fs::write("/proc/self/clear_refs", "5"); // the peak starts anew
+    let _ = fs::write("/proc/self/clear_refs", "5"); // Resets the peak resident set size.
     let mut verdict = "";
     let mut least = u64::MAX;
     let mut peak = 0;
     for run in 0..RUNS {
-        // The counter moves in steps of some milliseconds.
+        // The CPU time counter has a resolution of a few milliseconds.
         let (start, mut times) = (processor_ns(), 0);
         while times == 0 || processor_ns() - start < 50_000_000 {
             verdict = judge();
@@ -96,13 +95,13 @@ fn weigh(name: &str, own: u64, judge: impl Fn() -> &'static str) {
     println!("{name:68} {ms:10.2} {:9} {:9}  {verdict}", peak >> 10, own >> 10);
 }
 
-/// Nanoseconds that this process has run.
+/// Returns the CPU time of this process, in nanoseconds.
 fn processor_ns() -> u64 {
     let text = fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
     text.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(0)
 }
 
-/// Kilobytes of a line of `/proc/self/status`.
+/// Returns the value of a line of `/proc/self/status`, in kilobytes.
 fn resident(line: &str) -> u64 {
     let text = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let found = text.lines().find_map(|text| text.strip_prefix(line));

@@ -1,6 +1,7 @@
-//! The limit of memory holds: what a judgement takes is counted by an allocator of this test's own,
-//! and compared with what the judge says that it needs and with what it may take. The allocator counts
-//! for the whole process, so this test is alone in a program.
+//! Tests that the checker stays within its memory limit.
+//!
+//! A counting allocator measures peak usage, which is compared with the checker's estimate and with the limit. The
+//! allocator is process-wide, so this test has its own binary.
 
 #[path = "../../tests/it/world/mod.rs"]
 mod world;
@@ -23,7 +24,7 @@ struct Counting;
 static NOW: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-#[allow(unsafe_code, reason = "an allocator")]
+#[allow(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let now = NOW.fetch_add(layout.size(), Ordering::Relaxed) + layout.size();
@@ -31,7 +32,7 @@ unsafe impl GlobalAlloc for Counting {
         unsafe { System.alloc(layout) }
     }
 
-    /// As the system does it: large ones are moved without a copy beside them.
+    /// Counts only the new size, because the system allocator moves large blocks without keeping a second copy.
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         let now = NOW.fetch_add(size, Ordering::Relaxed) + size - layout.size();
         PEAK.fetch_max(now, Ordering::Relaxed);
@@ -48,7 +49,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most that was held above what was held before, in bytes.
+/// Returns the result of `run` and its peak allocation above the starting level, in bytes.
 fn peak<T>(run: impl FnOnce() -> T) -> (T, usize) {
     let before = NOW.load(Ordering::Relaxed);
     PEAK.store(before, Ordering::Relaxed);
@@ -56,44 +57,45 @@ fn peak<T>(run: impl FnOnce() -> T) -> (T, usize) {
     (result, PEAK.load(Ordering::Relaxed) - before)
 }
 
-/// What the judge says it needs is enough, for each kind of history, and not many times too much;
-/// and with less it says so and takes next to nothing.
-fn held_against(name: &str, shape: Shape) {
+/// Asserts that the checker's memory estimate is sufficient and at most about three times the real usage. With a lower
+/// limit, the checker must report `unknown` and allocate almost nothing.
+fn assert_check_estimate(name: &str, shape: Shape) {
     let history = legal(shape);
     let own = needed_bytes(&history);
-    let (report, judging) = peak(|| check(&history, &Options::default()));
+    let (report, checking) = peak(|| check(&history, &Options::default()));
     assert_eq!(report.verdict, Verdict::Legal, "{name}");
     let (copy, records) = peak(|| history.clone());
     drop(copy);
-    let taken = (judging + records) as u64;
-    assert!(taken <= own, "{name}: {taken} bytes taken, {own} counted");
-    assert!(own <= 3 * taken + (128 << 10), "{name}: {taken} bytes taken, {own} counted");
+    let taken = (checking + records) as u64;
+    assert!(taken <= own, "{name}: used {taken} bytes, estimated {own}");
+    assert!(own <= 3 * taken + (128 << 10), "{name}: used {taken} bytes, estimated {own}");
     let less = Options { memory_bytes: own - 1, ..Options::default() };
     let (report, little) = peak(|| check(&history, &less));
     let Verdict::Unknown(doubt) = &report.verdict else { panic!("{name}: {:?}", report.verdict) };
-    assert!(doubt.reason.contains("--memory gives more"), "{}", doubt.reason);
-    assert!(little < 4096, "{name}: {little} bytes to say no");
+    assert!(doubt.reason.contains("raise it with --memory"), "{}", doubt.reason);
+    assert!(little < 4096, "{name}: giving up used {little} bytes");
 }
 
-/// The same of the page: what it says it needs is enough, and with less nothing of it is made.
-fn page_held_against(name: &str, shape: Shape) {
+/// Asserts that the memory estimate for the HTML report is sufficient, and that a lower limit produces no report.
+fn assert_page_estimate(name: &str, shape: Shape) {
     let input = Input::KeySpace(legal(shape));
     let Input::KeySpace(history) = &input else { unreachable!() };
     let report = check(history, &Options::default());
-    let needed = page("history", &input, &report, 0).expect_err("nothing fits into nothing");
+    let needed = page("history", &input, &report, 0).expect_err("no page fits in 0 bytes");
     let (copy, records) = peak(|| history.clone());
     drop(copy);
-    let (made, making) = peak(|| page("history", &input, &report, needed).expect("room"));
+    let (made, making) =
+        peak(|| page("history", &input, &report, needed).expect("the estimate suffices"));
     let taken = (making + records) as u64;
-    assert!(taken <= needed, "{name}: {taken} bytes taken, {needed} counted");
-    assert!(needed <= 4 * taken + (128 << 10), "{name}: {taken} bytes taken, {needed} counted");
+    assert!(taken <= needed, "{name}: used {taken} bytes, estimated {needed}");
+    assert!(needed <= 4 * taken + (128 << 10), "{name}: used {taken} bytes, estimated {needed}");
     drop(made);
     let (none, little) = peak(|| page("history", &input, &report, needed - 1));
     assert_eq!(none, Err(needed), "{name}");
-    assert!(little < making, "{name}: {little} bytes to say no, {making} for the page");
+    assert!(little < making, "{name}: giving up used {little} bytes, the page {making}");
 }
 
-/// All in one test: what others allocate meanwhile would be counted.
+/// A single test, because the allocations of concurrent tests would be counted too.
 #[test]
 fn the_limit_holds() {
     let base = Shape {
@@ -120,12 +122,12 @@ fn the_limit_holds() {
         ("leases, unknown", Shape { operations: 400, leases: 20, unknown_per_mille: 20, ..rich }),
         ("small", Shape { operations: 30, unknown_per_mille: 50, watchers: 1, ..rich }),
     ] {
-        held_against(name, shape);
-        page_held_against(name, shape);
+        assert_check_estimate(name, shape);
+        assert_page_estimate(name, shape);
     }
     choices();
     registers();
-    smaller();
+    shrinking();
     states();
     let watched = Shape {
         seed: 11,
@@ -141,7 +143,7 @@ fn the_limit_holds() {
     reading();
 }
 
-/// The choices of a search over unknown writes are counted as they are made.
+/// The search that places writes with unknown outcomes must count its choice points against the limit.
 fn choices() {
     let shape = Shape {
         seed: 3,
@@ -162,16 +164,16 @@ fn choices() {
         let memory_bytes = needed + spare;
         let options = Options { memory_bytes, steps: 200_000, ..Options::default() };
         let (report, taken) = peak(|| check(&history, &options));
-        assert!((taken + records) as u64 <= memory_bytes, "{taken} of {memory_bytes}");
+        assert!((taken + records) as u64 <= memory_bytes, "used {taken} bytes of {memory_bytes}");
         if let Verdict::Unknown(doubt) = &report.verdict {
-            short += u64::from(doubt.reason.contains("--memory gives more"));
+            short += u64::from(doubt.reason.contains("with --memory"));
         }
     }
-    assert!(short > 0, "some of these is too little");
+    assert!(short > 0, "at least one limit must be too low");
 }
 
-/// A search over registers whose values repeat keeps to what it may take, and a larger one goes on
-/// without remembering all of what it tried.
+/// The search over a register with repeated values must stay within the limit. Once the limit covers its fixed needs,
+/// it continues with a partial cache of visited states.
 fn registers() {
     let mut dice = Dice::new(9);
     let mut calls = Vec::new();
@@ -187,14 +189,14 @@ fn registers() {
     for memory_bytes in [100 << 10, 400 << 10, 4 << 20] {
         let limits = Limits { steps: 30_000, memory_bytes };
         let (found, taken) = peak(|| search(&Register::default(), &calls, &limits));
-        assert!(taken <= memory_bytes, "{taken} of {memory_bytes}");
+        assert!(taken <= memory_bytes, "used {taken} bytes of {memory_bytes}");
         let short = matches!(found.outcome, Outcome::Unknown(_)) && found.memory.is_some();
         assert_eq!(short, memory_bytes <= 100 << 10, "{:?}", found.memory);
     }
 }
 
-/// What contradicts is made small within the limit, or not at all: then that is said.
-fn smaller() {
+/// Shrinking a counterexample must stay within the limit, or report that the result is not minimal.
+fn shrinking() {
     let mut calls = Vec::new();
     for number in 0..2_000u64 {
         let at = number * 10;
@@ -212,16 +214,16 @@ fn smaller() {
     for memory_bytes in [64 << 10, 200 << 10, 1 << 20, 8 << 20] {
         let limits = Limits { steps: 1_000_000, memory_bytes };
         let (core, taken) = peak(|| shrink(&models, &calls, &stuck, &limits, RegisterOp::clone));
-        // The places of all operations are held besides, a few times over.
+        // Allow for a few lists of operation indexes, which do not count against the limit.
         let places = 8 * calls.len() * size_of::<usize>();
-        assert!(taken <= memory_bytes + places, "{taken} of {memory_bytes}");
+        assert!(taken <= memory_bytes + places, "used {taken} bytes of {memory_bytes}");
         assert!(core.smallest || core.ops.len() > 1, "{core:?}");
         small += usize::from(core.smallest && core.ops.len() == 1);
     }
-    assert!(small > 0 && small < 4, "{small}: the least is too little, the most is enough");
+    assert!(small > 0 && small < 4, "{small} of 4 limits sufficed, expected some but not all");
 }
 
-/// Where every state is a store of its own, the states are counted.
+/// The fallback search copies the store for each state, and must count those copies against the limit.
 fn states() {
     let shape =
         Shape { seed: 5, operations: 300, unknown_per_mille: 0, watchers: 0, ..Shape::default() };
@@ -234,11 +236,11 @@ fn states() {
         let memory_bytes = needed + spare;
         let options = Options { memory_bytes, steps: 20_000, ..Options::default() };
         let (_, taken) = peak(|| check(&history, &options));
-        assert!((taken + records) as u64 <= memory_bytes, "{taken} of {memory_bytes}");
+        assert!((taken + records) as u64 <= memory_bytes, "used {taken} bytes of {memory_bytes}");
     }
 }
 
-/// Who follows a recording gives up before it holds more than it may.
+/// Follow mode must give up before it exceeds the limit.
 fn following(shape: Shape) {
     let history = legal(shape);
     let mut records: Vec<&Record> = history.records.iter().collect();
@@ -255,26 +257,26 @@ fn following(shape: Shape) {
         let (report, taken) = peak(|| {
             let mut follower = Follower::new(origin.clone(), options);
             for (place, record) in records.iter().enumerate() {
-                follower.push((*record).clone()).expect("a right recording");
-                follower.called_before(before[place + 1]).expect("a right recording");
+                follower.push((*record).clone()).expect("a well-formed history");
+                follower.called_before(before[place + 1]).expect("a well-formed history");
             }
-            follower.finish().expect("a right recording")
+            follower.finish().expect("a well-formed history")
         });
-        assert!(taken as u64 <= memory_bytes, "{taken} of {memory_bytes}");
+        assert!(taken as u64 <= memory_bytes, "used {taken} bytes of {memory_bytes}");
         match &report.verdict {
             Verdict::Legal => legal += 1,
-            Verdict::Unknown(doubt) if doubt.reason.contains("--memory gives more") => {}
+            Verdict::Unknown(doubt) if doubt.reason.contains("with --memory") => {}
             other => panic!("{other:?}"),
         }
     }
-    assert!((1..5).contains(&legal), "{legal}: the least is too little, the most is enough");
+    assert!((1..5).contains(&legal), "{legal} of 5 limits sufficed, expected some but not all");
 }
 
-/// Readers stop in time, whatever the form.
+/// The readers of both the NDJSON and the binary format must stop at the limit.
 fn reading() {
     let history = legal(Shape { operations: 5_000, ..Shape::default() });
-    let text = history.write_to(Vec::new()).expect("memory");
-    let binary = history.write_binary_to(Vec::new()).expect("memory");
+    let text = history.write_to(Vec::new()).expect("writing to memory cannot fail");
+    let binary = history.write_binary_to(Vec::new()).expect("writing to memory cannot fail");
     let (copy, whole) = peak(|| history.clone());
     drop(copy);
     for (bytes, buffers) in [(text, 64 << 10), (binary, 2 << 20)] {
@@ -282,7 +284,7 @@ fn reading() {
             let limits = history::Limits { memory_bytes, ..history::Limits::default() };
             let read = || history::read_stream("h".to_owned(), &bytes[..], limits);
             let (read, taken) = peak(read);
-            assert!(taken as u64 <= memory_bytes + buffers, "{taken} of {memory_bytes}");
+            assert!(taken as u64 <= memory_bytes + buffers, "used {taken} bytes of {memory_bytes}");
             assert_eq!(read.is_ok(), memory_bytes > whole as u64);
             if let Err(error) = read {
                 assert!(error.remedy.contains("--memory"), "{error}");

@@ -1,4 +1,4 @@
-//! Writes the samples that the other targets start from: run it with `-runs=1`.
+//! Writes the seed corpus for the other targets. Run it with `-runs=1`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|_bytes: &[u8]| targets::seeds());

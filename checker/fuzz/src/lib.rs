@@ -1,5 +1,5 @@
-//! What fuzzing asks of every importer: whatever the bytes are, there is an answer and no panic, and
-//! what was read survives being written and read again, and can be judged.
+//! Fuzz targets for the importers. No input may cause a panic, either while it is read or while it is checked. An etcd
+//! history that was read must also survive a round trip through both of Mettle's formats.
 
 mod seeds;
 
@@ -13,17 +13,17 @@ use mettle_checker::{Options, check};
 
 pub use seeds::seeds;
 
-/// So few steps that a judgement takes milliseconds; it may then be "unknown".
+/// Limits the steps so that a check takes milliseconds. The verdict may then be `unknown`.
 fn options() -> Options {
     Options { steps: 2_000, ..Options::default() }
 }
 
-/// The checker's own lines of JSON.
+/// Fuzzes Mettle's NDJSON format.
 pub fn lines(bytes: &[u8]) {
     read(bytes, Format::named("v1"));
 }
 
-/// The records of a compact file, in a frame with the right checksums, which no fuzzer guesses.
+/// Fuzzes the binary format. Wraps the input in blocks with valid checksums, which a fuzzer cannot guess.
 pub fn binary(content: &[u8]) {
     let count = content.first().copied().unwrap_or(0);
     let mut file = MAGIC.to_vec();
@@ -37,7 +37,7 @@ pub fn binary(content: &[u8]) {
     read(content, Format::named("binary"));
 }
 
-/// A client's two files, with a zero byte between them.
+/// Fuzzes etcd robustness reports. The input is `operations.json`, a zero byte, and `watch.json`.
 pub fn etcd(bytes: &[u8]) {
     let mut files = bytes.splitn(2, |byte| *byte == 0);
     let (operations, watches) = (files.next().unwrap_or(&[]), files.next().unwrap_or(&[]));
@@ -46,29 +46,29 @@ pub fn etcd(bytes: &[u8]) {
     }
 }
 
-/// Jepsen's logs.
+/// Fuzzes Jepsen logs.
 pub fn jepsen(bytes: &[u8]) {
     read(bytes, Format::named("jepsen"));
 }
 
-/// Knossos' registers.
+/// Fuzzes Knossos histories.
 pub fn knossos(bytes: &[u8]) {
     read(bytes, Format::named("knossos"));
 }
 
-/// porcupine's strings.
+/// Fuzzes Porcupine key-value histories.
 pub fn porcupine(bytes: &[u8]) {
     read(bytes, Format::named("porcupine"));
 }
 
-/// The format whose place in the table of formats the first byte is.
+/// Fuzzes all formats. The first byte selects the format by its index in `Format::all`.
 pub fn named(bytes: &[u8]) {
     let Some((place, content)) = bytes.split_first() else { return };
     let formats: Vec<Format> = Format::all().collect();
     read(content, Some(formats[usize::from(*place) % formats.len()]));
 }
 
-/// The format that the bytes show.
+/// Fuzzes format detection.
 pub fn any(bytes: &[u8]) {
     read(bytes, None);
 }
@@ -83,10 +83,10 @@ fn read(bytes: &[u8], format: Option<Format>) {
 
 fn done(input: &Input) {
     if let Input::KeySpace(history) = input {
-        let lines = history.write_to(Vec::new()).expect("memory");
-        assert_eq!(&again(&lines), history, "as lines");
-        let binary = history.write_binary_to(Vec::new()).expect("memory");
-        assert_eq!(&again(&binary), history, "in the compact form");
+        let lines = history.write_to(Vec::new()).expect("writing to memory cannot fail");
+        assert_eq!(&again(&lines), history, "NDJSON round trip");
+        let binary = history.write_binary_to(Vec::new()).expect("writing to memory cannot fail");
+        assert_eq!(&again(&binary), history, "binary round trip");
         check(history, &options());
     } else {
         judge(input, &options());
@@ -95,5 +95,5 @@ fn done(input: &Input) {
 
 fn again(bytes: &[u8]) -> History {
     let read = read_stream("again".to_owned(), bytes, Limits::default());
-    read.unwrap_or_else(|error| panic!("what was read is refused: {error}")).0
+    read.unwrap_or_else(|error| panic!("cannot read back the written history: {error}")).0
 }

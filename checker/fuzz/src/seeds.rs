@@ -1,4 +1,4 @@
-//! Writes samples of every format to start from: `corpus/TARGET/` for each target.
+//! Writes the seed corpus of each fuzz target to `corpus/TARGET/`.
 
 use std::path::Path;
 
@@ -31,7 +31,7 @@ const KNOSSOS: &str = "; sample\n[{:process 0, :type :invoke, :f :write, :value 
     {:process 1 :type :invoke :f :cas :value [1 2]} #_(no)\n{:process 1 :type :info :f :cas :value [1 2]}\n\
     [2 :invoke :read nil]\n[2 :ok :read 2]]\n";
 
-/// Registers by key, of jepsen.independent.
+/// Keyed registers, as `jepsen.independent` records them.
 const KEYED: &str = "{:process 0, :type :invoke, :f :write, :value [3 1]}\n\
     {:process 0, :type :ok, :f :write, :value [3 1]}\n\
     {:process 1, :type :invoke, :f :cas, :value [\"x\" [1 2]]}\n\
@@ -59,7 +59,7 @@ const ETCD: &str = concat!(
     r#"{"Request":{"Key":"k","Revision":1,"WithPrefix":true,"WithProgressNotify":true,"WithPrevKV":true},"Responses":[{"Events":[{"Type":"put-operation","Key":"k","Value":{"Value":"1"},"Revision":2,"IsCreate":true,"PrevValue":{"Value":{},"Version":1}}],"Revision":2,"Time":17},{"Events":null,"IsProgressNotify":true,"Revision":2,"Time":40}]}"#
 );
 
-/// Writes all of them.
+/// Writes the seed corpus.
 pub fn seeds() {
     write().expect("the samples are written");
 }
@@ -73,7 +73,7 @@ fn write() -> std::io::Result<()> {
             .0
     };
     let whole = read(LINES).write_binary_to(Vec::new())?;
-    // Behind the magic bytes and the first block lies the block of records, behind its frame.
+    // Skip the magic bytes and the header block, to extract the payload of the block of records.
     let first = u32::from_le_bytes(whole[8..12].try_into().expect("four bytes")) as usize;
     let frame = 16 + first;
     let length =
@@ -97,16 +97,16 @@ fn write() -> std::io::Result<()> {
         ("any", &whole),
     ];
     for (number, (target, sample)) in samples.iter().enumerate() {
-        let folder = corpus.join(target);
-        std::fs::create_dir_all(&folder)?;
-        std::fs::write(folder.join(format!("sample-{number}")), sample)?;
-        // A sample that bears the name of a format is one for `named`, behind the format's place.
+        let dir = corpus.join(target);
+        std::fs::create_dir_all(&dir)?;
+        std::fs::write(dir.join(format!("sample-{number}")), sample)?;
+        // A sample for a specific format also seeds the `named` target, prefixed with the format's index.
         let place = Format::all().position(|format| format.name() == *target);
         if let Some(place) = place {
-            let folder = corpus.join("named");
-            std::fs::create_dir_all(&folder)?;
+            let dir = corpus.join("named");
+            std::fs::create_dir_all(&dir)?;
             std::fs::write(
-                folder.join(format!("sample-{number}")),
+                dir.join(format!("sample-{number}")),
                 [&[place as u8], *sample].concat(),
             )?;
         }

@@ -1,6 +1,6 @@
-//! Doubts of who made what, looked for: a little world of few keys in which many writes are lost that
-//! could do the same, watched by nobody, by few, or for a while; who follows it must say what is said
-//! of the whole.
+//! Compares follow mode with the full check on histories in which it is ambiguous which write produced a revision.
+//!
+//! The generator uses few keys, many timed-out writes with the same effect, and little or no watch coverage.
 
 use std::collections::BTreeMap;
 
@@ -19,22 +19,22 @@ use mettle_checker::{Options, Verdict, check};
 const TENTH: u64 = 100_000_000;
 const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 
-/// Who watches.
+/// A simulated watcher.
 #[derive(Clone, Debug)]
-struct Ear {
+struct Watcher {
     span: Span,
     request: WatchCreateRequest,
     until: u64,
     waiting: Vec<Event>,
 }
 
-struct Sly {
+struct Generator {
     dice: Dice,
     store: Store,
     now: u64,
     records: Vec<Record>,
-    ears: Vec<Ear>,
-    /// Until when each lease is there, and for how many seconds.
+    active: Vec<Watcher>,
+    /// The expiry time (ns) and the TTL (s) of each live lease.
     alive: BTreeMap<i64, (u64, i64)>,
     ever: BTreeMap<i64, u64>,
     numbers: i64,
@@ -51,19 +51,19 @@ fn key(number: u64) -> Blob {
     ["a", "b", "c"][number as usize].into()
 }
 
-impl Sly {
+impl Generator {
     fn new(seed: u64) -> Self {
         let mut dice = Dice::new(seed ^ 0x51f_d0b7);
         let keys = 1 + dice.below(3);
         let (lost, again) = (10 + dice.below(40), dice.chance(30));
         let twice = [0, 0, 4, 15][dice.below(4) as usize];
         let (leases, late_return) = (dice.chance(60), dice.chance(50));
-        let mut sly = Sly {
+        let mut generator = Generator {
             dice,
             store: Store::default(),
             now: 10 * TENTH,
             records: Vec::new(),
-            ears: Vec::new(),
+            active: Vec::new(),
             alive: BTreeMap::new(),
             ever: BTreeMap::new(),
             numbers: 0,
@@ -75,8 +75,8 @@ impl Sly {
             keys,
             late_return,
         };
-        sly.watchers();
-        sly
+        generator.watchers();
+        generator
     }
 
     fn id(&self) -> u64 {
@@ -104,10 +104,10 @@ impl Sly {
             self.records.push(Record::sent(self.id(), process, 1, self.now, sent));
             let until = if self.dice.chance(50) { u64::MAX } else { 100 + self.dice.below(100) };
             let span = Span::new(&name, &end);
-            let ear =
-                Ear { span, request, until: until.saturating_mul(TENTH), waiting: Vec::new() };
-            self.hear(&ear, WatchResponse { created: true, ..WatchResponse::default() });
-            self.ears.push(ear);
+            let watcher =
+                Watcher { span, request, until: until.saturating_mul(TENTH), waiting: Vec::new() };
+            self.deliver(&watcher, WatchResponse { created: true, ..WatchResponse::default() });
+            self.active.push(watcher);
         }
     }
 
@@ -115,39 +115,40 @@ impl Sly {
         Header { revision: self.store.revision(), ..Header::default() }
     }
 
-    fn hear(&mut self, ear: &Ear, response: WatchResponse) {
-        let stream = ear.request.stream;
+    fn deliver(&mut self, watcher: &Watcher, response: WatchResponse) {
+        let stream = watcher.request.stream;
         let response = WatchResponse { header: self.header(), ..response };
-        let told = Record::watch_response(
+        let record = Record::watch_response(
             OnStream { id: self.id(), process: 900 + stream, member: 1, at_ns: self.now, stream },
             response,
         );
-        self.records.push(told);
+        self.records.push(record);
     }
 
-    fn told(&mut self, before: i64) {
-        let mut ears = std::mem::take(&mut self.ears);
-        for ear in &mut ears {
+    fn notify(&mut self, before: i64) {
+        let mut active = std::mem::take(&mut self.active);
+        for watcher in &mut active {
             for change in self.store.changes(before + 1) {
-                if ear.span.contains(change.key) {
+                if watcher.span.contains(change.key) {
                     let gone = change.now.is_deletion();
-                    ear.waiting.push(Event {
+                    watcher.waiting.push(Event {
                         kind: if gone { EventType::Delete } else { EventType::Put },
                         kv: change.kv(),
-                        prev_kv: change.prev_kv().filter(|_| ear.request.prev_kv),
+                        prev_kv: change.prev_kv().filter(|_| watcher.request.prev_kv),
                         is_create: None,
                     });
                 }
             }
-            if !ear.waiting.is_empty() && self.dice.chance(80) {
-                let events = std::mem::take(&mut ear.waiting);
-                self.hear(ear, WatchResponse { events, ..WatchResponse::default() });
+            if !watcher.waiting.is_empty() && self.dice.chance(80) {
+                let events = std::mem::take(&mut watcher.waiting);
+                self.deliver(watcher, WatchResponse { events, ..WatchResponse::default() });
             }
         }
         let now = self.now;
-        let (stay, gone): (Vec<Ear>, Vec<Ear>) = ears.into_iter().partition(|ear| ear.until > now);
-        for ear in gone {
-            let stream = ear.request.stream;
+        let (stay, gone): (Vec<Watcher>, Vec<Watcher>) =
+            active.into_iter().partition(|watcher| watcher.until > now);
+        for watcher in gone {
+            let stream = watcher.request.stream;
             let end = Record::watch_end(
                 OnStream {
                     id: self.id(),
@@ -160,10 +161,10 @@ impl Sly {
             );
             self.records.push(end);
         }
-        self.ears = stay;
+        self.active = stay;
     }
 
-    /// The leases that a request puts with now.
+    /// Returns the leases that the puts of `request` would use if it were applied now.
     fn puts_with(&self, request: &Request) -> Vec<i64> {
         let ops = match request {
             Request::Put(put) => vec![RequestOp::Put(put.clone())],
@@ -213,15 +214,15 @@ impl Sly {
         let before = self.store.revision();
         let done = self.store.execute(request);
         if self.store.revision() > before {
-            self.told(before);
+            self.notify(before);
         }
         let mut done = done.map_err(|refusal| refusal.text().to_owned())?;
         let header = header(self);
         match &mut done {
-            Response::Range(answer) => answer.header = header,
-            Response::Put(answer) => answer.header = header,
-            Response::DeleteRange(answer) => answer.header = header,
-            Response::Txn(answer) => answer.header = header,
+            Response::Range(reply) => reply.header = header,
+            Response::Put(reply) => reply.header = header,
+            Response::DeleteRange(reply) => reply.header = header,
+            Response::Txn(reply) => reply.header = header,
             Response::LeaseRevoke(LeaseRevokeResponse { header: own }) => *own = header,
             _ => {}
         }
@@ -352,11 +353,11 @@ impl Sly {
         }
         let place = self.records.len();
         self.records.push(record.clone());
-        let answer = self.apply(&request);
+        let reply = self.apply(&request);
         self.now += 1;
         let returns = if self.late_return { self.now + self.dice.below(TENTH) } else { self.now };
-        self.records[place] = match answer {
-            Ok(answer) => record.ok(returns, answer),
+        self.records[place] = match reply {
+            Ok(reply) => record.ok(returns, reply),
             Err(message) => {
                 let code = "NotFound".to_owned();
                 record.failed(returns, ErrorAnswer { code, message })
@@ -375,10 +376,10 @@ impl Sly {
     }
 }
 
-/// Judges a history as a whole and followed, and says what both found.
+/// Checks a generated history in full and in follow mode. Panics if the verdicts differ; otherwise names the result.
 pub(crate) fn same(seed: u64) -> &'static str {
     let mut dice = Dice::new(seed ^ 0xabc);
-    let history = Sly::new(seed).history(30 + dice.below(170));
+    let history = Generator::new(seed).history(30 + dice.below(170));
     let whole = check(&history, &Options::default()).verdict;
     let small = dice.chance(20);
     let options = FollowOptions {
@@ -390,13 +391,13 @@ pub(crate) fn same(seed: u64) -> &'static str {
     let often = 5 + dice.below(95);
     for record in &history.records {
         if dice.chance(often) {
-            follower.called_before(record.call_ns).expect("a right recording");
+            follower.called_before(record.call_ns).expect("a well-formed history");
         }
-        follower.push(record.clone()).expect("a right recording");
+        follower.push(record.clone()).expect("a well-formed history");
     }
-    let report = follower.finish().expect("a right recording");
+    let report = follower.finish().expect("a well-formed history");
     match (&whole, &report.verdict) {
-        (Verdict::Unknown(_), _) => "open",
+        (Verdict::Unknown(_), _) => "undecided",
         (_, Verdict::Unknown(_)) if small => "gave up",
         (whole, followed) if whole.name() == followed.name() => match whole {
             Verdict::Legal => "legal",
@@ -404,16 +405,20 @@ pub(crate) fn same(seed: u64) -> &'static str {
         },
         (whole, followed) => {
             let path = std::env::temp_dir().join(format!("mettle-doubt-{seed}.ndjson"));
-            std::fs::write(&path, history.write_to(Vec::new()).expect("memory")).expect("written");
-            panic!("{seed} {options:?}:\n whole {whole:?}\n followed {followed:?}");
+            std::fs::write(
+                &path,
+                history.write_to(Vec::new()).expect("writing to memory cannot fail"),
+            )
+            .expect("test file I/O succeeds");
+            panic!("{seed} {options:?}:\n full check {whole:?}\n follow mode {followed:?}");
         }
     }
 }
 
 #[test]
 fn recordings_with_ambiguous_writes() {
-    // Found by many of them: a write in doubt that was taken was not blamed on who took it; a hole
-    // of which nobody told was not said to be perhaps of a write that another hole had taken.
+    // Regression seeds from soak runs, for two conflicts that the search can miss: with the revision that used an
+    // ambiguous write, and between an unobserved revision and another that took its only candidate.
     let found = [3_125, 9_776, 12_458];
     let tally = tally((0..400).chain(found), same);
     assert!(count(&tally, "legal") > 150 && count(&tally, "broken") > 20, "{tally:?}");

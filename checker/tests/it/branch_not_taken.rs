@@ -1,4 +1,4 @@
-//! A transaction that is answered after a compaction has read what its branch reads, and nothing else.
+//! A transaction after a compaction must be rejected only if the branch that it takes reads a compacted revision.
 
 use mettle_checker::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, Header, History, Operand,
@@ -19,7 +19,7 @@ fn get(revision: i64) -> RequestOp {
     RequestOp::Range(RangeRequest { key: Blob::from("k"), revision, ..RangeRequest::default() })
 }
 
-/// Three puts, a compaction at revision 4, and a transaction that holds nothing in its failure.
+/// Checks three puts, a compaction at revision 4, and a transaction that takes its failure branch.
 fn verdict(success: Vec<RequestOp>, failure: Vec<RequestOp>) -> Verdict {
     let mut records: Vec<Record> = (0..3)
         .map(|number| {
@@ -56,9 +56,9 @@ fn a_branch_that_is_not_taken_reads_nothing() {
 }
 
 #[test]
-fn a_branch_that_is_taken_had_to_be_refused() {
+fn a_taken_branch_that_reads_a_compacted_revision_must_fail() {
     let Verdict::Broken(violation) = verdict(Vec::new(), vec![get(2)]) else {
-        panic!("a compacted revision was read")
+        panic!("reading a compacted revision must be a violation")
     };
     assert!(violation.reason.contains("revision 2"), "{}", violation.reason);
 }

@@ -1,5 +1,5 @@
-//! Leases against brute force: every order that real time allows is tried, with every end that a
-//! lease may come to by itself, on small histories, legal and damaged.
+//! Compares the lease checks with brute force on small legal and mutated histories. Brute force tries every order that
+//! real time allows, with every possible lease expiry.
 
 use std::collections::BTreeSet;
 
@@ -61,7 +61,7 @@ fn refusal(state: &State, request: &Request) -> Option<&'static str> {
     }
 }
 
-/// Whether a put on the way that a transaction takes names a lease that is not there.
+/// Returns whether a put in the branch that `txn` takes uses a lease that does not exist.
 fn txn_missing(state: &State, txn: &TxnRequest) -> bool {
     let view = state.store.now();
     let succeeded = txn.compare.iter().all(|compare| holds(view, compare));
@@ -73,7 +73,7 @@ fn txn_missing(state: &State, txn: &TxnRequest) -> bool {
     })
 }
 
-/// For each grant that may have been done: an end that nobody asked for, from its time on.
+/// Models expiry: returns a revocation of unknown outcome for each possible grant, called at its earliest expiry.
 fn ends(records: &[Record]) -> Vec<Record> {
     let tolerance_ns = Options::default().lease_tolerance_ns;
     let grants = records.iter().filter_map(|record| match (&record.request, &record.response) {
@@ -101,8 +101,8 @@ fn stretch(history: &mut History, by: impl Fn(u64) -> u64) {
     }
 }
 
-/// Whether the judge was more patient than brute force: refusals are explained one by one, not all
-/// together.
+/// Panics if the checker and brute force disagree on a generated history. Returns whether only the checker accepted it,
+/// which is allowed because it justifies errors one at a time. Returns `None` if the history is malformed.
 pub(crate) fn agree(seed: u64) -> Option<bool> {
     let mut dice = Dice::new(seed ^ 0x1ea5e);
     let shape = Shape {
@@ -144,14 +144,14 @@ pub(crate) fn agree(seed: u64) -> Option<bool> {
     let left: Vec<&Record> = history.records.iter().chain(&ends).collect();
     let fits = brute(&State { store: Store::default(), alive: BTreeSet::new() }, &left);
     let refused = history.records.iter().any(|record| record.outcome == Outcome::Fail);
-    // A recording without a grant does not say which leases there are, and which way a transaction
-    // of unknown outcome went is for the replay alone.
+    // The checker may also be more lenient in two cases. Without any grant, the history does not show which leases
+    // exist. And only the replay knows which branch a transaction with an unknown outcome took.
     let grants = |record: &Record| matches!(record.request, Request::LeaseGrant(_));
     let lost = |record: &Record| {
         record.outcome == Outcome::Unknown && matches!(record.request, Request::Txn(_))
     };
     let vague = !history.records.iter().any(grants) || history.records.iter().any(lost);
-    let patient = report.verdict == Verdict::Legal && !fits;
+    let lenient = report.verdict == Verdict::Legal && !fits;
     let agree = match report.verdict {
         Verdict::Legal => fits || refused || vague,
         Verdict::Broken(_) => !fits,
@@ -159,11 +159,15 @@ pub(crate) fn agree(seed: u64) -> Option<bool> {
     };
     if !agree {
         let path = std::env::temp_dir().join(format!("mettle-leases-{seed}.ndjson"));
-        std::fs::write(&path, history.write_to(Vec::new()).expect("memory"))
-            .expect("the temporary folder");
-        panic!("{shape:?}: brute force says {fits}, not {:?}; {}", report.verdict, path.display());
+        std::fs::write(&path, history.write_to(Vec::new()).expect("writing to memory cannot fail"))
+            .expect("the temporary directory is writable");
+        panic!(
+            "{shape:?}: brute force legal={fits}, checker {:?}; history in {}",
+            report.verdict,
+            path.display()
+        );
     }
-    Some(patient)
+    Some(lenient)
 }
 
 fn is_local(op: &RequestOp) -> bool {
@@ -178,9 +182,9 @@ fn granted(id: u64, call_s: u64, return_s: u64, ttl: i64) -> Record {
     Record::called(id, id, 1, call, request).ok(back, answer)
 }
 
-/// Two grants of one number: one may follow the end of the other, if there is time for it.
+/// Two grants of one lease id are legal only if the first lease had time to expire.
 #[test]
-fn a_number_granted_twice() {
+fn a_lease_id_granted_twice() {
     let verdict = |records: Vec<Record>| {
         let origin = Origin { start_revision: Some(1), ..Origin::default() };
         check(&History { origin, records }, &Options::default()).verdict
@@ -194,25 +198,25 @@ fn a_number_granted_twice() {
     assert_eq!(verdict(renewed(granted(2, 60, 61, 2))), Verdict::Legal);
     assert_eq!(verdict(renewed(granted(2, 2, 3, 2))).name(), "broken");
     let at_once = vec![granted(1, 0, 9, 100), granted(2, 1, 2, 1)];
-    assert_eq!(verdict(at_once), Verdict::Legal, "the second came first");
+    assert_eq!(verdict(at_once), Verdict::Legal, "the short lease can be granted and expire first");
     assert_eq!(verdict(vec![granted(1, 0, 9, 100), granted(2, 1, 2, 20)]).name(), "broken");
 }
 
-/// The number was granted again after its lease had expired: what revoked the second did not keep
-/// the first from expiring.
+/// A lease id is granted again after the lease expired. Revoking the second lease must not rule out the expiry of the
+/// first.
 #[test]
-fn a_number_granted_again() {
+fn a_lease_id_reused_after_expiry() {
     agree(82_134);
 }
 
-/// A put with a lease whose grant was lost, and called only after the revision that nobody else can
-/// have made was seen.
+/// A put uses a lease whose grant has an unknown outcome. The grant was called only after a client had observed the
+/// revision that only this put can have produced.
 #[test]
 fn a_grant_called_too_late() {
     agree(254_799);
 }
 
-/// A put that was acknowledged before either of two lost grants of its lease was called.
+/// A put is acknowledged before either of two grants of its lease is called. Both grants have unknown outcomes.
 #[test]
 fn two_grants_called_too_late() {
     agree(299_419);

@@ -1,5 +1,5 @@
-//! The order of revisions against brute force: every order that real time allows is tried, on
-//! small histories, legal and damaged.
+//! Compares the linearizability check with brute force on small legal and mutated histories. Brute force tries every
+//! order that real time allows.
 
 use crate::world::brute::{Server, brute, refused};
 use crate::world::damage::damage;
@@ -96,7 +96,7 @@ pub(crate) fn agree(seed: u64) {
     history.records.retain(|record| !is_local(record));
     for record in &mut history.records {
         if let Some(Response::Compact(answer)) = &mut record.response {
-            answer.header = None; // read after the fact: not the moment of the compaction
+            answer.header = None; // The header is read after the compaction, so it does not order it.
         }
     }
     for _ in 0..dice.below(4) {
@@ -117,7 +117,7 @@ pub(crate) fn agree(seed: u64) {
     let fits = brute(&state, &left);
     let agree = match report.verdict {
         Verdict::Legal => {
-            // Compactions and errors are placed one by one, not all together.
+            // The checker validates compactions and errors one at a time, so it may be more lenient.
             fits || shape.compaction
         }
         Verdict::Broken(_) => !fits,
@@ -125,9 +125,13 @@ pub(crate) fn agree(seed: u64) {
     };
     if !agree {
         let path = std::env::temp_dir().join(format!("mettle-brute-{seed}.ndjson"));
-        std::fs::write(&path, history.write_to(Vec::new()).expect("memory"))
-            .expect("the temporary folder");
-        panic!("{shape:?}: brute force says {fits}, not {:?}; {}", report.verdict, path.display());
+        std::fs::write(&path, history.write_to(Vec::new()).expect("writing to memory cannot fail"))
+            .expect("the temporary directory is writable");
+        panic!(
+            "{shape:?}: brute force legal={fits}, checker {:?}; history in {}",
+            report.verdict,
+            path.display()
+        );
     }
 }
 
@@ -140,7 +144,7 @@ proptest! {
     }
 }
 
-/// Without headers nothing says a revision: the general search decides.
+/// Without headers no response has a revision, so the checker falls back to the general search.
 fn agree_without_headers(seed: u64) {
     let mut dice = Dice::new(seed ^ 0x1234);
     let shape = Shape {
@@ -170,9 +174,9 @@ fn agree_without_headers(seed: u64) {
     assert_eq!(matches!(report.verdict, Verdict::Legal), fits, "seed {seed}: {:?}", report.verdict);
 }
 
-/// A compaction refused for the future, when the only reason could be another compaction.
+/// A compaction fails with "future revision" where only "compacted" would be justified.
 #[test]
-fn a_refusal_has_its_own_reason() {
+fn an_error_must_be_justified_by_its_own_cause() {
     agree_without_headers(17_791_437_689_775_657_278);
 }
 

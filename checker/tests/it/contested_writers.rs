@@ -1,4 +1,5 @@
-//! Lost writes of one effect, where early holes must leave certain writes to later holes.
+//! Tests timed-out deletes with overlapping ranges. The search must not use a delete for an early revision if a later
+//! revision needs it.
 
 use mettle_checker::history::{
     DeleteRangeRequest, ErrorAnswer, Event, EventType, Header, History, OnStream, Origin,
@@ -7,7 +8,7 @@ use mettle_checker::history::{
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
 
-/// How many lost deletions cover both keys. As many cover `a` alone.
+/// The number of timed-out deletes that cover both keys. The same number cover only `a`.
 const EACH: usize = 20;
 
 fn delete(key: &str, end: &str) -> Request {
@@ -15,13 +16,13 @@ fn delete(key: &str, end: &str) -> Request {
     Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
 }
 
-/// Lost deletions of different ranges are called, the wide ranges first. Then `a` is put and
-/// deleted `of_a` times, and `b` `of_b` times. A watcher sees every change.
+/// Calls the timed-out deletes, wide ranges first. Then puts and deletes `a` `of_a` times, and `b` `of_b` times. A
+/// watcher receives every change.
 fn history(of_a: usize, of_b: usize) -> History {
     let (key, range_end) = ("\0".into(), "\0".into());
     let create = WatchCreateRequest { stream: 1, key, range_end, ..Default::default() };
     let mut records = vec![Record::sent(1, 1, 1, 10, Request::WatchCreate(create))];
-    let hear = |records: &mut Vec<Record>, revision, events: Vec<Event>| {
+    let deliver = |records: &mut Vec<Record>, revision, events: Vec<Event>| {
         let id = records.len() as u64 + 1;
         let header = Header { revision, ..Header::default() };
         let response =
@@ -33,7 +34,7 @@ fn history(of_a: usize, of_b: usize) -> History {
         let id = records.len() as u64 + 1;
         Record::called(id, id, 1, 10 * id, request)
     };
-    hear(&mut records, 1, Vec::new());
+    deliver(&mut records, 1, Vec::new());
     for end in ["c", "a"] {
         for number in 0..EACH {
             let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
@@ -45,14 +46,18 @@ fn history(of_a: usize, of_b: usize) -> History {
         let put = Request::Put(PutRequest { key: key.into(), ..PutRequest::default() });
         let record = call(&records, put.clone());
         let return_ns = record.call_ns + 1;
-        store.execute(&put).expect("a plain put");
+        store.execute(&put).expect("a plain put succeeds");
         let header = Some(Header { revision: store.revision(), ..Header::default() });
         records.push(record.ok(return_ns, Response::Put(PutResponse { header, prev_kv: None })));
-        store.execute(&delete(key, "")).expect("a plain deletion");
+        store.execute(&delete(key, "")).expect("a plain delete succeeds");
         let top = store.revision();
         for (revision, kind) in [(top - 1, EventType::Put), (top, EventType::Delete)] {
-            let kv = store.changes(revision).next().expect("one change").kv();
-            hear(&mut records, revision, vec![Event { kind, kv, prev_kv: None, is_create: None }]);
+            let kv = store.changes(revision).next().expect("the revision has a change").kv();
+            deliver(
+                &mut records,
+                revision,
+                vec![Event { kind, kv, prev_kv: None, is_create: None }],
+            );
         }
     }
     History { origin: Origin { start_revision: Some(1), ..Origin::default() }, records }

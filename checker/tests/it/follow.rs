@@ -1,4 +1,4 @@
-//! Who follows a recording says in the end what is said of the whole, however it comes in portions.
+//! Follow mode must reach the same verdict as the full check, however the history is split into windows.
 
 use crate::soak::{count, tally};
 use crate::world::damage::damage;
@@ -13,19 +13,19 @@ use mettle_checker::history::{
 use mettle_checker::model::Store;
 use mettle_checker::{Contradiction, Options, Report, Verdict, assumptions, check};
 
-/// A line of a recording that is written while it happens.
+/// A line of a history that is being recorded.
 #[derive(Clone)]
 enum Line {
     Record(Box<Record>),
     CalledBefore(u64),
 }
 
-/// The lines in the order in which a recorder writes them: each record when it ended (an unknown
-/// outcome some time after its call), and now and then what was called.
+/// Returns the lines in the order in which a recorder writes them: each record when its operation ends (after a random
+/// delay if the outcome is unknown), with an occasional `called_before_ns` line.
 fn lines(history: &History, dice: &mut Dice) -> Vec<Line> {
     let mut ended: Vec<(u64, u64, &Record)> = Vec::new();
     for record in &history.records {
-        // What is of a stream is written when it happens.
+        // Watch records are written without delay.
         let late = if record.request.op().is_operation() { dice.below(300) } else { 0 };
         let end = record.return_ns.unwrap_or(record.call_ns + late);
         ended.push((end, record.call_ns, record));
@@ -51,7 +51,7 @@ fn lines(history: &History, dice: &mut Dice) -> Vec<Line> {
     lines
 }
 
-/// What the follower says, and how much it kept at most.
+/// Feeds `lines` to a follower. Returns its report and its last progress.
 fn follow(
     history: &History,
     lines: &[Line],
@@ -82,20 +82,21 @@ fn agree(shape: Shape, damages: u64, start: bool) -> Progress {
     same_verdict(&history, shape, dice).0
 }
 
-/// What followed, and the verdict of the whole, where neither is refused.
+/// Asserts that follow mode and the full check agree. Returns the follower's progress, and the verdict unless the
+/// history is malformed.
 fn same_verdict(
     history: &History,
     shape: Shape,
     mut dice: Dice,
 ) -> (Progress, Option<&'static str>) {
     if assumptions(history).is_err() && dice.chance(90) {
-        return (Progress::default(), None); // refused by both, or found broken before
+        return (Progress::default(), None); // Skip most malformed histories.
     }
     let whole = check(history, &Options::default());
     let lines = lines(history, &mut dice);
     let options = FollowOptions { window: 1 + dice.below(40) as usize, ..FollowOptions::default() };
     let (report, progress) = match follow(history, &lines, options) {
-        Ok(said) => said,
+        Ok(result) => result,
         Err(contradiction) => {
             let own = assumptions(history);
             assert!(own.is_err(), "{shape:?}: {contradiction}");
@@ -106,13 +107,14 @@ fn same_verdict(
         assert_eq!(report.verdict.name(), "broken");
         return (progress, None);
     }
-    // What follows may find a way where the search over the whole gives up.
+    // Follow mode may reach a verdict where the full check runs out of steps.
     let open = matches!(whole.verdict, Verdict::Unknown(_));
     if !open && whole.verdict.name() != report.verdict.name() {
         let path = std::env::temp_dir().join(format!("mettle-follow-{}.ndjson", shape.seed));
-        std::fs::write(&path, history.write_to(Vec::new()).expect("memory")).expect("written");
+        std::fs::write(&path, history.write_to(Vec::new()).expect("writing to memory cannot fail"))
+            .expect("test file I/O succeeds");
         panic!(
-            "{shape:?} {options:?} {progress:?}:\n whole {:?}\n followed {:?}\n{}",
+            "{shape:?} {options:?} {progress:?}:\n full check {:?}\n follow mode {:?}\n{}",
             whole.verdict,
             report.verdict,
             path.display()
@@ -157,7 +159,7 @@ fn legal_recordings() {
     }
 }
 
-/// A store that held keys, in a recording that does not say so, is learned from the whole of it.
+/// If the history does not give the initial store, follow mode must infer it from the complete history.
 #[test]
 fn inferred_initial_store() {
     for seed in 0..300 {
@@ -166,7 +168,7 @@ fn inferred_initial_store() {
     }
 }
 
-/// Changes something that is said of a lease.
+/// Mutates one random lease operation.
 fn damage_lease(history: &mut History, dice: &mut Dice) {
     let of_leases = |record: &&mut Record| {
         use Request::*;
@@ -215,9 +217,11 @@ fn damage_lease(history: &mut History, dice: &mut Dice) {
     }
 }
 
-/// Gives several leases the same number.
+/// Maps lease ids to `1..=by`, so that several leases share an id.
 fn renumber(history: &History, by: i64) -> History {
-    let mut text = String::from_utf8(history.write_to(Vec::new()).expect("memory")).expect("text");
+    let mut text =
+        String::from_utf8(history.write_to(Vec::new()).expect("writing to memory cannot fail"))
+            .expect("valid UTF-8");
     for name in ["ID", "lease"] {
         for id in 1..10 {
             for end in [',', '}'] {
@@ -228,10 +232,10 @@ fn renumber(history: &History, by: i64) -> History {
         text = text.replace(&format!("\"{name}\":-"), &format!("\"{name}\":"));
     }
     let read = read_stream("renumbered".to_owned(), text.as_bytes(), Limits::default());
-    read.expect("a history").0
+    read.expect("the history parses").0
 }
 
-/// Follows a recording with leases, legal or damaged; with numbers that are granted again at times.
+/// Compares both modes on a legal or mutated history with leases. Some histories reuse lease ids.
 pub(crate) fn leases(seed: u64) -> &'static str {
     let mut dice = Dice::new(seed ^ 0x1e_a5e5);
     let before = if dice.chance(20) { 40 } else { 0 };
@@ -254,46 +258,46 @@ pub(crate) fn leases(seed: u64) -> &'static str {
             damage(&mut history, &mut dice);
         }
     }
-    same_verdict(&history, shape, dice).1.unwrap_or("refused")
+    same_verdict(&history, shape, dice).1.unwrap_or("malformed")
 }
 
 #[test]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn recordings_with_leases() {
-    // Found by many of them.
+    // Regression seeds from soak runs.
     let found = [1462, 2364, 5764, 7250, 8108, 11_538, 11_968, 13_478, 14_172, 15_809, 16_314];
     let later = [19_660, 20_343, 20_587, 23_100, 33_198];
     let tally = tally((0..300).chain(found).chain(later), leases);
     assert!(count(&tally, "legal") > 100 && count(&tally, "broken") > 60, "{tally:?}");
 }
 
-/// One after another, everything is done, and told to a watcher of all keys.
-struct Told {
+/// Builds a sequential history in which a watcher on all keys receives every change.
+struct Builder {
     history: History,
     store: Store,
     now: u64,
 }
 
-impl Told {
+impl Builder {
     const SECOND: u64 = 1_000_000_000;
 
     fn new() -> Self {
         let origin = Origin { start_revision: Some(1), ..Origin::default() };
         let (history, store) = (History { origin, records: Vec::new() }, Store::default());
-        let mut told = Told { history, store, now: Told::SECOND };
+        let mut builder = Builder { history, store, now: Builder::SECOND };
         let all = Blob::from("\0");
         let range_end = all.clone();
         let watch = WatchCreateRequest { stream: 1, key: all, range_end, ..Default::default() };
-        told.history.records.push(Record::sent(1, 99, 1, 1, Request::WatchCreate(watch)));
-        told.heard(WatchResponse { created: true, ..WatchResponse::default() });
-        told
+        builder.history.records.push(Record::sent(1, 99, 1, 1, Request::WatchCreate(watch)));
+        builder.deliver(WatchResponse { created: true, ..WatchResponse::default() });
+        builder
     }
 
     fn id(&self) -> u64 {
         self.history.records.len() as u64 + 1
     }
 
-    fn heard(&mut self, response: WatchResponse) {
+    fn deliver(&mut self, response: WatchResponse) {
         let header = Header { revision: self.store.revision(), ..Header::default() };
         let response = WatchResponse { header, ..response };
         let record = Record::watch_response(
@@ -303,9 +307,9 @@ impl Told {
         self.history.records.push(record);
     }
 
-    /// Nobody is known to have done it.
+    /// Applies `request` and delivers its events, without recording an operation for it.
     fn done(&mut self, request: &Request) {
-        self.now += Told::SECOND / 10;
+        self.now += Builder::SECOND / 10;
         let before = self.store.revision();
         let _ = self.store.execute(request);
         let changes = self.store.changes(before + 1);
@@ -318,7 +322,7 @@ impl Told {
             })
             .collect();
         if !events.is_empty() {
-            self.heard(WatchResponse { events, ..WatchResponse::default() });
+            self.deliver(WatchResponse { events, ..WatchResponse::default() });
         }
     }
 
@@ -359,7 +363,7 @@ impl Told {
         self
     }
 
-    /// The revocation is answered.
+    /// Adds an acknowledged revocation.
     fn revoke(mut self, id: i64) -> Self {
         let request = Request::LeaseRevoke(LeaseRequest { id });
         let (record, place) = (self.called(request.clone()), self.history.records.len());
@@ -378,18 +382,18 @@ impl Told {
         self
     }
 
-    /// The verdict, and how much was kept at most.
-    fn judged(&self) -> (&'static str, usize) {
+    /// Returns the verdict, and the maximum number of records that the follower held.
+    fn checked(&self) -> (&'static str, usize) {
         let whole = check(&self.history, &Options::default());
         let options = FollowOptions { window: 8, ..FollowOptions::default() };
         let mut follower = Follower::new(self.history.origin.clone(), options);
         let mut most = 0;
         for record in &self.history.records {
-            follower.push(record.clone()).expect("a right recording");
-            let progress = follower.called_before(record.call_ns).expect("a right recording");
+            follower.push(record.clone()).expect("a well-formed history");
+            let progress = follower.called_before(record.call_ns).expect("a well-formed history");
             most = most.max(progress.kept);
         }
-        let report = follower.finish().expect("a right recording");
+        let report = follower.finish().expect("a well-formed history");
         assert_eq!(whole.verdict.name(), report.verdict.name(), "{:?}", report.verdict);
         (report.verdict.name(), most)
     }
@@ -400,87 +404,88 @@ fn delete(key: &str, range_end: &str) -> Request {
     Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
 }
 
-/// Two may have made a revision, and did the same: what follows does not wait to hear which, and one
-/// of them may still do it again.
+/// Either of two timed-out deletes may have produced a revision. Follow mode must move on without knowing which, and
+/// the other delete may still take effect later.
 #[test]
 fn revision_made_by_one_of_two_deletions() {
     let begun = || {
-        let begun = Told::new().put("/a", 0).lost(delete("/a", "")).lost(delete("/a", "/a~"));
+        let begun = Builder::new().put("/a", 0).lost(delete("/a", "")).lost(delete("/a", "/a~"));
         begun.gone("/a").puts(100)
     };
-    let (verdict, kept) = begun().judged();
+    let (verdict, kept) = begun().checked();
     assert!(verdict == "legal" && kept < 60, "{verdict} {kept}");
     let again = || begun().put("/a", 0).gone("/a").puts(100);
-    let (verdict, kept) = again().judged();
+    let (verdict, kept) = again().checked();
     assert!(verdict == "legal" && kept < 60, "{verdict} {kept}");
-    assert_eq!(again().put("/a", 0).gone("/a").puts(30).judged().0, "broken");
+    assert_eq!(again().put("/a", 0).gone("/a").puts(30).checked().0, "broken");
 }
 
 #[test]
 fn revision_made_by_a_deletion_or_a_lease_expiry() {
     let begun = || {
-        let begun = Told::new().grant(1, 2).put("/a", 1).lost(delete("/a", "")).puts(40);
+        let begun = Builder::new().grant(1, 2).put("/a", 1).lost(delete("/a", "")).puts(40);
         begun.gone("/a").puts(100)
     };
-    let (verdict, kept) = begun().judged();
+    let (verdict, kept) = begun().checked();
     assert!(verdict == "legal" && kept < 60, "{verdict} {kept}");
-    // It was the lease, and the deletion came later.
+    // The lease expired, and the delete took effect later.
     let later = || begun().put("/a", 0).gone("/a").puts(100);
-    let (verdict, kept) = later().judged();
+    let (verdict, kept) = later().checked();
     assert!(verdict == "legal" && kept < 60, "{verdict} {kept}");
-    assert_eq!(later().put("/a", 0).gone("/a").judged().0, "broken");
-    assert_eq!(later().put("/c", 1).judged().0, "broken");
-    // It was the deletion: the lease was there afterwards.
+    assert_eq!(later().put("/a", 0).gone("/a").checked().0, "broken");
+    assert_eq!(later().put("/c", 1).checked().0, "broken");
+    // The delete took effect, because the lease still exists afterwards.
     let alive = || begun().put("/c", 1).puts(100);
-    assert_eq!(alive().judged().0, "legal");
-    assert_eq!(alive().gone("/c").puts(30).judged().0, "legal");
-    assert_eq!(alive().gone("/c").put("/d", 1).puts(30).judged().0, "broken");
-    assert_eq!(alive().put("/a", 0).gone("/a").judged().0, "broken");
+    assert_eq!(alive().checked().0, "legal");
+    assert_eq!(alive().gone("/c").puts(30).checked().0, "legal");
+    assert_eq!(alive().gone("/c").put("/d", 1).puts(30).checked().0, "broken");
+    assert_eq!(alive().put("/a", 0).gone("/a").checked().0, "broken");
 }
 
-/// A lease that is revoked with an answer was there until then: an earlier revocation that was lost
-/// had not ended it.
+/// An acknowledged revocation proves that the lease still existed, so an earlier timed-out revocation had not taken
+/// effect.
 #[test]
 fn lease_revoked_twice() {
     let lost = Request::LeaseRevoke(LeaseRequest { id: 1 });
     let begun = |more: usize| {
-        let begun = Told::new().grant(1, 60).put("/a", 1).lost(delete("/a", ""));
+        let begun = Builder::new().grant(1, 60).put("/a", 1).lost(delete("/a", ""));
         begun.lost(lost.clone()).gone("/a").puts(more)
     };
     for more in [1, 40] {
-        assert_eq!(begun(more).put("/a", 0).gone("/a").puts(more).judged().0, "legal");
+        assert_eq!(begun(more).put("/a", 0).gone("/a").puts(more).checked().0, "legal");
         let revoked = || begun(more).revoke(1).puts(more);
-        assert_eq!(revoked().judged().0, "legal");
-        assert_eq!(revoked().put("/a", 0).gone("/a").puts(more).judged().0, "broken");
-        let own = Told::new().grant(1, 60).put("/a", 1).lost(lost.clone()).revoke(1).puts(more);
-        assert_eq!(own.judged().0, "legal", "either made the revision that it saw");
+        assert_eq!(revoked().checked().0, "legal");
+        assert_eq!(revoked().put("/a", 0).gone("/a").puts(more).checked().0, "broken");
+        let own = Builder::new().grant(1, 60).put("/a", 1).lost(lost.clone()).revoke(1).puts(more);
+        assert_eq!(own.checked().0, "legal", "either revocation may have deleted the key");
     }
 }
 
-/// What is certain when a recording is interrupted stays broken; what may be explained by what was
-/// still to be written does not.
+/// After an interrupt, a certain violation is still `broken`. One that a request in flight could explain is `unknown`.
 #[test]
 fn interrupted_recording() {
-    let interrupted = |told: &Told, until: u64| {
-        let mut follower = Follower::new(told.history.origin.clone(), FollowOptions::default());
-        for record in &told.history.records {
-            follower.push(record.clone()).expect("a right recording");
+    let interrupted = |builder: &Builder, until: u64| {
+        let mut follower = Follower::new(builder.history.origin.clone(), FollowOptions::default());
+        for record in &builder.history.records {
+            follower.push(record.clone()).expect("a well-formed history");
         }
-        follower.called_before(until).expect("a right recording");
-        follower.interrupt().expect("a right recording").verdict
+        follower.called_before(until).expect("a well-formed history");
+        follower.interrupt().expect("a well-formed history").verdict
     };
-    let told = || Told::new().put("/a", 0).gone("/a").puts(3);
-    assert_eq!(told().judged().0, "broken", "nobody deleted /a");
-    let Verdict::Unknown(doubt) = interrupted(&told(), Told::SECOND) else { panic!("in flight") };
+    let builder = || Builder::new().put("/a", 0).gone("/a").puts(3);
+    assert_eq!(builder().checked().0, "broken", "no client deleted /a");
+    let Verdict::Unknown(doubt) = interrupted(&builder(), Builder::SECOND) else {
+        panic!("a delete may have been in flight")
+    };
     assert!(doubt.reason.contains("the recording was interrupted"), "{}", doubt.reason);
-    let told = told().puts(30);
-    assert_eq!(interrupted(&told, told.now).name(), "broken");
-    let legal = Told::new().puts(30);
+    let builder = builder().puts(30);
+    assert_eq!(interrupted(&builder, builder.now).name(), "broken");
+    let legal = Builder::new().puts(30);
     assert_eq!(interrupted(&legal, legal.now).name(), "legal");
 }
 
-/// A store of few keys where writes are lost that do the same as others: which of them was done is in
-/// doubt, and some are done twice.
+/// Compares both modes on a history with few keys and many timed-out writes of the same effect. In some histories,
+/// such writes are applied twice.
 pub(crate) fn lost_writes(seed: u64) -> &'static str {
     let mut dice = Dice::new(seed ^ 0xd0b7);
     let leases = if dice.chance(60) { 2 + dice.below(30) } else { 0 };
@@ -497,7 +502,7 @@ pub(crate) fn lost_writes(seed: u64) -> &'static str {
     };
     let mut history = legal(shape);
     history.origin.start_revision.get_or_insert(1);
-    same_verdict(&history, shape, dice).1.unwrap_or("refused")
+    same_verdict(&history, shape, dice).1.unwrap_or("malformed")
 }
 
 #[test]
@@ -506,7 +511,7 @@ fn recordings_with_ambiguous_writes() {
     assert!(count(&tally, "legal") > 30 && count(&tally, "broken") > 5, "{tally:?}");
 }
 
-/// Where everything has to wait for the end, there is an end to what is kept.
+/// If no record can be discarded before the end, follow mode gives up at its record limit.
 #[test]
 fn record_limit_ends_in_unknown() {
     let history = legal(Shape { before: 60, operations: 200, ..Shape::default() });
@@ -526,16 +531,16 @@ fn damaged_recordings() {
     }
 }
 
-/// Follows a recording that is damaged in up to three places.
+/// Compares both modes on a history with up to three mutations.
 pub(crate) fn damaged(seed: u64) -> &'static str {
     agree(Shape { before: 0, ..shape(seed) }, seed % 4, false);
     "agreed"
 }
 
-/// Most of a recording is judged, and let go, before it ends.
+/// Follow mode checks and discards most records before the history ends.
 #[test]
 fn settled_records_are_dropped() {
-    let (mut judged, mut revisions, mut kept, mut records) = (0, 0, 0, 0);
+    let (mut checked, mut revisions, mut kept, mut records) = (0, 0, 0, 0);
     for seed in 0..200 {
         let shape = Shape { before: 0, unknown_per_mille: 20, watchers: 1, ..shape(seed) };
         let history = legal(shape);
@@ -543,11 +548,11 @@ fn settled_records_are_dropped() {
         let lines = lines(&history, &mut dice);
         let options = FollowOptions { window: 10, ..FollowOptions::default() };
         let (report, progress) = follow(&history, &lines, options).expect("a legal history");
-        judged += progress.revision;
+        checked += progress.revision;
         kept += progress.kept;
         records += progress.records;
         revisions += report.figures.revisions;
     }
-    assert!(judged * 10 > revisions * 7, "{judged} of {revisions}");
+    assert!(checked * 10 > revisions * 7, "{checked} of {revisions}");
     assert!(kept as u64 * 3 < records, "{kept} of {records}");
 }

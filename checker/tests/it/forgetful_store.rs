@@ -1,4 +1,4 @@
-//! A store that forgets its past, beside one that does not.
+//! Compares a model store that discards old revisions with one that keeps them all.
 
 use crate::world::Dice;
 use mettle_checker::history::{Blob, DeleteRangeRequest, PutRequest, Request};
@@ -19,11 +19,11 @@ fn changes(store: &Store, revision: i64) -> Vec<Change<'_>> {
 }
 
 #[test]
-fn forgetful_store_answers_like_a_whole_one() {
+fn pruned_store_matches_a_complete_one() {
     for seed in 0..300 {
         let mut dice = Dice::new(seed);
         let (mut short, mut long) = (Store::default(), Store::default());
-        // With many keys most are deleted for good.
+        // With many keys, most deleted keys are never written again.
         let keys = if seed % 3 == 0 { 400 } else { 6 };
         for _ in 0..80 + keys / 2 {
             let request = request(&mut dice, keys);

@@ -1,4 +1,4 @@
-//! Recordings against a store that held keys before.
+//! Tests histories that start from a non-empty store.
 
 use crate::world::damage::damage;
 use crate::world::{Dice, Shape, legal, legal_from_start};
@@ -29,9 +29,9 @@ fn recorded_initial_store() {
     }
 }
 
-/// The keys of the first range count: an answer that denies one of them is wrong.
+/// The first range defines the initial store, so a later response that contradicts it is a violation.
 #[test]
-fn answers_must_agree_with_the_recorded_initial_store() {
+fn responses_must_agree_with_the_recorded_initial_store() {
     let mut broken = 0;
     for shape in shapes(0..200) {
         let mut history = legal_from_start(Shape { unknown_per_mille: 0, watchers: 0, ..shape });
@@ -51,20 +51,30 @@ fn answers_must_agree_with_the_recorded_initial_store() {
 }
 
 #[test]
-fn initial_store_without_its_first_record_is_refused() {
+fn initial_store_without_its_first_record_is_rejected() {
     let history = legal_from_start(Shape { before: 20, ..Shape::default() });
     let mut other = history.clone();
     other.origin.start_revision = Some(3);
-    assert!(assumptions(&other).expect_err("another revision").to_string().contains("answered at"));
+    assert!(
+        assumptions(&other)
+            .expect_err("start_revision differs")
+            .to_string()
+            .contains("returned revision")
+    );
     let mut without = history.clone();
     without.records.remove(0);
     assert!(assumptions(&without).is_err());
     let mut late = history;
     late.records[0].return_ns = Some(1_000);
-    assert!(assumptions(&late).expect_err("not alone").to_string().contains("was called before"));
+    assert!(
+        assumptions(&late)
+            .expect_err("the first range overlaps other calls")
+            .to_string()
+            .contains("was called before")
+    );
 }
 
-/// Said to be fresh, a store is judged as one.
+/// With `start_revision` 1, the checker assumes an empty initial store.
 #[test]
 fn recorded_fresh_store() {
     for shape in shapes(0..60) {
@@ -80,24 +90,24 @@ fn recorded_fresh_store() {
     }
 }
 
-/// Without a word of what the store held, its answers must do: nothing legal is called broken, and
-/// nearly all of it is seen to be legal.
+/// If the history does not give the initial store, the checker infers it from the responses. It must report no legal
+/// history as broken, and at least 70 % as legal.
 #[test]
 fn inferred_initial_store() {
     let mut legal_ones = 0;
     let mut count = 0;
     for shape in shapes(0..600) {
         let history = legal(Shape { before: 60 + shape.before, ..shape });
-        let said = verdict(&history);
-        assert!(!matches!(said, Verdict::Broken(_)), "{shape:?}: {said:?}");
-        legal_ones += u32::from(said == Verdict::Legal);
+        let result = verdict(&history);
+        assert!(!matches!(result, Verdict::Broken(_)), "{shape:?}: {result:?}");
+        legal_ones += u32::from(result == Verdict::Legal);
         count += 1;
     }
     println!("{legal_ones} of {count} legal");
     assert!(legal_ones * 10 >= count * 7, "{legal_ones} of {count}");
 }
 
-/// What is broken whatever the store held is still found.
+/// Violations that no initial store can explain are still found.
 #[test]
 fn broken_history_with_an_inferred_initial_store() {
     let (mut broken, mut found) = (0, 0);
@@ -115,10 +125,10 @@ fn broken_history_with_an_inferred_initial_store() {
         let (given, alone) = (verdict(&given), verdict(&alone));
         match (given.name(), alone.name()) {
             ("legal", "broken") => panic!("{shape:?}: {alone:?}"),
-            ("broken", said) => {
+            ("broken", result) => {
                 broken += 1;
-                found += u32::from(said == "broken");
-                // A store that held something else may make it right.
+                found += u32::from(result == "broken");
+                // Not all are found: a different initial store may explain the mutation.
             }
             _ => {}
         }

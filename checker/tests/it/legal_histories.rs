@@ -1,4 +1,4 @@
-//! Legal histories are legal, whatever was asked in them and however many outcomes are unknown.
+//! The checker accepts legal histories with any mix of requests and any share of unknown outcomes.
 
 use crate::world::{Shape, legal};
 use mettle_checker::{Options, Verdict, check};
@@ -7,9 +7,9 @@ fn must_be_legal(shape: Shape) {
     let history = legal(shape);
     let report = check(&history, &Options::default());
     if report.verdict != Verdict::Legal {
-        let bytes = history.write_to(Vec::new()).expect("memory");
+        let bytes = history.write_to(Vec::new()).expect("writing to memory cannot fail");
         let path = std::env::temp_dir().join(format!("mettle-judge-{}.ndjson", shape.seed));
-        std::fs::write(&path, bytes).expect("the temporary folder");
+        std::fs::write(&path, bytes).expect("the temporary directory is writable");
         panic!("{shape:?}: {:?}\nhistory in {}", report.verdict, path.display());
     }
 }
@@ -70,8 +70,7 @@ fn long_histories() {
     }
 }
 
-/// Placing unknown writes is a search that leaves out what cannot matter: here it must not leave
-/// out the way there was.
+/// The search that places writes with unknown outcomes prunes choices. It must never prune all valid placements.
 #[test]
 fn requests_of_every_kind() {
     for seed in 0..600 {
@@ -92,7 +91,7 @@ fn requests_of_every_kind() {
     }
 }
 
-/// Built with overflow checks, the judge meets numbers at the ends of their range.
+/// Extreme integer values must not cause an overflow panic in the checker.
 #[test]
 fn extreme_numbers_do_not_panic() {
     use mettle_checker::history::{Request, Response};
@@ -129,20 +128,21 @@ fn extreme_numbers_do_not_panic() {
     }
 }
 
-/// A transaction may change a key twice: recorded with etcd 3.4.23. Once more is once too often.
+/// etcd 3.4.23 recorded a transaction that changes one key twice. That is legal, but a third event is a duplicate.
 #[test]
 fn a_key_may_change_twice_in_a_revision() {
     use mettle_checker::history::{Limits, Reader, Response};
     let text = include_bytes!("key_changed_twice_in_a_revision.ndjson");
-    let mut reader = Reader::new("twice".to_owned(), &text[..], Limits::default()).expect("opens");
+    let mut reader =
+        Reader::new("twice".to_owned(), &text[..], Limits::default()).expect("the header parses");
     let records: Result<Vec<_>, _> = (&mut reader).collect();
     let mut history = mettle_checker::history::History {
         origin: reader.origin().clone(),
-        records: records.expect("reads"),
+        records: records.expect("the records parse"),
     };
     assert_eq!(check(&history, &Options::default()).verdict, Verdict::Legal);
     let told = history.records.last_mut().and_then(|record| record.response.as_mut());
-    let Some(Response::Watch(told)) = told else { panic!("a response") };
+    let Some(Response::Watch(told)) = told else { panic!("expected a watch response") };
     let again = told.events[1].clone();
     told.events.insert(3, again);
     match check(&history, &Options::default()).verdict {
@@ -151,8 +151,8 @@ fn a_key_may_change_twice_in_a_revision() {
     }
 }
 
-/// A transaction may delete every key and put one again: an unknown write of that key may
-/// stand right before it, though the key was created after the unknown write.
+/// A transaction may delete all keys and put one again. A write to that key with an unknown outcome may come just
+/// before it, even though the key's `create_revision` is later.
 #[test]
 fn unknown_write_may_precede_the_txn_that_overwrites_it() {
     let text = r#"{"version":1,"start_revision":1}
@@ -162,7 +162,7 @@ fn unknown_write_may_precede_the_txn_that_overwrites_it() {
 "#;
     let limits = mettle_checker::history::Limits::default();
     let reader = mettle_checker::history::Reader::new("it".to_owned(), text.as_bytes(), limits);
-    let mut reader = reader.expect("a history");
+    let mut reader = reader.expect("the history parses");
     let origin = reader.origin().clone();
     let records = (&mut reader).map(|record| record.expect("a record")).collect();
     let history = mettle_checker::history::History { origin, records };

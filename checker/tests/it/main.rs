@@ -1,4 +1,4 @@
-//! The judge from outside: each module tests one subject, on histories that `world` makes.
+//! Integration tests of the checker. Most use histories that `world` generates.
 
 mod ambiguous_writes;
 mod branch_not_taken;

@@ -1,4 +1,4 @@
-//! Hundreds of lost puts in a row that no watcher saw, as an overload leaves them.
+//! Tests hundreds of consecutive timed-out puts that no watcher observed, as happens under overload.
 
 use mettle_checker::history::{
     ErrorAnswer, Header, History, Origin, PutRequest, RangeRequest, Record, Request, Response,
@@ -9,7 +9,7 @@ use mettle_checker::{Options, Verdict, check};
 const KEYS: usize = 8;
 const LOST: usize = 400;
 
-/// So many of the lost puts were made.
+/// The number of timed-out puts that took effect.
 const MADE: usize = 320;
 
 fn put(number: usize, ignore_value: bool) -> Request {
@@ -23,8 +23,8 @@ fn put(number: usize, ignore_value: bool) -> Request {
     })
 }
 
-/// The lost puts, and a few that keep a value and were never made. At the end the quorum shows all keys. A
-/// member shows them at a `past` revision, as they were at revision `shown`.
+/// Builds the timed-out puts; some of those that never take effect use `ignore_value`. A linearizable read of all keys
+/// follows, then a serializable read at revision `past` that returns the contents of revision `shown`.
 fn history(past: i64, shown: i64) -> History {
     let (mut records, mut store) = (Vec::new(), Store::default());
     let call = |records: &[Record], request| {
@@ -34,7 +34,7 @@ fn history(past: i64, shown: i64) -> History {
     for number in 0..LOST {
         let request = put(number, number >= MADE && number % 2 == 0);
         if number < MADE {
-            store.execute(&request).expect("a plain put");
+            store.execute(&request).expect("a plain put succeeds");
         }
         let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
         records.push(call(&records, request).unknown(lost));
@@ -51,7 +51,7 @@ fn history(past: i64, shown: i64) -> History {
             })
         };
         let Ok(Response::Range(mut answer)) = store.execute(&all(shown)) else {
-            panic!("revision {shown} was not made");
+            panic!("revision {shown} does not exist");
         };
         answer.header = Some(Header { revision: store.revision(), ..Header::default() });
         let record = call(&records, all(revision));
@@ -66,16 +66,16 @@ fn verdict(past: i64, shown: i64) -> Verdict {
 }
 
 #[test]
-fn puts_that_an_answer_shows_are_left_for_their_holes() {
+fn observed_puts_are_reserved_for_their_revisions() {
     assert_eq!(verdict(0, 0), Verdict::Legal);
 }
 
 #[test]
-fn what_a_member_shows_of_the_past_leads_the_search() {
+fn a_serializable_read_of_the_past_guides_the_search() {
     assert_eq!(verdict(200, 200), Verdict::Legal);
 }
 
 #[test]
-fn a_member_that_shows_another_past_is_not_believed() {
+fn a_wrong_read_of_the_past_is_not_legal() {
     assert_ne!(verdict(200, 210), Verdict::Legal);
 }

@@ -1,12 +1,13 @@
-//! The evidence of a history without an order is as small as it gets: those answers alone contradict
-//! each other, and without any one of them there is an order.
+//! The evidence for a linearizability violation must be minimal: its responses contradict each other, and the history
+//! is linearizable without any one of them.
 
 use crate::world::damage::damage;
 use crate::world::{Dice, Shape, legal};
 use mettle_checker::history::*;
 use mettle_checker::{Options, Verdict, Violation, check};
 
-/// What is left when only some answers are known: reads go, writes become lost if they are to.
+/// Returns `history` with only the `kept` responses. Other reads are removed. Other writes get an unknown outcome,
+/// unless `writes` is set.
 fn forgotten(history: &History, kept: &[u64], writes: bool) -> History {
     let mut left = History { origin: history.origin.clone(), records: Vec::new() };
     for record in &history.records {
@@ -24,7 +25,7 @@ fn forgotten(history: &History, kept: &[u64], writes: bool) -> History {
             }
             record =
                 Record { return_ns: None, outcome: Outcome::Unknown, response: None, ..record };
-            // A lost outcome ends its process.
+            // A process must not continue after an unknown outcome, so use a new one.
             record.process += 1_000 * (record.id + 1);
         }
         left.records.push(record);
@@ -50,7 +51,6 @@ fn changes(answer: &TxnResponse) -> bool {
     })
 }
 
-/// Enough for histories this small, mostly.
 fn options(steps: u64) -> Options {
     Options { steps, ..Options::default() }
 }
@@ -59,11 +59,11 @@ fn broken(history: &History) -> bool {
     matches!(check(history, &options(200_000)).verdict, Verdict::Broken(_))
 }
 
-/// Histories of one size, altered in several ways. Whether the acknowledged writes stay known is
-/// told in words.
+/// Checks the evidence for mutated histories, and returns a histogram of its size. `writes` selects the findings whose
+/// message says that they rely on the acknowledged writes.
 fn smallest(seeds: u64, operations: u64, writes: bool) -> [usize; 6] {
-    const WAYS: u64 = 8;
-    let said = if writes { "whatever the other reads" } else { "even if every other" };
+    const MUTATIONS: u64 = 8;
+    let marker = if writes { "regardless of what the other reads" } else { "even if every other" };
     let mut sizes = [0; 6];
     for seed in 0..seeds {
         let shape = Shape {
@@ -75,13 +75,15 @@ fn smallest(seeds: u64, operations: u64, writes: bool) -> [usize; 6] {
             ..Shape::default()
         };
         let sound = legal(shape);
-        for way in 0..WAYS {
+        for mutation in 0..MUTATIONS {
             let mut history = sound.clone();
-            if !damage(&mut history, &mut Dice::new(seed * WAYS + way)) {
+            if !damage(&mut history, &mut Dice::new(seed * MUTATIONS + mutation)) {
                 continue;
             }
             let Verdict::Broken(found) = check(&history, &options(5_000)).verdict else { continue };
-            if !found.reason.contains(said) || found.reason.contains("there may be a smaller") {
+            if !found.reason.contains(marker)
+                || found.reason.contains("a smaller counterexample may exist")
+            {
                 continue;
             }
             sizes[found.evidence.len().min(5)] += 1;
@@ -91,23 +93,23 @@ fn smallest(seeds: u64, operations: u64, writes: bool) -> [usize; 6] {
     sizes
 }
 
-/// The evidence contradicts itself, and without any one of it there is an order.
+/// Asserts that the evidence is contradictory, and that it is not without any one of its records.
 fn needed(history: &History, found: &Violation, writes: bool) {
     let all = forgotten(history, &found.evidence, writes);
     assert!(broken(&all), "{found:?}");
     for id in &found.evidence {
         let record = history.records.iter().find(|record| record.id == *id);
         if writes && record.is_some_and(changed) {
-            continue; // who wrote what a read should have seen: it explains, and proves nothing
+            continue; // A write is listed only to explain what a read should have returned.
         }
         let rest = found.evidence.iter().copied().filter(|other| other != id);
         let rest = forgotten(history, &rest.collect::<Vec<_>>(), writes);
-        assert!(!broken(&rest), "{id} is not needed: {found:?}");
+        assert!(!broken(&rest), "the evidence is not minimal, record {id} is redundant: {found:?}");
     }
 }
 
 #[test]
-fn evidence_needs_each_answer() {
+fn evidence_needs_each_response() {
     let sizes = smallest(80, 30, false);
     assert!(sizes.iter().sum::<usize>() > 5 && sizes[2] > 0, "{sizes:?}");
 }

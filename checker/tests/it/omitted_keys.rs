@@ -1,4 +1,4 @@
-//! Leases expire unwatched among lost puts, and only a read of a range shows which keys are gone.
+//! Tests unwatched lease expiries among timed-out puts, where only a range read shows which keys are gone.
 
 use mettle_checker::history::{
     ErrorAnswer, Field, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest,
@@ -23,12 +23,12 @@ fn all() -> RangeRequest {
     RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() }
 }
 
-/// A history with a request each second, and the store that answers.
+/// A history with one request per second, and the store that serves them.
 #[derive(Default)]
 struct Recording {
     records: Vec<Record>,
     store: Store,
-    /// The recording does not say whether a range has more keys, as those of etcd's own tests.
+    /// Whether range responses omit the `more` field, as in etcd's robustness reports.
     lacks_more: bool,
 }
 
@@ -45,7 +45,7 @@ impl Recording {
     }
 
     fn put(&mut self, key: &str, lease: i64) {
-        self.store.execute(&put(key, lease)).expect("a put");
+        self.store.execute(&put(key, lease)).expect("the put succeeds");
         let answer = PutResponse { header: Some(header(self.store.revision())), prev_kv: None };
         self.answer(put(key, lease), Response::Put(answer));
     }
@@ -55,7 +55,7 @@ impl Recording {
         self.records.push(self.call(request).unknown(lost));
     }
 
-    /// Ends with a read, whose header names a revision that is too low by `short`.
+    /// Appends a read whose header revision is too low by `short`, and checks the history.
     fn verdict(mut self, read: RangeRequest, short: i64) -> Verdict {
         let mut answer = self.store.now().range(&read);
         answer.header = Some(header(self.store.revision() - short));
@@ -68,7 +68,7 @@ impl Recording {
     }
 }
 
-/// Each lease had one key and has expired. No lost put was made. The keys `y` and `z` remain.
+/// Builds a history in which each lease had one key and has expired. No timed-out put took effect; `y` and `z` remain.
 fn expired() -> Recording {
     let mut recording = Recording::default();
     recording.put("y", 0);
@@ -85,7 +85,10 @@ fn expired() -> Recording {
         recording.lose(put(&format!("lost{number}"), 0));
     }
     for id in 1..=LEASES {
-        recording.store.execute(&Request::LeaseRevoke(LeaseRequest { id })).expect("an expiry");
+        recording
+            .store
+            .execute(&Request::LeaseRevoke(LeaseRequest { id }))
+            .expect("the revocation succeeds");
     }
     recording
 }
@@ -131,7 +134,7 @@ fn a_key_that_a_read_need_not_show_may_exist() {
         for key in ["a", "y", "z"] {
             recording.put(key, 0);
         }
-        recording.store.execute(&put("m", 0)).expect("a put");
+        recording.store.execute(&put("m", 0)).expect("the put succeeds");
         recording.lose(put("m", 0));
         assert_eq!(recording.verdict(read.clone(), 0), Verdict::Legal, "{read:?}");
     }

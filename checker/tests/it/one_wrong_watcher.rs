@@ -1,4 +1,4 @@
-//! One watcher misses an event. That must not cast a doubt on the events that came.
+//! When one watcher misses an event, the checker must report only that, and not the events that were delivered.
 
 use mettle_checker::history::{
     ErrorAnswer, Event, EventType, Header, History, OnStream, Origin, PutRequest, PutResponse,
@@ -15,11 +15,11 @@ fn header(revision: i64) -> Header {
     Header { revision, ..Header::default() }
 }
 
-/// Three puts are lost, and two of them made revisions 2 and 3. An answered put makes revision 4. Watcher 1 hears
-/// all of that, and watcher 2 misses revision 3.
+/// Three puts time out, and two of them produce revisions 2 and 3. An acknowledged put produces revision 4. Watcher 1
+/// receives all events, and watcher 2 misses revision 3.
 fn history(made: [&str; 2]) -> History {
     let mut records = Vec::new();
-    let hear = |records: &mut Vec<Record>, stream: u64, revision, events: Vec<Event>| {
+    let deliver = |records: &mut Vec<Record>, stream: u64, revision, events: Vec<Event>| {
         let id = records.len() as u64 + 1;
         let (header, created) = (header(revision), events.is_empty());
         let response = WatchResponse { header, created, events, ..Default::default() };
@@ -30,7 +30,7 @@ fn history(made: [&str; 2]) -> History {
         let id = records.len() as u64 + 1;
         let create = WatchCreateRequest { stream, key: "k".into(), ..Default::default() };
         records.push(Record::sent(id, stream, 1, 10 * id, Request::WatchCreate(create)));
-        hear(&mut records, stream, 1, Vec::new());
+        deliver(&mut records, stream, 1, Vec::new());
     }
     for (id, value) in (5..).zip(["a", "b", "c"]) {
         let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
@@ -40,12 +40,12 @@ fn history(made: [&str; 2]) -> History {
     records.push(Record::called(8, 8, 1, 80, put("last")).ok(81, answer));
     let mut store = Store::default();
     for (revision, value) in (2..).zip([made[0], made[1], "last"]) {
-        store.execute(&put(value)).expect("a plain put");
-        let kv = store.changes(revision).next().expect("one change").kv();
+        store.execute(&put(value)).expect("a plain put succeeds");
+        let kv = store.changes(revision).next().expect("the revision has a change").kv();
         let event = Event { kind: EventType::Put, kv, prev_kv: None, is_create: None };
-        hear(&mut records, 1, revision, vec![event.clone()]);
+        deliver(&mut records, 1, revision, vec![event.clone()]);
         if revision != 3 {
-            hear(&mut records, 2, revision, vec![event]);
+            deliver(&mut records, 2, revision, vec![event]);
         }
     }
     History { origin: Origin { start_revision: Some(1), ..Origin::default() }, records }

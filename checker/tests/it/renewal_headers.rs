@@ -1,4 +1,4 @@
-//! The header of a successful renewal is older than the revocation of its lease.
+//! The header revision of a successful renewal must precede the revocation of its lease.
 
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{
@@ -11,7 +11,7 @@ use mettle_checker::{Options, Verdict, check};
 const LEASE: i64 = 7;
 const TTL: i64 = 60;
 
-/// The time of the call is also the id and the process of a record.
+/// Starts a record. The call time is also its id and its process.
 fn called(at: u64, request: Request) -> Record {
     Record::called(at, at, 1, at, request)
 }
@@ -43,15 +43,15 @@ fn revoke(at: u64, revision: i64) -> Record {
         .ok(at + 5, Response::LeaseRevoke(response))
 }
 
-/// A renewal that is called before the revocation at 40, and returns at `until`.
+/// Returns a renewal that is called just before the revocation at time 40, and returns at `until`.
 fn renew(until: u64, revision: i64) -> Record {
     let response = LeaseKeepAliveResponse { header: Some(header(revision)), id: LEASE, ttl: TTL };
     called(39, Request::LeaseKeepAlive(LeaseRequest { id: LEASE }))
         .ok(until, Response::LeaseKeepAlive(response))
 }
 
-/// Whether the records break the rule, after a grant and a put with the lease at revision 2. The whole history and the
-/// followed history must get the same verdict.
+/// Returns whether `rest` fails the check, after a grant and a put with the lease at revision 2. Asserts that follow
+/// mode and the full check agree.
 fn is_broken(rest: Vec<Record>) -> bool {
     let mut records = vec![grant(10, 1), put(20, "lock", LEASE, 2)];
     records.extend(rest);
@@ -67,7 +67,7 @@ fn is_broken(rest: Vec<Record>) -> bool {
     let whole = check(&History { origin, records }, &Options::default()).verdict;
     assert_eq!(whole.name(), followed.name(), "{whole:?} {followed:?}");
     if let Verdict::Broken(violation) = &whole {
-        assert!(violation.reason.contains("had ended the lease at revision"), "{whole:?}");
+        assert!(violation.reason.contains("had already ended the lease at revision"), "{whole:?}");
     }
     whole != Verdict::Legal
 }

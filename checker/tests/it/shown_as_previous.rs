@@ -1,11 +1,11 @@
-//! Lost puts that no watcher saw, and that later events show as their `prev_kv`.
+//! Tests timed-out puts that are visible only as the `prev_kv` of later watch events.
 
 use mettle_checker::history::{History, Limits, Reader};
 use mettle_checker::{Options, Verdict, check};
 use serde_json::{Value, json};
 
-/// Each key has a lost put, and later an answered one. A watcher sees only the answered puts. Its first event says that
-/// the key was written at `first_shown` before.
+/// Each key gets a timed-out put, then an acknowledged one. A watcher receives only the acknowledged puts. The
+/// `prev_kv` of its first event has `mod_revision` `first_shown`.
 fn history(keys: i64, first_shown: i64) -> History {
     let (mut lines, mut events) = (vec![json!({"version": 1})], Vec::new());
     let mut record = |op: &str, request: Value, response: Option<Value>| {
@@ -40,21 +40,21 @@ fn history(keys: i64, first_shown: i64) -> History {
         record("watch_response", json!({"stream": 1}), Some(response));
     }
     let text = lines.iter().map(Value::to_string).collect::<Vec<_>>().join("\n") + "\n";
-    let mut reader =
-        Reader::new("shown".to_owned(), text.as_bytes(), Limits::default()).expect("opens");
+    let mut reader = Reader::new("shown".to_owned(), text.as_bytes(), Limits::default())
+        .expect("the header parses");
     let records: Result<Vec<_>, _> = (&mut reader).collect();
-    History { origin: reader.origin().clone(), records: records.expect("reads") }
+    History { origin: reader.origin().clone(), records: records.expect("the records parse") }
 }
 
 #[test]
-fn a_previous_value_leads_the_search() {
+fn prev_kv_guides_the_search() {
     let few_steps = Options { steps: 5_000, ..Options::default() };
     assert_eq!(check(&history(40, 2), &few_steps).verdict, Verdict::Legal);
 }
 
-/// Few keys: to refute the event, the search tries every order of the lost puts.
+/// Uses few keys, because the search tries every order of the timed-out puts to refute the event.
 #[test]
-fn a_wrong_previous_value_is_not_believed() {
+fn a_wrong_prev_kv_is_a_violation() {
     let verdict = check(&history(4, 3), &Options::default()).verdict;
     assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
 }

@@ -1,8 +1,7 @@
-//! The long tests: judgements of the modules beside this one, repeated over many seeds.
+//! Soak tests: the differential tests of the sibling modules, repeated over many seeds.
 //!
-//! `cargo test` runs three seeds of each item, so each item is known to start and to end.
-//! `cargo ci soak [ITEM] [--seeds A..B]` runs all seeds of the items. It sets `METTLE_SOAK` to an
-//! item's name or to `all`, and `METTLE_SOAK_SEEDS` to the seeds.
+//! `cargo test` runs three seeds of each item as a smoke test. `cargo ci soak [ITEM] [--seeds A..B]` runs all seeds. It
+//! sets `METTLE_SOAK` to an item's name or to `all`, and `METTLE_SOAK_SEEDS` to the seed range.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,22 +15,22 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::{ambiguous_writes, brute_force_leases, brute_force_order, follow};
 
-/// How many seeds were judged in which way.
+/// The number of seeds for each result.
 pub(crate) type Tally = BTreeMap<&'static str, u64>;
 
-/// A judgement that is repeated with many seeds.
+/// A differential test and its seeds.
 struct Item {
     name: &'static str,
     seeds: Range<u64>,
-    /// Panics where two judges differ; says what both found otherwise.
-    judge: fn(u64) -> &'static str,
+    /// Runs one seed. Panics if the two implementations disagree; otherwise names the result.
+    run_seed: fn(u64) -> &'static str,
 }
 
 const ITEMS: [Item; 6] = [
     Item {
         name: "brute-force-order",
         seeds: 0..1_000_000,
-        judge: |seed| {
+        run_seed: |seed| {
             brute_force_order::agree(seed);
             "agreed"
         },
@@ -39,40 +38,43 @@ const ITEMS: [Item; 6] = [
     Item {
         name: "brute-force-leases",
         seeds: 0..1_000_000,
-        judge: |seed| match brute_force_leases::agree(seed) {
-            None => "not judged",
+        run_seed: |seed| match brute_force_leases::agree(seed) {
+            None => "malformed",
             Some(false) => "agreed",
-            Some(true) => "legal to the judge alone",
+            Some(true) => "accepted only by the checker",
         },
     },
-    Item { name: "follow", seeds: 1_000..20_000, judge: follow::damaged },
-    Item { name: "follow-leases", seeds: 1_000..50_000, judge: follow::leases },
-    Item { name: "follow-lost-writes", seeds: 1_000..20_000, judge: follow::lost_writes },
-    Item { name: "ambiguous-writes", seeds: 1_000..20_000, judge: ambiguous_writes::same },
+    Item { name: "follow", seeds: 1_000..20_000, run_seed: follow::damaged },
+    Item { name: "follow-leases", seeds: 1_000..50_000, run_seed: follow::leases },
+    Item { name: "follow-lost-writes", seeds: 1_000..20_000, run_seed: follow::lost_writes },
+    Item { name: "ambiguous-writes", seeds: 1_000..20_000, run_seed: ambiguous_writes::same },
 ];
 
-/// So many seeds that fail end an item.
+/// The number of failing seeds after which an item stops.
 const FAILURES_MAX: usize = 10;
 
-/// Judges every seed and counts what was found.
-pub(crate) fn tally(seeds: impl IntoIterator<Item = u64>, judge: fn(u64) -> &'static str) -> Tally {
+/// Runs every seed and counts the results.
+pub(crate) fn tally(
+    seeds: impl IntoIterator<Item = u64>,
+    run_seed: fn(u64) -> &'static str,
+) -> Tally {
     let mut tally = Tally::new();
     for seed in seeds {
-        *tally.entry(judge(seed)).or_default() += 1;
+        *tally.entry(run_seed(seed)).or_default() += 1;
     }
     tally
 }
 
-/// How many were found to be so.
+/// Returns the number of seeds with the result `found`.
 pub(crate) fn count(tally: &Tally, found: &str) -> u64 {
     tally.get(found).copied().unwrap_or(0)
 }
 
-/// The seeds that fail, at most ten or a few more, and what was found with the others.
+/// Runs `seeds` on all cores, until about `FAILURES_MAX` have failed. Returns the failing seeds and the other results.
 fn run(item: &Item, seeds: Range<u64>) -> (Vec<u64>, Tally) {
     let bar = ProgressBar::new(seeds.end.saturating_sub(seeds.start)).with_message(item.name);
     let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} seeds, {eta} left");
-    bar.set_style(style.expect("a template"));
+    bar.set_style(style.expect("the template is valid"));
     let next = AtomicU64::new(seeds.start);
     let found = Mutex::new((Vec::new(), Tally::new()));
     let work = || {
@@ -81,9 +83,9 @@ fn run(item: &Item, seeds: Range<u64>) -> (Vec<u64>, Tally) {
             if seed >= seeds.end {
                 return;
             }
-            let judged = catch_unwind(|| (item.judge)(seed));
-            let mut found = found.lock().expect("no judge runs under the lock");
-            match judged {
+            let outcome = catch_unwind(|| (item.run_seed)(seed));
+            let mut found = found.lock().expect("no holder panics");
+            match outcome {
                 Ok(what) => *found.1.entry(what).or_default() += 1,
                 Err(_) => found.0.push(seed),
             }
@@ -99,30 +101,32 @@ fn run(item: &Item, seeds: Range<u64>) -> (Vec<u64>, Tally) {
         }
     });
     bar.finish_and_clear();
-    let (mut failed, tally) = found.into_inner().expect("every worker ended");
+    let (mut failed, tally) = found.into_inner().expect("no holder panics");
     failed.sort_unstable();
     (failed, tally)
 }
 
-/// `A..B` as a range.
+/// Parses `A..B`.
 fn range(text: &str) -> Option<Range<u64>> {
     let (from, to) = text.split_once("..")?;
     Some(from.parse().ok()?..to.parse().ok()?)
 }
 
-#[allow(clippy::print_stderr, reason = "people wait for what each item says")]
-#[allow(clippy::disallowed_methods, reason = "how long an item took; nothing is simulated")]
+#[allow(clippy::print_stderr, reason = "reports the result of each item as it ends")]
+#[allow(clippy::disallowed_methods, reason = "measures wall-clock time outside the simulator")]
 #[test]
 fn every_item_agrees() {
     let wanted = std::env::var("METTLE_SOAK").ok();
     let seeds = std::env::var("METTLE_SOAK_SEEDS").ok().map(|text| {
-        range(&text).unwrap_or_else(|| panic!("seeds `{text}`: write them as 1000..2000"))
+        range(&text).unwrap_or_else(|| {
+            panic!("invalid seed range `{text}`: expected a range like 1000..2000")
+        })
     });
     let names: Vec<&str> = ITEMS.iter().map(|item| item.name).collect();
     let all = ["all"];
     if let Some(name) = &wanted {
         let known = names.iter().chain(&all).any(|known| known == name);
-        assert!(known, "no item `{name}`: there are {}", names.join(", "));
+        assert!(known, "unknown soak item `{name}`: expected one of {}", names.join(", "));
     }
     let mut failures = Vec::new();
     for item in &ITEMS {
@@ -130,8 +134,8 @@ fn every_item_agrees() {
             continue;
         }
         let few = item.seeds.start..item.seeds.start + 3;
-        let usual = if wanted.is_some() { item.seeds.clone() } else { few };
-        let seeds = seeds.clone().unwrap_or(usual);
+        let default_seeds = if wanted.is_some() { item.seeds.clone() } else { few };
+        let seeds = seeds.clone().unwrap_or(default_seeds);
         let began = Instant::now();
         let (failed, tally) = run(item, seeds.clone());
         let result = if failed.is_empty() { "ok" } else { "FAILED" };
@@ -141,5 +145,5 @@ fn every_item_agrees() {
             failures.push(format!("{}: seeds {failed:?}", item.name));
         }
     }
-    assert!(failures.is_empty(), "judges differ: {}", failures.join("; "));
+    assert!(failures.is_empty(), "soak tests failed: {}", failures.join("; "));
 }

@@ -1,5 +1,5 @@
-//! The histories that the benches judge: made here, with fixed seeds.
-#![allow(dead_code, reason = "each bench uses its own part of it")]
+//! The histories for the benchmarks, generated from fixed seeds.
+#![allow(dead_code, reason = "each benchmark uses only part of this module")]
 
 use std::fs;
 use std::path::Path;
@@ -25,7 +25,7 @@ fn shape(processes: u64, operations: u64, unknown_per_mille: u64, watchers: u64)
     }
 }
 
-/// What the order of revisions is tried on, by name.
+/// Returns the named etcd workloads for the benchmark of the check by revision order.
 pub(crate) fn key_spaces() -> Vec<(&'static str, Shape)> {
     vec![
         ("10k ops, 20 processes, 2 % unknown, 1 watcher", shape(20, 10_000, 20, 1)),
@@ -38,7 +38,7 @@ pub(crate) fn key_spaces() -> Vec<(&'static str, Shape)> {
     ]
 }
 
-/// Many writes of unknown outcome and nobody watching: twelve seeds of each kind, by name.
+/// Returns named workloads with many unknown outcomes and no watcher, twelve seeds of each.
 pub(crate) fn unwatched() -> Vec<(String, Shape)> {
     let mut found = Vec::new();
     for seed in 1..=12 {
@@ -56,12 +56,11 @@ pub(crate) fn unwatched() -> Vec<(String, Shape)> {
     found
 }
 
-/// Processes and operations of the registers.
+/// The (processes, operations) sizes of the register histories.
 pub(crate) const REGISTERS: [(u64, u64); 5] =
     [(1, 100_000), (10, 10_000), (10, 50_000), (30, 1_000), (30, 10_000)];
 
-/// A register used by so many processes back to back, each value written once, some by
-/// compare-and-set.
+/// Generates back-to-back operations on a register. Each value is written once, by a write or a compare-and-set.
 pub(crate) fn register(processes: u64, operations: u64) -> Vec<Call<RegisterOp>> {
     let mut dice = Dice::new(3);
     let mut plan = Vec::new();
@@ -91,8 +90,8 @@ pub(crate) fn register(processes: u64, operations: u64) -> Vec<Call<RegisterOp>>
     calls.collect()
 }
 
-/// Registers of few values, by name: so many processes, operations and values, so many operations
-/// of unknown outcome among 1000, and whether one read is stale.
+/// Returns named histories of registers with repeated values, each in a legal variant and with one stale read. The
+/// tuples are (processes, operations, values, unknown outcomes per 1000 writes).
 pub(crate) fn few_values() -> Vec<(String, Vec<Call<RegisterOp>>)> {
     let mut found = Vec::new();
     for (processes, operations, values, unknown) in [
@@ -123,8 +122,8 @@ pub(crate) fn few_values() -> Vec<(String, Vec<Call<RegisterOp>>)> {
     found
 }
 
-/// A register into which a few values are written again and again. A stale read, after the middle,
-/// saw a value that was not written for a while before nor after; without such, one that never was.
+/// Generates a register history that reuses `values` values. With `stale`, one read in the second half returns a value
+/// that no nearby operation writes or, failing that, a value that is never written.
 fn repeating(
     processes: u64,
     operations: u64,
@@ -165,7 +164,7 @@ fn repeating(
     calls
 }
 
-/// Strings of fifty clients, by name.
+/// Returns named string histories with 50 clients.
 pub(crate) fn strings() -> Vec<(&'static str, Input)> {
     let of = |stale| Input::Strings(world_strings(50, 100, (2, stale)));
     vec![
@@ -174,17 +173,17 @@ pub(crate) fn strings() -> Vec<(&'static str, Input)> {
     ]
 }
 
-/// Histories recorded by others, beside the project: by name, or a line that says what is not there.
-#[allow(clippy::print_stdout, reason = "a table for people")]
+/// Loads the named histories of the external corpus. Prints a line for each that is missing.
+#[allow(clippy::print_stdout, reason = "benchmarks report on stdout")]
 pub(crate) fn recorded() -> Vec<(&'static str, Vec<Input>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/histories");
     let mut found = Vec::new();
-    for (name, folder) in [
+    for (name, dir) in [
         ("etcd's report of 8,620 operations", "etcd-robustness"),
         ("Jepsen's etcd logs, all", "porcupine-jepsen-etcd"),
     ] {
-        let Ok(entries) = fs::read_dir(root.join(folder)) else {
-            println!("skipped: {name}: {} is not there", root.join(folder).display());
+        let Ok(entries) = fs::read_dir(root.join(dir)) else {
+            println!("skipped: {name}: {} does not exist", root.join(dir).display());
             continue;
         };
         let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();

@@ -1,4 +1,4 @@
-//! `mettle-check` as a user meets it: exit codes, pages, bad input.
+//! End-to-end tests of `mettle-check`: exit codes, HTML and `JUnit` reports, and bad input.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -7,22 +7,22 @@ use std::process::{Command, Output, Stdio};
 use crate::world::{Shape, legal};
 use mettle_checker::history::*;
 
-fn folder() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).to_owned();
-    std::fs::create_dir_all(&folder).expect("a folder for files");
-    folder
+fn dir() -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).to_owned();
+    std::fs::create_dir_all(&dir).expect("the directory can be created");
+    dir
 }
 
 fn mettle_check(args: &[&str]) -> (i32, String, String) {
     let Output { status, stdout, stderr } = Command::new(env!("CARGO_BIN_EXE_mettle-check"))
         .args(args)
         .output()
-        .expect("the program starts");
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    (status.code().expect("no signal"), text(stdout), text(stderr))
+        .expect("mettle-check starts");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
+    (status.code().expect("no signal killed the process"), text(stdout), text(stderr))
 }
 
-/// With something on standard input.
+/// Runs `mettle-check` with `input` on stdin.
 fn piped(args: &[&str], input: &[u8]) -> (i32, String, String) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_mettle-check"))
         .args(args)
@@ -30,17 +30,17 @@ fn piped(args: &[&str], input: &[u8]) -> (i32, String, String) {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the program starts");
-    // It may refuse before it has read all.
-    let _ = child.stdin.take().expect("piped").write_all(input);
-    let Output { status, stdout, stderr } = child.wait_with_output().expect("it ends");
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    (status.code().expect("no signal"), text(stdout), text(stderr))
+        .expect("mettle-check starts");
+    // The process may reject the input and exit before it has read all of it.
+    let _ = child.stdin.take().expect("stdin is piped").write_all(input);
+    let Output { status, stdout, stderr } = child.wait_with_output().expect("the child exits");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
+    (status.code().expect("no signal killed the process"), text(stdout), text(stderr))
 }
 
 fn file(name: &str, bytes: &[u8]) -> String {
-    let path = folder().join(name);
-    std::fs::write(&path, bytes).expect("written");
+    let path = dir().join(name);
+    std::fs::write(&path, bytes).expect("test file I/O succeeds");
     path.display().to_string()
 }
 
@@ -50,23 +50,35 @@ fn recorded() -> History {
 
 #[test]
 fn legal_is_0() {
-    let path = file("legal.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
+    let path = file(
+        "legal.ndjson",
+        &recorded().write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
     let (code, out, err) = mettle_check(&[&path]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     assert!(out.contains(": legal\n") && out.contains(" revisions; "), "{out}");
-    let marked = [b"\xef\xbb\xbf", &std::fs::read(&path).expect("written")[..]].concat();
-    assert_eq!(mettle_check(&[&file("marked.ndjson", &marked)]).0, 0, "a byte order mark");
+    let marked =
+        [b"\xef\xbb\xbf", &std::fs::read(&path).expect("test file I/O succeeds")[..]].concat();
+    assert_eq!(
+        mettle_check(&[&file("marked.ndjson", &marked)]).0,
+        0,
+        "a byte order mark must be accepted"
+    );
     let (code, out, _) = mettle_check(&["--json", &path]);
-    let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
+    let json: serde_json::Value =
+        serde_json::from_str(&out).expect("the output is one JSON object");
     assert_eq!((code, &json["verdict"]), (0, &"legal".into()));
     assert_eq!(out.lines().count(), 1);
 }
 
 #[test]
-fn a_report_folder_of_the_simulator_is_its_history() {
-    let report = folder().join("own-report");
-    std::fs::create_dir_all(&report).expect("a folder");
-    let path = file("own-report/history.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
+fn a_simulator_report_directory_is_read_as_its_history() {
+    let report = dir().join("own-report");
+    std::fs::create_dir_all(&report).expect("the directory is accessible");
+    let path = file(
+        "own-report/history.ndjson",
+        &recorded().write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
     let report = report.display().to_string();
     let (code, out, err) = mettle_check(&[&report]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
@@ -74,17 +86,21 @@ fn a_report_folder_of_the_simulator_is_its_history() {
 }
 
 #[test]
-fn the_verdict_has_a_colour_where_colours_are_wanted() {
-    let path = file("coloured.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
-    let first_line = |wishes: &[&str]| {
+fn verdict_colour_follows_the_environment() {
+    let path = file(
+        "coloured.ndjson",
+        &recorded().write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
+    let first_line = |variables: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mettle-check"));
-        command.arg(&path).env_clear().envs(wishes.iter().map(|wish| (wish, "1")));
-        let out = String::from_utf8(command.output().expect("it starts").stdout).expect("text");
-        out.lines().next().expect("a verdict").replace(&path, "")
+        command.arg(&path).env_clear().envs(variables.iter().map(|variable| (variable, "1")));
+        let out = String::from_utf8(command.output().expect("mettle-check starts").stdout)
+            .expect("valid UTF-8");
+        out.lines().next().expect("the first line has the verdict").replace(&path, "")
     };
     assert_eq!(first_line(&["CLICOLOR_FORCE"]), ": \x1b[1m\x1b[32mlegal\x1b[0m");
     assert_eq!(first_line(&["CLICOLOR_FORCE", "NO_COLOR"]), ": legal");
-    assert_eq!(first_line(&[]), ": legal", "a pipe is no terminal");
+    assert_eq!(first_line(&[]), ": legal", "output to a pipe must have no colours");
 }
 
 #[test]
@@ -96,38 +112,45 @@ fn broken_is_1() {
             break;
         }
     }
-    let path = file("broken.ndjson", &history.write_to(Vec::new()).expect("memory"));
+    let path = file(
+        "broken.ndjson",
+        &history.write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
     let (code, out, _) = mettle_check(&[&path]);
     assert_eq!(code, 1, "{out}");
     assert!(out.contains("(linearizability, revision "), "{out}");
-    assert!(out.contains("; order not established; ") && !out.contains(" 0 revisions"), "{out}");
+    assert!(
+        out.contains("; write order not established; ") && !out.contains(" 0 revisions"),
+        "{out}"
+    );
     assert!(out.contains("    #") && out.contains("  get "), "{out}");
-    let html = folder().join("broken.html").display().to_string();
+    let html = dir().join("broken.html").display().to_string();
     let (code, _, err) = mettle_check(&[&path, "--html", &html]);
     assert_eq!((code, err), (1, String::new()));
-    let page = std::fs::read_to_string(&html).expect("it was written");
+    let page = std::fs::read_to_string(&html).expect("the page was written");
     assert!(page.starts_with("<!doctype html>") && page.contains("\"verdict\":\"broken\""));
     let (code, _, err) = mettle_check(&[&path, &path, "--html", &html]);
-    assert_eq!((code, err.contains("--html shows one history")), (4, true), "{err}");
+    assert_eq!((code, err.contains("--html accepts only one history")), (4, true), "{err}");
     let (code, _, err) = mettle_check(&[&path, "--html", "/no/such/folder/page.html"]);
     assert_eq!((code, err.contains("cannot be written")), (1, true), "{err}");
     let (code, out, _) = mettle_check(&[&path, "--json"]);
-    let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
+    let json: serde_json::Value =
+        serde_json::from_str(&out).expect("the output is one JSON object");
     assert_eq!((code, &json["checker"]), (1, &"linearizability".into()));
     assert_eq!(json["figures"].get("revisions"), Some(&serde_json::Value::Null));
 }
 
 #[test]
 fn bad_input_is_4() {
-    let good = recorded().write_to(Vec::new()).expect("memory");
-    let text = String::from_utf8(good.clone()).expect("text");
-    let second = text.lines().nth(1).expect("a record");
+    let good = recorded().write_to(Vec::new()).expect("writing to memory cannot fail");
+    let text = String::from_utf8(good.clone()).expect("valid UTF-8");
+    let second = text.lines().nth(1).expect("the history has a record");
     let twice = format!("{text}{second}\n");
     let cases: [(&str, &[u8], &str); 6] = [
         ("empty", b"", ": is empty"),
-        ("garbage", &[0xff, 0, 7, b'\n', 9], "is not a text"),
-        ("cut", &good[..good.len() - 30], "stops in the middle"),
-        ("other", b"{\"version\":9}\n", "version 9 is not known"),
+        ("garbage", &[0xff, 0, 7, b'\n', 9], "is binary data in an unknown format"),
+        ("cut", &good[..good.len() - 30], "the line is incomplete"),
+        ("other", b"{\"version\":9}\n", "version 9 is not supported"),
         ("twice", twice.as_bytes(), "is used twice"),
         ("words", b"{\"version\":1}\n{\"id\":1,\"op\":\"jump\"}\n", ":2: "),
     ];
@@ -138,7 +161,7 @@ fn bad_input_is_4() {
         assert!(err.contains(expected) && err.contains(&path), "{name}: {err}");
     }
     assert_eq!(mettle_check(&["/does/not/exist"]).0, 4);
-    let empty = folder().join("empty-directory");
+    let empty = dir().join("empty-directory");
     std::fs::create_dir_all(&empty).expect("a directory");
     assert_eq!(mettle_check(&[&empty.display().to_string()]).0, 4);
     assert_eq!(mettle_check(&["--colour", "blue"]).0, 4);
@@ -148,10 +171,13 @@ fn bad_input_is_4() {
 
 #[test]
 fn worst_verdict_of_several_files_decides_the_exit_code() {
-    let good = file("several-good.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
-    let text = std::fs::read_to_string(&good).expect("text");
+    let good = file(
+        "several-good.ndjson",
+        &recorded().write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
+    let text = std::fs::read_to_string(&good).expect("valid UTF-8");
     let broken = text.replacen("\"count\":1", "\"count\":7", 1);
-    assert_ne!(text, broken, "some range of one key");
+    assert_ne!(text, broken, "the history must contain a range with count 1");
     let broken = file("several-broken.ndjson", broken.as_bytes());
     let garbage = file("several-garbage", b"garbage");
     let cases: [(&[&str], i32); 5] = [
@@ -166,19 +192,19 @@ fn worst_verdict_of_several_files_decides_the_exit_code() {
         let (code, out, err) = mettle_check(&args);
         assert_eq!(code, expected, "{files:?}: {out}{err}");
         let named: Vec<String> = out.lines().map(file_of).collect();
-        assert_eq!(named, files, "one object a line, in order");
+        assert_eq!(named, files, "expected one JSON object per file, in argument order");
     }
 }
 
 fn file_of(line: &str) -> String {
     let json: serde_json::Value = serde_json::from_str(line).expect("an object");
     assert!(json["verdict"].is_string());
-    json["file"].as_str().expect("a name").to_owned()
+    json["file"].as_str().expect("`file` is a string").to_owned()
 }
 
 #[test]
 fn standard_input_and_pipes() {
-    let good = recorded().write_to(Vec::new()).expect("memory");
+    let good = recorded().write_to(Vec::new()).expect("writing to memory cannot fail");
     for name in ["-", "/dev/stdin"] {
         let (code, out, err) = piped(&[name], &good);
         assert_eq!((code, err.as_str()), (0, ""), "{name}: {out}");
@@ -189,39 +215,42 @@ fn standard_input_and_pipes() {
     }
     let log = "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
                INFO  jepsen.util - 0\t:ok\t:read\tnil\n";
-    assert_eq!(piped(&["-"], log.as_bytes()).0, 0, "other formats are recognised too");
-    let pipe = folder().join("pipe");
+    assert_eq!(piped(&["-"], log.as_bytes()).0, 0, "format detection must work on stdin");
+    let pipe = dir().join("pipe");
     let _ = std::fs::remove_file(&pipe);
     let made = Command::new("mkfifo").arg(&pipe).status().expect("mkfifo");
     assert!(made.success());
     let name = pipe.display().to_string();
     let (code, _, err) = mettle_check(&[&name]);
     assert_eq!(code, 4);
-    assert!(err.contains("nobody writes into this pipe"), "{err}");
+    assert!(err.contains("no process opened this pipe for writing"), "{err}");
     let writer = Command::new("sh")
         .args(["-c", "cat \"$0\" > \"$1\""])
         .args([&file("to-pipe.ndjson", &good), &name])
         .spawn();
     assert_eq!(mettle_check(&[&name]).0, 0);
-    writer.expect("sh starts").wait().expect("it ends");
+    writer.expect("sh starts").wait().expect("the child exits");
 }
 
 #[test]
 fn junit_has_a_case_for_each_history_and_check() {
-    let good = file("junit-good.ndjson", &recorded().write_to(Vec::new()).expect("memory"));
-    let text = std::fs::read_to_string(&good).expect("text");
+    let good = file(
+        "junit-good.ndjson",
+        &recorded().write_to(Vec::new()).expect("writing to memory cannot fail"),
+    );
+    let text = std::fs::read_to_string(&good).expect("valid UTF-8");
     let broken = text.replacen("\"count\":1", "\"count\":7", 1);
     let broken = file("junit-<broken>&.ndjson", broken.as_bytes());
     let none = file("junit-none.ndjson", b"{\"version\":1}\n");
     let garbage = file("junit-garbage", b"garbage");
-    let report = folder().join("junit.xml").display().to_string();
+    let report = dir().join("junit.xml").display().to_string();
     let (code, ..) = mettle_check(&[&good, &broken, &none, &garbage, "--junit", &report]);
     assert_eq!(code, 1);
-    let xml = std::fs::read_to_string(&report).expect("written");
+    let xml = std::fs::read_to_string(&report).expect("test file I/O succeeds");
     let counted = |what: &str| xml.matches(what).count();
     let cases = counted("<testcase ");
     assert!(xml.contains(&format!("tests=\"{cases}\" failures=\"1\" errors=\"3\"")), "{xml}");
-    // Nothing above a broken order can be said: an error too.
+    // Checks that need the order of writes cannot run without one, and count as errors too.
     assert_eq!((counted("<failure "), counted("<error "), counted("<testsuite ")), (1, 3, 1));
     let words = ["junit-&lt;broken&gt;&amp;.ndjson", "nothing to check", "name=\"watch.unique\"/>"];
     for word in words {
@@ -233,15 +262,16 @@ fn junit_has_a_case_for_each_history_and_check() {
 #[test]
 fn page_beyond_the_memory_limit_is_not_written() {
     let history = legal(Shape { operations: 400, ..Shape::default() });
-    let path = file("paged.ndjson", &history.write_to(Vec::new()).expect("memory"));
-    let page = folder().join("paged.html");
+    let path =
+        file("paged.ndjson", &history.write_to(Vec::new()).expect("writing to memory cannot fail"));
+    let page = dir().join("paged.html");
     let shown = page.display().to_string();
     let _ = std::fs::remove_file(&page);
     let (code, out, err) = mettle_check(&["--memory", "1", "--html", &shown, &path]);
-    assert!(code == 0 && out.contains(": legal\n"), "the verdict stands: {out}{err}");
-    assert!(err.contains("paged.html: not written: making the page takes "), "{err}");
+    assert!(code == 0 && out.contains(": legal\n"), "the verdict must be unaffected: {out}{err}");
+    assert!(err.contains("paged.html: not written: the page needs "), "{err}");
     assert!(!page.exists());
-    let (_, needed) = err.split_once("--memory ").expect("what would do");
+    let (_, needed) = err.split_once("--memory ").expect("the error suggests a limit");
     let (needed, _) = needed.split_once(' ').expect("a number");
     let (code, _, err) = mettle_check(&["--memory", needed, "--html", &shown, &path]);
     assert_eq!((code, err.as_str()), (0, ""));

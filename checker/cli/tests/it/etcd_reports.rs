@@ -1,4 +1,4 @@
-//! Reports of etcd's robustness tests as etcd 3.7 writes them, and exports as its validation takes them.
+//! Tests the import of etcd 3.7 robustness reports, and that exports meet the assumptions of etcd's validator.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::program::{directory, expect, expect_of, run};
 
-/// A grant, a put with that lease, and a read of keys only.
+/// Returns a lease grant, a put with that lease, a keys-only read and a defragmentation.
 fn operations() -> Vec<Value> {
     let put =
         json!({ "Key": "a", "Value": { "Value": "1" }, "LeaseID": 7_587_869_470_816_745_218_i64 });
@@ -42,7 +42,7 @@ fn watch() -> Value {
     json!({ "Request": { "Key": "a", "Revision": 1, "WithPrevKV": true }, "Responses": [{ "Events": [event], "Revision": 2, "Time": 25 }] })
 }
 
-/// The report after an edit of its operations and its watch.
+/// Writes a report, after applying `edit` to its operations and its watch.
 fn report(name: &str, edit: impl FnOnce(&mut Vec<Value>, &mut Value)) -> PathBuf {
     let (mut operations, mut watch) = (operations(), watch());
     edit(&mut operations, &mut watch);
@@ -54,12 +54,12 @@ fn report(name: &str, edit: impl FnOnce(&mut Vec<Value>, &mut Value)) -> PathBuf
 }
 
 #[test]
-fn a_report_of_today_is_legal() {
+fn a_current_report_is_legal() {
     expect(
         &report("today", |_, _| {}),
         &[],
         0,
-        "3 operations ok, 0 failed, 0 unknown (0 placed), 1 skipped",
+        "3 operations ok, 0 failed, 0 unknown (0 of them took effect), 1 skipped",
     );
 }
 
@@ -74,7 +74,7 @@ fn an_absent_field_is_zero_where_the_report_has_that_field() {
     let versionless = report("versionless", |all, _| {
         without(&mut all[2]["Output"]["Range"]["KVs"][0], "Version");
     });
-    expect(&versionless, &[], 1, "version 0 of a, but must be 1");
+    expect(&versionless, &[], 1, "version 0 of a, expected 1");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_report_whose_operations_all_timed_out_is_unknown() {
 fn reports_below_one_directory_are_checked_in_turn() {
     report("results/TestA/1", |_, _| {});
     let second = report("results/TestB/2", |all, _| all[2]["Output"]["Range"]["Count"] = json!(2));
-    let (code, text) = run(second.ancestors().nth(2).expect("results"), &[]);
+    let (code, text) = run(second.ancestors().nth(2).expect("the report is under `results`"), &[]);
     assert!(
         code == 1 && text.contains("TestA/1: legal") && text.contains("TestB/2: broken"),
         "{text}"
@@ -151,15 +151,15 @@ fn an_export_meets_the_assumptions_of_etcds_validation() {
     expect(&source, &["--export", "etcd", target.to_str().expect("UTF-8")], 0, "");
     expect(&target, &[], 0, "legal");
     let files = std::fs::read_dir(&target)
-        .expect("written")
-        .map(|it| it.expect("listed").path().join("operations.json"));
+        .expect("test file I/O succeeds")
+        .map(|it| it.expect("the directory can be listed").path().join("operations.json"));
     let text: String = files.filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let lines: Vec<Value> =
         text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     let of = |kind: &'static str| lines.iter().filter(move |line| line["Input"]["Type"] == kind);
     assert!(
         of("range").any(|line| line["Output"]["Revision"] == 1),
-        "a read shows the empty store"
+        "the export must contain a read of the empty store"
     );
     assert_eq!(
         of("leaseGrant").map(|line| &line["Output"]["LeaseGrant"]["LeaseID"]).collect::<Vec<_>>(),

@@ -1,4 +1,4 @@
-//! A history in another form is the same history, and gets the same verdict.
+//! Exporting a history and importing it again preserves its contents and its verdict.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,12 +16,12 @@ use mettle_checker::{Options, Verdict, check};
 use crate::corpus::{CORPUS, recorded};
 
 fn path(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("formats");
-    std::fs::create_dir_all(&folder).expect("a folder for files");
-    folder.join(name)
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("formats");
+    std::fs::create_dir_all(&dir).expect("the directory can be created");
+    dir.join(name)
 }
 
-/// Legal ones and broken ones of every kind of operation.
+/// Generates legal and mutated histories with operations of all key-value types.
 fn histories() -> impl Iterator<Item = History> {
     (0..60).map(|seed| {
         let mut history =
@@ -36,37 +36,37 @@ fn histories() -> impl Iterator<Item = History> {
 fn key_space(path: &Path) -> History {
     match read(path, None, Limits::default()).unwrap_or_else(|error| panic!("{error}")) {
         Input::KeySpace(history) => history,
-        _ => panic!("a history of etcd's"),
+        _ => panic!("expected an etcd history"),
     }
 }
 
 #[test]
-fn compact_form_keeps_history_and_verdict() {
+fn binary_format_preserves_the_history() {
     for (number, history) in histories().enumerate() {
         let path = path("compact.mtl");
-        let bytes = history.write_binary_to(Vec::new()).expect("memory");
-        std::fs::write(&path, bytes).expect("written");
+        let bytes = history.write_binary_to(Vec::new()).expect("writing to memory cannot fail");
+        std::fs::write(&path, bytes).expect("test file I/O succeeds");
         assert_eq!(key_space(&path), history, "history {number}");
-        assert_eq!(read_file(&path, Limits::default()).expect("readable"), history);
+        assert_eq!(read_file(&path, Limits::default()).expect("the history parses"), history);
     }
 }
 
 #[test]
-fn the_command_line_writes_other_forms() {
+fn export_flag_writes_each_format() {
     let history = legal(Shape { operations: 100, watchers: 1, simple: true, ..Shape::default() });
-    let lines = history.write_to(Vec::new()).expect("memory");
-    std::fs::write(path("command.ndjson"), &lines).expect("written");
+    let lines = history.write_to(Vec::new()).expect("writing to memory cannot fail");
+    std::fs::write(path("command.ndjson"), &lines).expect("test file I/O succeeds");
     let export = |from: &str, form: &str, to: &str| {
         let status = Command::new(env!("CARGO_BIN_EXE_mettle-check"))
             .arg(path(from))
             .args(["--export", form])
             .arg(path(to))
             .status();
-        status.expect("the program starts").code().expect("no signal")
+        status.expect("mettle-check starts").code().expect("no signal killed the process")
     };
     assert_eq!(export("command.ndjson", "binary", "command.mtl"), 0);
     assert_eq!(export("command.mtl", "v1", "command-back.ndjson"), 0);
-    assert_eq!(std::fs::read(path("command-back.ndjson")).expect("written"), lines);
+    assert_eq!(std::fs::read(path("command-back.ndjson")).expect("test file I/O succeeds"), lines);
     assert!(check(&key_space(&path("command.mtl")), &Options::default()).verdict.name() == "legal");
     let _ = std::fs::remove_dir_all(path("command-report"));
     assert_eq!(export("command.ndjson", "etcd", "command-report"), 0);
@@ -74,7 +74,7 @@ fn the_command_line_writes_other_forms() {
         check(&key_space(&path("command-report")), &Options::default()).verdict.name(),
         "legal"
     );
-    assert_eq!(export("command.ndjson", "etcd", "command-report"), 4, "the folder is not empty");
+    assert_eq!(export("command.ndjson", "etcd", "command-report"), 4, "the target must be empty");
     assert_eq!(export("command.ndjson", "paper", "x"), 4);
     assert_eq!(export("nothing-there", "v1", "x"), 4);
     assert_eq!(export("command.ndjson", "v1", "no/such/folder"), 4);
@@ -92,12 +92,12 @@ fn simple(seed: u64) -> History {
     })
 }
 
-/// Written as a report of etcd's, and read from it.
+/// Exports `history` as an etcd robustness report and imports it again.
 fn through_etcd(history: &History, name: &str) -> (History, export::LeftOut) {
-    let folder = path(name);
-    let _ = std::fs::remove_dir_all(&folder);
-    let left = export::etcd(history, &folder).unwrap_or_else(|error| panic!("{error}"));
-    (key_space(&folder), left)
+    let dir = path(name);
+    let _ = std::fs::remove_dir_all(&dir);
+    let left = export::etcd(history, &dir).unwrap_or_else(|error| panic!("{error}"));
+    (key_space(&dir), left)
 }
 
 #[test]
@@ -122,48 +122,48 @@ fn legal_lease_histories_stay_legal_as_etcd_reports() {
     for seed in 0..60 {
         let shape = Shape { seed, operations: 30, simple: true, leases: 3, ..Shape::default() };
         let history = legal(shape);
-        let folder = path("lease-report");
-        let _ = std::fs::remove_dir_all(&folder);
-        if let Err(error) = export::etcd(&history, &folder) {
-            assert!(error.to_string().contains("expired"), "{error}");
+        let dir = path("lease-report");
+        let _ = std::fs::remove_dir_all(&dir);
+        if let Err(error) = export::etcd(&history, &dir) {
+            assert!(error.to_string().contains("may expire"), "{error}");
             continue;
         }
-        let report = check(&key_space(&folder), &Options::default());
+        let report = check(&key_space(&dir), &Options::default());
         assert_eq!(report.verdict, Verdict::Legal, "seed {seed}");
         let granted = |record: &Record| record.request.op() == Op::LeaseGrant;
         written += u64::from(history.records.iter().any(granted));
     }
-    assert!(written > 5, "{written} with a lease");
+    assert!(written > 5, "only {written} exported histories have a lease");
 }
 
-/// With everything that histories hold: what a report cannot say is refused or left out.
+/// The export must reject or omit any operation that etcd's report format cannot represent.
 #[test]
-fn etcd_report_refuses_or_leaves_out_what_it_cannot_carry() {
+fn etcd_export_rejects_or_omits_unsupported_operations() {
     let (mut refused, mut left_out) = (0, 0);
     for seed in 0..60 {
         let operations = if seed < 20 { 60 } else { 4 };
         let history = legal(Shape { seed, operations, watchers: 2, ..Shape::default() });
-        let folder = path("whole-report");
-        let _ = std::fs::remove_dir_all(&folder);
-        match export::etcd(&history, &folder) {
+        let dir = path("whole-report");
+        let _ = std::fs::remove_dir_all(&dir);
+        match export::etcd(&history, &dir) {
             Err(error) => {
-                assert!(error.to_string().contains("cannot carry"), "{error}");
+                assert!(error.to_string().contains("cannot represent"), "{error}");
                 refused += 1;
             }
             Ok(left) => {
-                let report = check(&key_space(&folder), &Options::default());
+                let report = check(&key_space(&dir), &Options::default());
                 assert_eq!(report.verdict, Verdict::Legal, "seed {seed}");
                 left_out += usize::from(!left.is_empty());
             }
         }
     }
-    assert!(refused > 0 && left_out > 0, "{refused} refused, {left_out} left out");
+    assert!(refused > 0 && left_out > 0, "{refused} exports rejected, {left_out} with omissions");
 }
 
-/// Breaks one thing that a report carries.
+/// Corrupts one response field that etcd's report format preserves. Returns false if no response has that field.
 fn break_it(history: &mut History, what: u64) -> bool {
-    let answers = history.records.iter_mut().filter_map(|record| record.response.as_mut());
-    for answer in answers {
+    let responses = history.records.iter_mut().filter_map(|record| record.response.as_mut());
+    for answer in responses {
         match (what, answer) {
             (0, Response::Range(range)) if !range.kvs.is_empty() => range.count += 1,
             (1, Response::Range(range)) if !range.kvs.is_empty() => {
@@ -200,7 +200,7 @@ fn broken_histories_stay_broken_as_etcd_reports() {
             assert_eq!(found.name(), expected.name(), "{what}, {seed}: {expected:?}, {found:?}");
             broken += u64::from(expected.name() == "broken");
         }
-        assert!(broken > 5, "kind {what}: {broken}");
+        assert!(broken > 5, "mutation {what} broke only {broken} histories");
     }
 }
 
@@ -216,9 +216,9 @@ fn etcd_reports_compare_long_values_by_hash() {
     let mut written = String::new();
     for client in 2..5 {
         let file = path("values").join(format!("client-{client}/operations.json"));
-        written += &std::fs::read_to_string(file).expect("written");
+        written += &std::fs::read_to_string(file).expect("test file I/O succeeds");
     }
-    // FNV-1a of 32 bits, computed elsewhere.
+    // 32-bit FNV-1a hashes, computed independently of the code under test.
     let values = [
         r#"{"Value":"","Hash":686313437}"#,
         r#"{"Value":"","Hash":3491674896}"#,
@@ -228,11 +228,11 @@ fn etcd_reports_compare_long_values_by_hash() {
         assert!(written.contains(value), "{value}: {written}");
     }
     assert!(path("values").is_dir());
-    assert!(export::etcd(&history, &path("values")).is_err(), "the folder is not empty");
+    assert!(export::etcd(&history, &path("values")).is_err(), "the target must be empty");
 }
 
 #[test]
-fn export_names_the_record_it_cannot_carry() {
+fn export_error_names_the_unsupported_record() {
     let delete = DeleteRangeRequest {
         key: Blob::from("a"),
         range_end: Blob::from("b"),
@@ -240,12 +240,13 @@ fn export_names_the_record_it_cannot_carry() {
     };
     let record = Record::called(77, 1, 1, 1, Request::DeleteRange(delete));
     let history = History { records: vec![record], ..History::default() };
-    let error = export::etcd(&history, &path("never")).expect_err("refused").to_string();
-    assert!(error.contains("record 77 (delete") && error.contains("more than one key"), "{error}");
+    let error =
+        export::etcd(&history, &path("never")).expect_err("the export must fail").to_string();
+    assert!(error.contains("record 77 (delete") && error.contains("range deletes"), "{error}");
 }
 
 #[test]
-fn etcd_report_carries_leases_until_one_can_have_expired() {
+fn etcd_export_supports_only_leases_that_cannot_expire() {
     let header = Some(Header { revision: 1, ..Header::default() });
     let grant = |ttl: i64| {
         let asked = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl });
@@ -260,29 +261,29 @@ fn etcd_report_carries_leases_until_one_can_have_expired() {
         let _ = std::fs::remove_dir_all(path(name));
         export::etcd(&history, &path(name))
     };
-    assert!(export(9, "leases").expect("written").is_empty());
+    assert!(export(9, "leases").expect("test file I/O succeeds").is_empty());
     let file = path("leases").join("client-2/operations.json");
-    let written = std::fs::read_to_string(file).expect("written");
+    let written = std::fs::read_to_string(file).expect("test file I/O succeeds");
     for part in [
         r#""Type":"leaseGrant","LeaseGrant":{"LeaseID":77}"#,
         r#""Type":"leaseRevoke","LeaseGrant":null,"LeaseRevoke":{"LeaseID":77}"#,
     ] {
         assert!(written.contains(part), "{part}: {written}");
     }
-    let error = export(3, "expired").expect_err("refused").to_string();
-    assert!(error.contains("record 1 (") && error.contains("may have expired"), "{error}");
+    let error = export(3, "expired").expect_err("the export must fail").to_string();
+    assert!(error.contains("record 1 (") && error.contains("may expire"), "{error}");
 }
 
 #[test(needs(CORPUS))]
 fn recorded_etcd_reports_survive_a_round_trip() {
     let reports = std::fs::read_dir(recorded("etcd-robustness")).expect("the corpus has reports");
     for report in reports {
-        let history = key_space(&report.expect("an entry").path());
+        let history = key_space(&report.expect("the directory can be listed").path());
         let expected = check(&history, &Options::default());
         assert_eq!(expected.verdict, Verdict::Legal);
         let file = path("recorded.ndjson");
-        let out = std::fs::File::create(&file).expect("a file");
-        history.write_to(out).expect("written");
+        let out = std::fs::File::create(&file).expect("the file can be created");
+        history.write_to(out).expect("test file I/O succeeds");
         let (back, left) = through_etcd(&key_space(&file), "recorded-report");
         assert!(left.is_empty(), "{left}");
         // The exporter adds a read of the empty store to a report that has none.

@@ -1,4 +1,4 @@
-//! `mettle-check --follow` as a user meets it: files that grow, pipes, interrupts.
+//! End-to-end tests of `mettle-check --follow`: growing files, pipes and SIGINT.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -9,9 +9,9 @@ use crate::world::{Shape, legal};
 use mettle_checker::history::{History, Response, Writer};
 
 fn path(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("follow");
-    std::fs::create_dir_all(&folder).expect("a folder for files");
-    folder.join(name)
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("follow");
+    std::fs::create_dir_all(&dir).expect("the directory can be created");
+    dir.join(name)
 }
 
 fn start(args: &[&str]) -> Child {
@@ -22,13 +22,13 @@ fn start(args: &[&str]) -> Child {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the program starts")
+        .expect("mettle-check starts")
 }
 
 fn ended(child: Child) -> (i32, String, String) {
-    let Output { status, stdout, stderr } = child.wait_with_output().expect("it ends");
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    (status.code().expect("no signal"), text(stdout), text(stderr))
+    let Output { status, stdout, stderr } = child.wait_with_output().expect("the child exits");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
+    (status.code().expect("no signal killed the process"), text(stdout), text(stderr))
 }
 
 fn recorded() -> History {
@@ -38,25 +38,26 @@ fn recorded() -> History {
     history
 }
 
-/// Some of the records, with a word of what was called after each hundred.
+/// Writes the records `from..to`, with a `called_before_ns` line before every hundredth record.
 fn write(file: &mut impl std::io::Write, history: &History, from: usize, to: usize) {
     let mut text = Vec::new();
     for (place, record) in history.records.iter().enumerate().take(to).skip(from) {
         if place % 100 == 0 {
-            writeln!(text, "{{\"called_before_ns\":{}}}", record.call_ns).expect("memory");
+            writeln!(text, "{{\"called_before_ns\":{}}}", record.call_ns)
+                .expect("writing to memory cannot fail");
         }
-        serde_json::to_writer(&mut text, record).expect("memory");
+        serde_json::to_writer(&mut text, record).expect("writing to memory cannot fail");
         text.push(b'\n');
     }
-    file.write_all(&text).expect("written");
+    file.write_all(&text).expect("test file I/O succeeds");
 }
 
 fn begin(name: &str, history: &History) -> (File, String) {
     let path = path(name);
-    let file = File::create(&path).expect("a file");
-    let writer = Writer::new(file, &history.origin).expect("written");
-    drop(writer.finish().expect("written"));
-    let file = OpenOptions::new().append(true).open(&path).expect("opened");
+    let file = File::create(&path).expect("the file can be created");
+    let writer = Writer::new(file, &history.origin).expect("test file I/O succeeds");
+    drop(writer.finish().expect("test file I/O succeeds"));
+    let file = OpenOptions::new().append(true).open(&path).expect("the file can be opened");
     (file, path.display().to_string())
 }
 
@@ -68,26 +69,31 @@ fn growing_file_is_followed_to_its_end_record() {
     for part in 0..8 {
         let from = part * history.records.len() / 8;
         write(&mut file, &history, from, (part + 1) * history.records.len() / 8);
-        assert!(child.try_wait().expect("asked").is_none(), "it waits for more");
+        assert!(
+            child.try_wait().expect("the child can be polled").is_none(),
+            "mettle-check must wait for more input"
+        );
     }
-    file.write_all(b"{\"end\":true}\n").expect("written");
+    file.write_all(b"{\"end\":true}\n").expect("test file I/O succeeds");
     let (code, out, err) = ended(child);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
+    let json: serde_json::Value =
+        serde_json::from_str(&out).expect("the output is one JSON object");
     assert_eq!((&json["verdict"], out.lines().count()), (&"legal".into(), 1));
     assert_eq!(json["checks"][0]["examined"], history.records.len());
     let whole = Command::new(env!("CARGO_BIN_EXE_mettle-check")).args(["--json", &name]).output();
     let whole: serde_json::Value =
-        serde_json::from_slice(&whole.expect("it runs").stdout).expect("one object");
-    assert_eq!(whole["verdict"], "legal", "the end is no record");
+        serde_json::from_slice(&whole.expect("mettle-check runs").stdout)
+            .expect("the output is one JSON object");
+    assert_eq!(whole["verdict"], "legal", "the full check must accept the end marker");
     assert_eq!(whole["figures"]["revisions"], json["figures"]["revisions"]);
 }
 
 #[test]
 fn violation_ends_the_command_before_the_recording_ends() {
     let mut history = recorded();
-    let answers = history.records.iter_mut().skip(1_000);
-    let ranges = answers.filter_map(|record| match &mut record.response {
+    let records_after = history.records.iter_mut().skip(1_000);
+    let ranges = records_after.filter_map(|record| match &mut record.response {
         Some(Response::Range(range)) if !range.kvs.is_empty() => Some(range),
         _ => None,
     });
@@ -103,8 +109,8 @@ fn violation_ends_the_command_before_the_recording_ends() {
 fn a_pipe_ends_with_its_writer() {
     let history = recorded();
     let mut child = start(&["-"]);
-    let mut pipe = child.stdin.take().expect("a pipe");
-    pipe.write_all(b"{\"version\":1,\"start_revision\":1}\n").expect("written");
+    let mut pipe = child.stdin.take().expect("stdin is piped");
+    pipe.write_all(b"{\"version\":1,\"start_revision\":1}\n").expect("test file I/O succeeds");
     write(&mut pipe, &history, 0, history.records.len());
     drop(pipe);
     let (code, out, err) = ended(child);
@@ -112,7 +118,7 @@ fn a_pipe_ends_with_its_writer() {
     assert!(out.starts_with("-: legal\n"), "{out}");
 }
 
-/// As soon as it catches interrupts: before, the signal would end it without a word.
+/// Sends SIGINT once the child has installed its handler. An earlier signal would kill it without a verdict.
 #[cfg(unix)]
 fn interrupt(child: &mut Child) {
     let status = format!("/proc/{}/status", child.id());
@@ -123,7 +129,10 @@ fn interrupt(child: &mut Child) {
         caught.is_some_and(|mask| mask & 2 != 0)
     };
     while !catches() {
-        assert!(child.try_wait().expect("asked").is_none(), "it waits for more");
+        assert!(
+            child.try_wait().expect("the child can be polled").is_none(),
+            "mettle-check must wait for more input"
+        );
         std::thread::yield_now();
     }
     let done = Command::new("kill").args(["-INT", &child.id().to_string()]).status();
@@ -136,12 +145,13 @@ fn interrupt_ends_the_command_with_a_verdict() {
     let history = recorded();
     let (mut file, name) = begin("interrupted", &history);
     write(&mut file, &history, 0, 2_000);
-    file.write_all(b"{\"id\":1000000,\"proc").expect("written");
+    file.write_all(b"{\"id\":1000000,\"proc").expect("test file I/O succeeds");
     let mut child = start(&["--json", &name]);
     interrupt(&mut child);
     let (code, out, _) = ended(child);
-    let json: serde_json::Value = serde_json::from_str(&out).expect("one object");
-    assert!(code == 0 || code == 3, "legal, or unknown where nothing was read yet: {json}");
+    let json: serde_json::Value =
+        serde_json::from_str(&out).expect("the output is one JSON object");
+    assert!(code == 0 || code == 3, "expected legal, or unknown if nothing was read yet: {json}");
 }
 
 #[cfg(unix)]
@@ -152,20 +162,20 @@ fn interrupted_recording_downgrades_broken_to_unknown() {
         {\"id\":1,\"process\":1,\"member\":1,\"op\":\"put\",\"call_ns\":1000,\"return_ns\":2000,\
         \"outcome\":\"ok\",\"request\":{\"key\":\"/a\",\"value\":\"1\"},\
         \"response\":{\"header\":{\"revision\":3}}}\n";
-    std::fs::write(&name, put).expect("written");
+    std::fs::write(&name, put).expect("test file I/O succeeds");
     let (code, _, err) = ended(start(&["--until-end", &name]));
-    assert_eq!((code, err.as_str()), (1, ""), "who made revision 2?");
-    // It may be interrupted before it has read anything.
+    assert_eq!((code, err.as_str()), (1, ""), "no write produced revision 2");
+    // The signal may arrive before the process has read anything, so try several times.
     let interrupted = (0..20).map(|_| {
         let mut child = start(&[&name]);
         interrupt(&mut child);
         ended(child)
     });
-    let said: Vec<(i32, String)> = interrupted.map(|(code, out, _)| (code, out)).collect();
-    assert!(said.iter().all(|(code, _)| *code == 3), "{said:?}");
-    let why = "the recording was interrupted, and what was in flight is not in it";
+    let results: Vec<(i32, String)> = interrupted.map(|(code, out, _)| (code, out)).collect();
+    assert!(results.iter().all(|(code, _)| *code == 3), "{results:?}");
+    let why = "the recording was interrupted and omits the requests in flight";
     let text = |out: &str| out.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.iter().any(|(_, out)| text(out).contains(why)), "{said:?}");
+    assert!(results.iter().any(|(_, out)| text(out).contains(why)), "{results:?}");
 }
 
 #[test]
@@ -175,13 +185,13 @@ fn until_end_stops_at_the_end_of_the_file() {
     write(&mut file, &history, 0, history.records.len());
     let (code, out, err) = ended(start(&["--until-end", &name]));
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    file.write_all(b"{\"id\":1000000,\"proc").expect("written");
+    file.write_all(b"{\"id\":1000000,\"proc").expect("test file I/O succeeds");
     let (code, _, err) = ended(start(&["--until-end", &name]));
-    assert!(code == 4 && err.contains("stops in the middle"), "{err}");
+    assert!(code == 4 && err.contains("the line is incomplete"), "{err}");
 }
 
 #[test]
-fn contradictory_record_is_refused_with_its_line() {
+fn contradictory_record_is_rejected_with_its_line() {
     let history = recorded();
     let (mut file, name) = begin("late", &history);
     write(&mut file, &history, 0, 150);
@@ -189,7 +199,7 @@ fn contradictory_record_is_refused_with_its_line() {
     let (code, _, err) = ended(start(&["--until-end", &name]));
     assert!(code == 4 && err.contains("late:154: ") && err.contains("is used twice"), "{err}");
     let (mut file, name) = begin("called", &history);
-    file.write_all(b"{\"called_before_ns\":1000}\n").expect("written");
+    file.write_all(b"{\"called_before_ns\":1000}\n").expect("test file I/O succeeds");
     write(&mut file, &history, 0, 2);
     let (code, _, err) = ended(start(&["--until-end", &name]));
     assert!(code == 4 && err.contains("called:4: ") && err.contains("called before 1000"), "{err}");

@@ -1,5 +1,5 @@
-//! Histories in the formats of others: small ones made here, and the recorded ones beside the
-//! project where they are present.
+//! Tests the importers for Jepsen, Knossos, Porcupine and etcd histories, on small inline samples and on the external
+//! corpus if it is present.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,36 +12,37 @@ use mettle_checker::{Options, Report, Verdict};
 
 use crate::corpus::{CORPUS, recorded};
 
-fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("others").join(name);
-    fs::create_dir_all(&folder).expect("a folder for files");
-    folder
+fn dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("others").join(name);
+    fs::create_dir_all(&dir).expect("the directory can be created");
+    dir
 }
 
-fn judged(path: &Path) -> Report {
+fn check_path(path: &Path) -> Report {
     let input = read(path, None, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
     judge(&input, &Options::default())
 }
 
 fn text(name: &str, text: &str) -> &'static str {
-    let path = folder("texts").join(name);
-    fs::write(&path, text).expect("written");
-    judged(&path).verdict.name()
+    let path = dir("texts").join(name);
+    fs::write(&path, text).expect("test file I/O succeeds");
+    check_path(&path).verdict.name()
 }
 
-/// The verdict if a failed compare-and-set counts as an observation.
+/// Returns the verdict when a failed compare-and-set means that the value did not match (`--fail mismatch`).
 pub(crate) fn strictly(text: &str) -> &'static str {
     let settings = Settings { fail: Fail::Mismatch, ..Settings::default() };
     let bytes = Box::new(std::io::Cursor::new(text.to_owned()));
-    let log = open_from("log", bytes, None, Limits::default(), &settings).expect("readable");
+    let log =
+        open_from("log", bytes, None, Limits::default(), &settings).expect("the history parses");
     mettle_check::check(&log, &Options::default()).verdict.name()
 }
 
-fn refused(name: &str, text: &[u8], format: Option<Format>) -> String {
-    let path = folder("texts").join(name);
-    fs::write(&path, text).expect("written");
-    let refused = read(&path, format, Limits::default()).map(|_| ());
-    refused.expect_err("must be refused").to_string()
+fn rejection(name: &str, text: &[u8], format: Option<Format>) -> String {
+    let path = dir("texts").join(name);
+    fs::write(&path, text).expect("test file I/O succeeds");
+    let rejection = read(&path, format, Limits::default()).map(|_| ());
+    rejection.expect_err("the input must be rejected").to_string()
 }
 
 #[test]
@@ -59,9 +60,13 @@ fn jepsen_logs() {
                 INFO  jepsen.util - 0\t:fail\t:read\t:timed-out\n";
     assert_eq!(text("good.log", good), "legal");
     assert_eq!(text("bad.log", &good.replace(":ok\t:read\t2", ":ok\t:read\t3")), "broken");
-    assert_eq!(strictly(&good.replace("[1 5]", "[2 5]")), "broken", "it could succeed");
-    let error = refused("cut.log", good.replace(":write\t1", ":write\t[").as_bytes(), None);
-    assert!(error.contains("cut.log:1: the value is not understood"), "{error}");
+    assert_eq!(
+        strictly(&good.replace("[1 5]", "[2 5]")),
+        "broken",
+        "the compare should have matched"
+    );
+    let error = rejection("cut.log", good.replace(":write\t1", ":write\t[").as_bytes(), None);
+    assert!(error.contains("cut.log:1: cannot parse the value"), "{error}");
 }
 
 #[test]
@@ -85,14 +90,14 @@ fn knossos_registers() {
         ("kind.edn", ":type :ok, :f :write", ":type :done, :f :write", ":type is not"),
         ("deep.edn", ":value nil", &deep, "nested too deeply"),
     ] {
-        let error = refused(name, good.replacen(from, to, 9).as_bytes(), None);
+        let error = rejection(name, good.replacen(from, to, 9).as_bytes(), None);
         assert!(error.contains(expected), "{name}: {error}");
     }
 }
 
-/// The other ways in which Knossos' and Jepsen's histories are written down.
+/// Covers the other EDN notations that Knossos and Jepsen histories use.
 #[test]
-fn knossos_registers_in_other_words() {
+fn knossos_registers_in_other_notations() {
     let tuples = "[0 :invoke :write 1]\n[0 :ok :write 1]\n[:nemesis :info :start nil]\n\
                   [1 :invoke :read nil]\n[1 :ok :read 1]\n";
     let records = "(#jepsen.history.Op{:index 0, :time 7, :type :invoke, :process 0, :f :write, \
@@ -105,23 +110,25 @@ fn knossos_registers_in_other_words() {
                  {:process 1 :type :ok :f :read :value 1}";
     for (name, good) in [("tuples.edn", tuples), ("records.edn", records), ("lines.edn", lines)] {
         assert_eq!(text(name, good), "legal", "{name}");
-        let at = good.rfind('1').expect("the value read");
+        let at = good.rfind('1').expect("the history ends with a read of 1");
         let bad = format!("{}2{}", &good[..at], &good[at + 1..]);
         assert_eq!(text(name, &bad), "broken", "{name}");
     }
     let vector = format!("[{tuples}]");
     assert_eq!(text("vector.edn", &vector), "legal");
-    assert!(refused("none.edn", b"[]", Format::named("knossos")).contains("holds no operation"));
     assert!(
-        refused("behind.edn", b"{:process 0 :type :invoke :f :read} ({})", None)
-            .contains("a list behind")
+        rejection("none.edn", b"[]", Format::named("knossos")).contains("contains no operations")
+    );
+    assert!(
+        rejection("behind.edn", b"{:process 0 :type :invoke :f :read} ({})", None)
+            .contains("a list of operations follows")
     );
     let other = "{:process 0 :type :invoke :f :enqueue :value 1}";
-    assert!(refused("queue.edn", other.as_bytes(), None).contains("pass --model queue"));
+    assert!(rejection("queue.edn", other.as_bytes(), None).contains("pass --model queue"));
 }
 
 #[test]
-fn jepsen_logs_of_later_years() {
+fn newer_jepsen_logs() {
     let head = "2020-02-03 10:11:12,345{GMT}\tINFO\t[jepsen worker 3] jepsen.util: ";
     let good = format!(
         "2020-02-03 INFO [main] jepsen.core: starting\n{head}3\t:invoke\t:write\t4\n\
@@ -133,7 +140,7 @@ fn jepsen_logs_of_later_years() {
     );
     assert_eq!(text("later.log", &good), "legal");
     assert_eq!(text("later-bad.log", &good.replace(":read\t7", ":read\t8")), "broken");
-    // 7 is there: that a compare with 7 failed is wrong, unless it failed for another reason.
+    // The register holds 7, so a compare with 7 may fail only for a reason other than a mismatch.
     let failed =
         |end: &str| format!("{good}{head}4\t:invoke\t:cas\t[7 9]\n{head}4\t:fail\t:cas\t{end}\n");
     let compared =
@@ -159,8 +166,8 @@ fn porcupine_strings() {
 }
 
 fn report(name: &str, read: &str) -> Verdict {
-    let folder = folder(name);
-    fs::create_dir_all(folder.join("client-1")).expect("a folder");
+    let dir = dir(name);
+    fs::create_dir_all(dir.join("client-1")).expect("the directory is accessible");
     let put = |call: u64, value: &str, revision: i64, error: &str| {
         format!(
             r#"{{"ClientId":1,"Input":{{"Type":"txn","Txn":{{"Conditions":[{{"Key":"k","ExpectedRevision":{}}}],"OperationsOnSuccess":[{{"Type":"put-operation","Put":{{"Key":"k","Value":{{"Value":"{value}","Hash":0}}}}}}],"OperationsOnFailure":null}}}},"Call":{call},"Output":{{"Txn":{{"Failure":false,"Results":[{{"KVs":null,"Count":0,"Deleted":0}}]}},"Revision":{revision},"Error":"{error}"}},"Return":{}}}"#,
@@ -169,14 +176,11 @@ fn report(name: &str, read: &str) -> Verdict {
         )
     };
     let operations = [put(10, "1", 2, ""), put(20, "2", 3, "timeout"), read.to_owned()].concat();
-    fs::write(folder.join("client-1/operations.json"), operations).expect("written");
+    fs::write(dir.join("client-1/operations.json"), operations).expect("test file I/O succeeds");
     let watch = r#"{"Request":{"Key":"","Revision":1,"WithPrefix":true,"WithProgressNotify":true},"Responses":[{"Events":[{"Type":"put-operation","Key":"k","Value":{"Value":"1","Hash":0},"Revision":2}],"IsProgressNotify":false,"Revision":2,"Time":17},{"Events":[],"IsProgressNotify":true,"Revision":3,"Time":47}]}"#;
-    fs::write(
-        folder.join("client-1/watch.json"),
-        watch.replace("\"Events\":[],", "\"Events\":null,"),
-    )
-    .expect("written");
-    judged(&folder).verdict
+    fs::write(dir.join("client-1/watch.json"), watch.replace("\"Events\":[],", "\"Events\":null,"))
+        .expect("test file I/O succeeds");
+    check_path(&dir).verdict
 }
 
 #[test]
@@ -187,28 +191,28 @@ fn etcd_reports() {
         )
     };
     assert_eq!(report("seen", &read(2, "1")), Verdict::Legal);
-    // The write that timed out is seen, but the watcher was told that all up to 3 had come.
+    // A read observes the timed-out write, but the watcher got a progress notification for revision 3 without it.
     let missed = report("missed", &read(3, "2"));
     assert!(matches!(&missed, Verdict::Broken(broken) if broken.checker == "watch.bookmarkable"));
     let wrong = report("wrong", &read(3, "9"));
     assert!(matches!(&wrong, Verdict::Broken(broken) if broken.checker == "linearizability"));
     let error = read_error("nothing");
-    assert!(error.contains("holds no history"), "{error}");
+    assert!(error.contains("contains no history"), "{error}");
 }
 
-/// A report of one client in the JSON of later years, whose watcher shows all that happened.
+/// Writes a report in etcd's newer JSON format, with one client whose watcher receives every event.
 fn later(name: &str, operations: &str) -> PathBuf {
-    let folder = folder(name).join("TestRobustness/1735689600/client-3");
-    fs::create_dir_all(&folder).expect("a folder");
-    fs::create_dir_all(folder.join("../server-0/client-x")).expect("a folder");
-    fs::write(folder.join("../history.html"), "<html>").expect("written");
-    fs::write(folder.join("operations.json"), operations).expect("written");
+    let dir = dir(name).join("TestRobustness/1735689600/client-3");
+    fs::create_dir_all(&dir).expect("the directory is accessible");
+    fs::create_dir_all(dir.join("../server-0/client-x")).expect("the directory is accessible");
+    fs::write(dir.join("../history.html"), "<html>").expect("test file I/O succeeds");
+    fs::write(dir.join("operations.json"), operations).expect("test file I/O succeeds");
     let watch = r#"{"Request":{"Key":"","Revision":0,"WithPrefix":true,"WithProgressNotify":false,"WithPrevKV":true},
         "Responses":[{"Events":[{"Type":"put-operation","Key":"k","Value":{"Value":"1"},"Revision":2,"IsCreate":true,"PrevValue":null},
         {"Type":"put-operation","Key":"k","Value":{"Hash":686313437},"Revision":3,"IsCreate":false,"PrevValue":{"Value":{"Value":"1"},"ModRevision":2,"Version":1}}],
         "IsProgressNotify":false,"Revision":3,"Time":70},{"Events":null,"IsProgressNotify":false,"Revision":0,"Time":90,"Error":"closed"}]}"#;
-    fs::write(folder.join("watch.json"), watch).expect("written");
-    self::folder(name)
+    fs::write(dir.join("watch.json"), watch).expect("test file I/O succeeds");
+    self::dir(name)
 }
 
 const LATER: &str = r#"
@@ -223,31 +227,31 @@ const LATER: &str = r#"
 "#;
 
 #[test]
-fn etcd_reports_of_later_years() {
-    let report = judged(&later("later", LATER));
+fn newer_etcd_reports() {
+    let report = check_path(&later("later", LATER));
     assert_eq!(report.verdict, Verdict::Legal);
     let figures = &report.figures;
     assert_eq!((figures.ok, figures.fail, figures.unknown, figures.placed), (3, 1, 3, 1));
     let changed = |name: &str, from: &str, to: &str| {
         assert!(LATER.contains(from));
-        judged(&later(name, &LATER.replacen(from, to, 1))).verdict
+        check_path(&later(name, &LATER.replacen(from, to, 1))).verdict
     };
     let version = changed("later-version", "\"Version\":2}]", "\"Version\":1}]");
     assert!(matches!(&version, Verdict::Broken(broken) if broken.reason.contains("version")));
-    // What is said of a creation holds for the write of unknown outcome, too.
-    let watch = folder("later").join("TestRobustness/1735689600/client-3/watch.json");
-    let told = fs::read_to_string(&watch).expect("written");
+    // `IsCreate` is also checked for the write with an unknown outcome.
+    let watch = dir("later").join("TestRobustness/1735689600/client-3/watch.json");
+    let original = fs::read_to_string(&watch).expect("test file I/O succeeds");
     for (from, to) in [
         (r#""Revision":2,"IsCreate":true"#, r#""Revision":2,"IsCreate":false"#),
         (r#""Revision":3,"IsCreate":false"#, r#""Revision":3,"IsCreate":true"#),
     ] {
-        assert!(told.contains(from));
-        fs::write(&watch, told.replacen(from, to, 1)).expect("written");
-        let wrong = judged(&folder("later")).verdict;
+        assert!(original.contains(from));
+        fs::write(&watch, original.replacen(from, to, 1)).expect("test file I/O succeeds");
+        let wrong = check_path(&dir("later")).verdict;
         assert!(matches!(&wrong, Verdict::Broken(broken) if broken.checker == "watch.is_create"));
     }
-    fs::write(&watch, told).expect("written");
-    // That the compaction failed since another one was further says that there was one.
+    fs::write(&watch, original).expect("test file I/O succeeds");
+    // A "compacted" error requires that an earlier compaction succeeded.
     let alone = changed(
         "later-alone",
         r#""Output":{"Compact":{},"Revision":-1}"#,
@@ -257,21 +261,21 @@ fn etcd_reports_of_later_years() {
 }
 
 #[test]
-fn etcd_reports_are_refused_with_file_and_line() {
+fn etcd_reports_are_rejected_with_file_and_line() {
     for (name, from, to, expected) in [
-        ("kind", "\"compact\"", "\"snapshot\"", "operations.json:5: operation \"snapshot\""),
+        ("kind", "\"compact\"", "\"snapshot\"", "operations.json:5: operation type \"snapshot\""),
         ("field", "\"Conditions\":null", "\"Ops\":[1]", "operations.json:3: unknown field `Ops`"),
         (
             "empty",
             "\"Range\":{\"Start\":\"k\",\"End\":\"\",\"Limit\":0,\"Revision\":0}",
             "\"Range\":null",
-            "operations.json:4: an operation of type \"range\" says not what",
+            "operations.json:4: the \"range\" operation has no request body",
         ),
         (
             "inner",
             "\"Type\":\"range-operation\"",
             "\"Type\":\"copy\"",
-            "operations.json:2: operation \"copy\"",
+            "operations.json:2: unknown operation type \"copy\"",
         ),
         ("cut", "\"Persisted\":true", "", "operations.json:9: "),
         ("time", "\"Call\":51", "\"Call\":45", "operations.json:5: compact at revision 3 by c2"),
@@ -282,24 +286,25 @@ fn etcd_reports_are_refused_with_file_and_line() {
     }
     let one = later("one-file", LATER).join("TestRobustness/1735689600/client-3/operations.json");
     let error = read_error_at(&one);
-    assert!(error.contains("at most one client's part"), "{error}");
-    fs::create_dir_all(folder("one-file").join("Other/client-1")).expect("a folder");
-    let error = read_error_at(&folder("one-file"));
-    assert!(error.contains("holds 2 reports"), "{error}");
+    assert!(error.contains("is a single file"), "{error}");
+    fs::create_dir_all(dir("one-file").join("Other/client-1"))
+        .expect("the directory is accessible");
+    let error = read_error_at(&dir("one-file"));
+    assert!(error.contains("contains 2 reports"), "{error}");
 }
 
 fn read_error_at(path: &Path) -> String {
-    let refused = read(path, None, Limits::default()).map(|_| ());
-    refused.expect_err("must be refused").to_string()
+    let rejection = read(path, None, Limits::default()).map(|_| ());
+    rejection.expect_err("the input must be rejected").to_string()
 }
 
 fn read_error(name: &str) -> String {
-    let refused = read(&folder(name), None, Limits::default()).map(|_| ());
-    refused.expect_err("must be refused").to_string()
+    let rejection = read(&dir(name), None, Limits::default()).map(|_| ());
+    rejection.expect_err("the input must be rejected").to_string()
 }
 
 #[test]
-fn garbage_is_refused() {
+fn garbage_is_rejected() {
     for (name, bytes) in [
         ("noise", &[0u8, 159, 146, 150][..]),
         ("words", b"hello"),
@@ -307,44 +312,45 @@ fn garbage_is_refused() {
         ("json", b"{\"a\":1}"),
     ] {
         for format in Format::all().map(Some).chain([None]) {
-            let error = refused(name, bytes, format);
+            let error = rejection(name, bytes, format);
             assert!(error.contains(name), "{error}");
         }
     }
 }
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let listing = fs::read_dir(folder).expect("a folder");
-    let mut files: Vec<_> = listing.map(|entry| entry.expect("an entry").path()).collect();
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let listing = fs::read_dir(dir).expect("the directory is accessible");
+    let mut files: Vec<_> =
+        listing.map(|entry| entry.expect("the directory can be listed").path()).collect();
     files.sort();
     files
 }
 
 #[test(needs(CORPUS))]
 fn recorded_by_porcupine() {
-    let folder = recorded("porcupine-kv");
-    for path in files(&folder) {
+    let dir = recorded("porcupine-kv");
+    for path in files(&dir) {
         let name = path.display().to_string();
         let expected = match () {
             () if name.ends_with("-ok.txt") => "legal",
             () if name.ends_with("-bad.txt") => "broken",
             () => continue,
         };
-        assert_eq!(judged(&path).verdict.name(), expected, "{name}");
+        assert_eq!(check_path(&path).verdict.name(), expected, "{name}");
     }
 }
 
 #[test(needs(CORPUS))]
 fn recorded_by_jepsen() {
-    let folder = recorded("porcupine-jepsen-etcd");
-    let expected = fs::read_to_string(folder.join("EXPECTED.tsv")).expect("verdicts");
+    let dir = recorded("porcupine-jepsen-etcd");
+    let expected = fs::read_to_string(dir.join("EXPECTED.tsv")).expect("EXPECTED.tsv is readable");
     for line in expected.lines().skip(1) {
         let mut words = line.split('\t');
         let (name, verdict) = (words.next().expect("a name"), words.nth(1).expect("a verdict"));
         let expected = if verdict == "Ok" { "legal" } else { "broken" };
-        assert_eq!(judged(&folder.join(name)).verdict.name(), expected, "{name}");
+        assert_eq!(check_path(&dir.join(name)).verdict.name(), expected, "{name}");
         assert_eq!(
-            strictly(&fs::read_to_string(folder.join(name)).expect("text")),
+            strictly(&fs::read_to_string(dir.join(name)).expect("valid UTF-8")),
             expected,
             "{name}"
         );
@@ -353,32 +359,32 @@ fn recorded_by_jepsen() {
 
 #[test(needs(CORPUS))]
 fn recorded_by_knossos() {
-    let folder = recorded("knossos/cas-register");
+    let dir = recorded("knossos/cas-register");
     for (kind, expected) in [("good", "legal"), ("bad", "broken")] {
-        for path in files(&folder.join(kind)) {
-            let has_success = fs::read_to_string(&path).expect("text").contains(":ok");
+        for path in files(&dir.join(kind)) {
+            let has_success = fs::read_to_string(&path).expect("valid UTF-8").contains(":ok");
             let expected = if has_success { expected } else { "unknown" };
-            assert_eq!(judged(&path).verdict.name(), expected, "{}", path.display());
+            assert_eq!(check_path(&path).verdict.name(), expected, "{}", path.display());
         }
     }
 }
 
 #[test(needs(CORPUS))]
 fn recorded_by_etcd() {
-    let folder = recorded("etcd-robustness");
-    for path in files(&folder) {
+    let dir = recorded("etcd-robustness");
+    for path in files(&dir) {
         if !path.is_dir() {
             continue;
         }
-        let input = read(&path, None, Limits::default()).expect("readable");
-        let Input::KeySpace(_) = &input else { panic!("operations of etcd") };
+        let input = read(&path, None, Limits::default()).expect("the history parses");
+        let Input::KeySpace(_) = &input else { panic!("expected an etcd history") };
         let report = judge(&input, &Options::default());
         assert_eq!(report.verdict, Verdict::Legal, "{}", path.display());
         assert!(report.figures.placed > 0);
     }
 }
 
-/// Grants, puts with a lease and revocations are in the order of writes.
+/// Lease grants, puts with a lease and revocations take part in the order of writes.
 #[test]
 fn leases_in_etcd_reports() {
     let line = |id: u64, input: &str, output: &str, revision: i64| {
@@ -400,13 +406,14 @@ fn leases_in_etcd_reports() {
             line(3, &revoke, r#""LeaseRevoke":{}"#, last),
             line(4, read, r#""Range":{"KVs":null,"Count":0}"#, last),
         ];
-        let client = folder(name).join("client-1");
-        fs::create_dir_all(&client).expect("a folder");
-        fs::write(client.join("operations.json"), lines.join("\n")).expect("written");
-        fs::write(client.join("watch.json"), "").expect("written");
-        judged(&folder(name)).verdict
+        let client = dir(name).join("client-1");
+        fs::create_dir_all(&client).expect("the directory is accessible");
+        fs::write(client.join("operations.json"), lines.join("\n"))
+            .expect("test file I/O succeeds");
+        fs::write(client.join("watch.json"), "").expect("test file I/O succeeds");
+        check_path(&dir(name)).verdict
     };
     assert_eq!(report("leases-revoked", 3), Verdict::Legal);
-    // The revocation deleted the key: that is a revision.
+    // The revocation deleted the key, so it must produce a new revision.
     assert!(matches!(report("leases-lost", 2), Verdict::Broken(_)));
 }

@@ -1,8 +1,8 @@
-//! The files that Jepsen and Maelstrom write, in the forms in which users have them.
+//! Tests `mettle-check` on the files and directory layouts that Jepsen and Maelstrom write.
 
 use crate::program::{directory, edn, expect, expect_of, run, sequential};
 
-/// A stale read, as `history.txt` has it.
+/// A stale read in the format of `history.txt`.
 const STALE: &str = "4\t:invoke\t:write\t\"a\"\n4\t:ok\t:write\t\"a\"\n:nemesis\t:info\t:kill\tnil\n\
                      4\t:invoke\t:write\t\"b\"\n4\t:ok\t:write\t\"b\"\n\
                      7\t:invoke\t:read\tnil\n7\t:ok\t:read\t\"a\"\n";
@@ -29,7 +29,7 @@ fn every_form_of_a_history_gets_its_verdict() {
 }
 
 #[test]
-fn our_own_format_takes_any_line_ending_and_quoted_numbers() {
+fn v1_accepts_any_line_ending_and_quoted_numbers() {
     let put = r#"{"id":1,"process":1,"op":"put","call_ns":1,"return_ns":2,"outcome":"ok","request":{"key":"7","value":"8"},"response":{"header":{"member_id":"18446744073709551615","revision":"2"}}}"#;
     for ending in ["\n", "\r", "\r\n"] {
         expect_of("own", &format!("{{\"version\":1}}{ending}{put}{ending}"), &[], 0, "2 revisions");
@@ -73,19 +73,21 @@ fn every_run_in_a_store_is_checked_once() {
         ("kv/2026-02/jepsen.log", &log("jepsen.print")),
     ];
     let store = directory("store", &files);
-    std::os::unix::fs::symlink("kv/2026-02", store.join("current")).expect("a link");
-    std::os::unix::fs::symlink("2026-02", store.join("kv/latest")).expect("a link");
+    std::os::unix::fs::symlink("kv/2026-02", store.join("current"))
+        .expect("the symlink can be created");
+    std::os::unix::fs::symlink("2026-02", store.join("kv/latest"))
+        .expect("the symlink can be created");
     let (code, text) = run(&store, &[]);
     assert_eq!(
         (code, text.matches(": legal").count(), text.matches(": broken").count()),
         (1, 1, 1)
     );
     expect(&store.join("kv/latest"), &[], 1, "stale read");
-    expect(&store, &["--html", "unwritten.html"], 4, "--html shows one history");
+    expect(&store, &["--html", "unwritten.html"], 4, "--html accepts only one history");
 }
 
 #[test]
-fn what_cannot_be_checked_is_refused_by_name() {
+fn unsupported_input_is_rejected_with_its_cause() {
     let two = format!("{0}INFO [main] jepsen.core: Running test\n{0}", log("jepsen.print"));
     for (text, words) in [
         (sequential("txn [[:append 1 2]]"), "transactions (:f :txn) are not supported"),
@@ -93,7 +95,7 @@ fn what_cannot_be_checked_is_refused_by_name() {
             sequential("enqueue 1"),
             "`:enqueue 1` is no operation of the model cas-register; pass --model queue",
         ),
-        (two, ":8: a second test begins here"),
+        (two, ":8: the log contains a second test"),
         ("2026-08-01 some other log\n".to_owned(), "known formats are v1 ("),
         ("{\"level\":\"info\"}\n".to_owned(), "known formats are v1 ("),
     ] {
@@ -110,7 +112,7 @@ fn the_nemesis_is_drawn() {
         directory("nemesis", &[("history.edn", &(edn(faults) + &sequential("write 1")))]);
     let page = directory.join("page.html");
     expect(&directory, &["--html", page.to_str().expect("UTF-8")], 0, "nemesis faults: 2");
-    let page = std::fs::read_to_string(page).expect("written");
+    let page = std::fs::read_to_string(page).expect("test file I/O succeeds");
     assert!(page.contains(
         r#""family":"network","meanwhile":"running","target":":majority","start":0,"end":5"#
     ));
@@ -130,7 +132,7 @@ fn control_characters_stay_text() {
         code == 1 && shown.contains(r"a\u0007.edn") && shown.contains(r"\u001b[2J\u202e"),
         "{shown}"
     );
-    let page = std::fs::read_to_string(page).expect("written");
+    let page = std::fs::read_to_string(page).expect("test file I/O succeeds");
     for text in [shown, page, run(&file, &["--json"]).1, run(&file, &["--model", "set"]).1] {
         assert!(!text.contains(['\u{7}', '\u{1b}', '\u{9b}', '\u{202e}']));
     }
@@ -150,7 +152,7 @@ fn long_keys_can_be_told_apart() {
     let page = directory.join("page.html");
     let (_, shown) = run(&directory, &["--html", page.to_str().expect("UTF-8")]);
     assert!(shown.contains("lost write: ") && shown.contains("/registry/pods/n…xxx"), "{shown}");
-    for text in [shown, std::fs::read_to_string(page).expect("written")] {
+    for text in [shown, std::fs::read_to_string(page).expect("test file I/O succeeds")] {
         assert!(text.contains(&key("namespace-a")) && text.contains(&key("namespace-b")));
     }
 }

@@ -1,6 +1,6 @@
-//! `mettle-check` as its users meet it: what it reads, says and writes.
+//! Integration tests of `mettle-check`: its input formats, output and exports.
 
-#![allow(clippy::wildcard_imports, reason = "clippy allows them in tests, but knows only libtest")]
+#![allow(clippy::wildcard_imports, reason = "clippy exempts tests only under libtest")]
 
 #[macro_use]
 extern crate mettle_testing;

@@ -1,4 +1,4 @@
-//! The models of Jepsen-style logs: examples of each anomaly, and a comparison with trying every order.
+//! Tests the models for Jepsen-style logs with an example of each anomaly, and against a brute-force search.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -105,7 +105,7 @@ struct Operation {
     returned: Option<u64>,
 }
 
-/// A model, written as simply as possible.
+/// A minimal reference implementation of the models.
 #[derive(Clone, Default)]
 struct Reference {
     values: VecDeque<u64>,
@@ -141,7 +141,7 @@ impl Reference {
     }
 }
 
-/// Whether some order of the operations gives their results.
+/// Returns whether some linearization of the operations in `left` produces their results.
 fn has_order(model: Model, state: &Reference, left: &[(Operation, String)]) -> bool {
     let Some(first_return) = left.iter().filter_map(|(it, _)| it.returned).min() else {
         return true;
@@ -154,12 +154,13 @@ fn has_order(model: Model, state: &Reference, left: &[(Operation, String)]) -> b
     })
 }
 
-/// Operations with their results, and their log. They take effect near their intervals, so about half are legal.
+/// Generates operations with their results, and their log. Each takes effect near its call interval but not always
+/// inside it, so about half of the histories are legal.
 fn random(model: Model, seed: u64) -> (Vec<(Operation, String)>, String) {
     let mut dice = Dice::new(seed);
     let (mut state, mut all, mut events) = (Reference::default(), Vec::new(), Vec::new());
     for process in 0..7 {
-        // Times are distinct, since a log has one event after another.
+        // Timestamps are distinct, because the events of a log are totally ordered.
         let call = 100 * (2 * process + dice.below(6)) + process;
         let end = call + 100 * dice.below(5) + 50;
         let returned = (process == 0 || !dice.chance(15)).then_some(end);
@@ -175,15 +176,15 @@ fn random(model: Model, seed: u64) -> (Vec<(Operation, String)>, String) {
 }
 
 #[test]
-fn verdicts_are_those_of_trying_every_order() {
+fn verdicts_match_brute_force() {
     for model in [Model::Set, Model::Queue, Model::Register] {
         let mut legal = 0;
         for seed in 0..1_500 {
             let (operations, text) = random(model, seed);
             let settings = Settings { model: Some(model), ..Settings::default() };
             let bytes = Box::new(std::io::Cursor::new(text.clone()));
-            let log =
-                open_from("random", bytes, None, Limits::default(), &settings).expect("readable");
+            let log = open_from("random", bytes, None, Limits::default(), &settings)
+                .expect("the history parses");
             let is_legal = has_order(model, &Reference::default(), &operations);
             let verdict = mettle_check::check(&log, &Options::default()).verdict;
             assert_eq!(

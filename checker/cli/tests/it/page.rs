@@ -1,4 +1,4 @@
-//! The page of a judgement: self-contained, its data intact, bounded for long histories.
+//! Tests that the HTML report is self-contained, embeds its data intact, and has a bounded size for long histories.
 
 use mettle_check::import::Input;
 use mettle_check::page;
@@ -14,11 +14,11 @@ fn put(id: u64, process: u64, value: &str, revision: i64, (from, to): (u64, u64)
         ..PutRequest::default()
     };
     let header = Some(Header { revision, ..Header::default() });
-    let answer = Response::Put(PutResponse { header, prev_kv: None });
-    Record::called(id, process, 1, from, Request::Put(request)).ok(to, answer)
+    let response = Response::Put(PutResponse { header, prev_kv: None });
+    Record::called(id, process, 1, from, Request::Put(request)).ok(to, response)
 }
 
-/// Two puts, then a read that began after them and saw the first.
+/// Returns a stale read: two puts, then a read that begins after both and observes the first.
 fn stale() -> History {
     let ms = 1_000_000;
     let header = Some(Header { revision: 2, ..Header::default() });
@@ -30,36 +30,36 @@ fn stale() -> History {
         version: 1,
         lease: 0,
     };
-    let answer = RangeResponse { header, kvs: vec![kv], count: 1, ..RangeResponse::default() };
+    let response = RangeResponse { header, kvs: vec![kv], count: 1, ..RangeResponse::default() };
     let request = RangeRequest { key: Blob::from("/a"), ..RangeRequest::default() };
     let read = Record::called(3, 3, 2, 24 * ms, Request::Range(request));
     let records = vec![
         put(1, 1, "</script>", 2, (ms, 2 * ms)),
         put(2, 1, "7", 3, (10 * ms, 12 * ms)),
-        read.ok(25 * ms, Response::Range(answer)),
+        read.ok(25 * ms, Response::Range(response)),
     ];
     History { records, ..History::default() }
 }
 
 fn page(file: &str, input: &Input, report: &Report) -> String {
-    page::page(file, input, report, u64::MAX).expect("room")
+    page::page(file, input, report, u64::MAX).expect("there is no memory limit")
 }
 
 fn data(page: &str) -> serde_json::Value {
-    let (_, data) = page.split_once("id=\"run\">").expect("the data");
-    let (data, _) = data.split_once("</script>").expect("its end");
+    let (_, data) = page.split_once("id=\"run\">").expect("the page embeds its data");
+    let (data, _) = data.split_once("</script>").expect("the data element is closed");
     serde_json::from_str(data).expect("JSON")
 }
 
 #[test]
-fn page_shows_the_sentence_and_marks_of_the_verdict() {
+fn page_shows_the_finding_and_its_evidence() {
     let history = stale();
     let report = check(&history, &Options::default());
     let Verdict::Broken(found) = &report.verdict else { panic!("{:?}", report.verdict) };
     assert_eq!(
         found.reason,
-        "stale read: get /a by c3 began 12 ms after put /a=7 by c1 was acknowledged at revision 3, and was \
-         answered from revision 2"
+        "stale read: get /a by c3 began 12 ms after put /a=7 by c1 was acknowledged at revision 3, but \
+         returned revision 2"
     );
     assert_eq!(found.evidence, [3, 2]);
     let page = page("some/history.ndjson", &Input::KeySpace(history), &report);
@@ -75,12 +75,12 @@ fn page_shows_the_sentence_and_marks_of_the_verdict() {
     assert_eq!(data["revision"], 2);
 }
 
-/// `[key, before, its revision, after]` of a row, in words.
+/// Returns the changes of one record as `[key, "old value @revision", new value]`.
 fn diff(data: &serde_json::Value, place: &str) -> Vec<[String; 3]> {
     let records = &data["records"];
     let word = |number: &serde_json::Value| match number.as_i64().expect("a number") {
         -1 => "-".to_owned(),
-        number => records["words"][number as usize].as_str().expect("a word").to_owned(),
+        number => records["words"][number as usize].as_str().expect("a string").to_owned(),
     };
     let rows = records["diff"][place].as_array().into_iter().flatten();
     rows.map(|row| [word(&row[0]), format!("{} @{}", word(&row[1]), row[2]), word(&row[3])])
@@ -93,7 +93,7 @@ fn page_shows_what_a_write_changed() {
     let header = Some(Header { revision: 5, ..Header::default() });
     let delete = DeleteRangeRequest { key: Blob::from("/a"), ..DeleteRangeRequest::default() };
     let gone = DeleteRangeResponse { header, deleted: 1, ..DeleteRangeResponse::default() };
-    // Revision 4 is of a write that nobody recorded.
+    // Revision 4 belongs to a write that the history does not contain.
     let at = (30_000_000, 31_000_000);
     let deletion = Record::called(4, 1, 1, at.0, Request::DeleteRange(delete));
     history.records.push(deletion.ok(at.1, Response::DeleteRange(gone)));
@@ -102,7 +102,7 @@ fn page_shows_what_a_write_changed() {
     let row = |words: [&str; 3]| vec![words.map(str::to_owned)];
     assert_eq!(diff(&data, "0"), row(["/a", "- @0", "</script>"]));
     assert_eq!(diff(&data, "1"), row(["/a", "</script> @2", "7"]));
-    assert_eq!(diff(&data, "2"), Vec::<[String; 3]>::new(), "a read");
+    assert_eq!(diff(&data, "2"), Vec::<[String; 3]>::new(), "a read changes nothing");
     assert_eq!(diff(&data, "3"), row(["/a", "7 @3", "-"]));
     assert_eq!(data["hole"], 4);
 }
@@ -112,8 +112,8 @@ fn the_scripts_know_every_kind_of_record() {
     let report = check(&stale(), &Options::default());
     let page = page("some/history.ndjson", &Input::KeySpace(stale()), &report);
     let data = data(&page);
-    let ops = data["records"]["ops"].as_array().expect("the kinds of records");
-    let kinds = data["records"]["kinds"].as_array().expect("what they are shown as");
+    let ops = data["records"]["ops"].as_array().expect("`ops` is an array");
+    let kinds = data["records"]["kinds"].as_array().expect("`kinds` is an array");
     assert_eq!(ops.len(), Op::ALL.len());
     for (op, row) in Op::ALL.into_iter().zip(ops) {
         assert_eq!(row[0], op.label());
@@ -122,14 +122,14 @@ fn the_scripts_know_every_kind_of_record() {
             OpKind::NAMES[op.kind() as usize]
         );
     }
-    // Four of them the scripts know by name.
+    // The page's scripts refer to these four operations by label.
     for op in [Op::WatchCreate, Op::WatchCancel, Op::WatchResponse, Op::WatchEnd] {
         assert!(page.contains(&format!("\"{}\"", op.label())), "{}", op.label());
     }
 }
 
 #[test]
-fn the_table_is_in_the_order_of_time() {
+fn table_is_sorted_by_time() {
     let history = stale();
     let table = table(rows(&Input::KeySpace(history), &[]), false);
     let lines: Vec<&str> = table.lines().collect();

@@ -9,46 +9,51 @@ pub(crate) fn directory(name: &str, files: &[(&str, &str)]) -> PathBuf {
     let _ = std::fs::remove_dir_all(&directory);
     for (file, text) in files {
         let path = directory.join(file);
-        std::fs::create_dir_all(path.parent().expect("a directory")).expect("created");
-        std::fs::write(path, text).expect("written");
+        std::fs::create_dir_all(path.parent().expect("the file has a parent"))
+            .expect("the directory can be created");
+        std::fs::write(path, text).expect("test file I/O succeeds");
     }
     directory
 }
 
-/// The exit code and the output for a path, with wrapped sentences joined again.
+/// Runs `mettle-check` on `path`. Returns the exit code and the output, with wrapped lines rejoined.
 pub(crate) fn run(path: &Path, flags: &[&str]) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mettle-check"));
-    let output = command.args(flags).arg(path).output().expect("the program starts");
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-    (output.status.code().expect("no signal"), text.replace("\n  ", " "))
+    let output = command.args(flags).arg(path).output().expect("mettle-check starts");
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("valid UTF-8");
+    (output.status.code().expect("no signal killed the process"), text.replace("\n  ", " "))
 }
 
-/// Asserts the exit code for a path, and that the output holds some words.
+/// Asserts the exit code for `path`, and that the output contains `words`.
 #[track_caller]
 pub(crate) fn expect(path: &Path, flags: &[&str], code: i32, words: &str) {
     let (found, text) = run(path, flags);
-    assert!(found == code && text.contains(words), "not {code} with {words:?}: {found} {text}");
+    assert!(
+        found == code && text.contains(words),
+        "expected exit code {code} and {words:?}, got {found}: {text}"
+    );
 }
 
-/// The same for a file with this text.
+/// Like [`expect`], for a file that contains `text`.
 #[track_caller]
 pub(crate) fn expect_of(name: &str, text: &str, flags: &[&str], code: i32, words: &str) {
     expect(&directory(name, &[("history", text)]).join("history"), flags, code, words);
 }
 
-/// A history in EDN, from events such as `0 invoke write 1` that semicolons separate.
+/// Builds an EDN history from semicolon-separated events such as `0 invoke write 1`.
 pub(crate) fn edn(events: &str) -> String {
     let line = |event: &str| {
         let [process, kind, name, value] = event.trim().splitn(4, ' ').collect::<Vec<_>>()[..]
         else {
-            panic!("{event}")
+            panic!("malformed event: {event}")
         };
         format!("{{:process {process}, :type :{kind}, :f :{name}, :value {value}}}\n")
     };
     events.split(';').map(line).collect()
 }
 
-/// The same for one process, from operations such as `read nil -> 1`. Without an arrow the value stays.
+/// Builds a single-process EDN history from operations such as `read nil -> 1`. Without an arrow, the result equals
+/// the input.
 pub(crate) fn sequential(operations: &str) -> String {
     let both = |operation: &str| {
         let (name, values) = operation.trim().split_once(' ').expect("a name and a value");

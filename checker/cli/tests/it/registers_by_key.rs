@@ -1,5 +1,5 @@
-//! Registers by key, as Jepsen's tests with `jepsen.independent` record them: each key is judged as
-//! if it were alone, and what mixes keys and none is refused.
+//! Tests keyed registers, as `jepsen.independent` records them. Each key is checked on its own, and a history that
+//! mixes keyed and unkeyed operations is rejected.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,20 +16,20 @@ fn input(text: &str, format: Option<Format>) -> Result<Input, String> {
     read_from("h.edn", bytes, format, Limits::default()).map_err(|error| error.to_string())
 }
 
-fn judged(text: &str) -> Report {
+fn check_text(text: &str) -> Report {
     let input = input(text, None).unwrap_or_else(|error| panic!("{error}: {text}"));
     judge(&input, &Options::default())
 }
 
 fn verdict(text: &str) -> &'static str {
-    judged(text).verdict.name()
+    check_text(text).verdict.name()
 }
 
-fn refused(text: &str) -> String {
-    input(text, None).map(drop).expect_err("must be refused")
+fn rejection(text: &str) -> String {
+    input(text, None).map(drop).expect_err("the input must be rejected")
 }
 
-/// Two keys with the same values at the same time; the last line is a read of key 3.
+/// A legal history with concurrent operations on keys 3 and 4. The last line is a read of key 3.
 const GOOD: &str = "\
     {:process 0, :type :invoke, :f :write, :value [3 1], :time 1}\n\
     {:process 1, :type :invoke, :f :write, :value [4 2], :time 2}\n\
@@ -50,19 +50,23 @@ const GOOD: &str = "\
 #[test]
 fn each_key_is_a_register_of_its_own() {
     assert_eq!(verdict(GOOD), "legal");
-    // The write of unknown outcome may have happened; what another key holds may not be read.
+    // The write with an unknown outcome may have happened, but a read must not return another key's value.
     assert_eq!(verdict(&GOOD.replace("[3 5]}", "[3 7]}")), "legal");
-    let report = judged(&GOOD.replace("[3 5]}", "[3 2]}"));
+    let report = check_text(&GOOD.replace("[3 5]}", "[3 2]}"));
     let Verdict::Broken(broken) = &report.verdict else { panic!("{report:?}") };
     assert!(broken.reason.contains("of key 3"), "{broken:?}");
     assert!(!broken.reason.contains("of key 4"), "{broken:?}");
     assert_eq!(report.figures.ok + report.figures.unknown, 7);
     assert_eq!(verdict(&GOOD.replace("[3 [1 5]]", "[4 [1 5]]")), "broken");
-    assert_eq!(verdict(&GOOD.replace("\"new\"", "4")), "broken", "4 holds something");
+    assert_eq!(
+        verdict(&GOOD.replace("\"new\"", "4")),
+        "broken",
+        "key 4 has a value, so the read of nil is stale"
+    );
 }
 
 #[test]
-fn tuples_may_be_tagged_and_keys_be_words() {
+fn tuples_may_be_tagged_and_keys_may_be_any_scalar() {
     for tag in ["#jepsen.independent.Tuple", "#independent/tuple ", "#clojure.lang.MapEntry "] {
         let tagged = GOOD.replace(":value [", &format!(":value {tag}["));
         assert_eq!(verdict(&tagged), "legal", "{tagged}");
@@ -91,23 +95,23 @@ fn logs_have_keys_too() {
     );
     assert_eq!(verdict(&good), "legal");
     assert_eq!(verdict(&good.replace("\t[0 7]", "\t[0 9]")), "broken");
-    // A compare that was seen to fail says what was not there, unless it failed for another reason.
+    // A failed compare-and-set proves that the value differed, unless it failed with an error.
     let failed = |end: &str| {
         format!("{good}{head} 4\t:invoke\t:cas\t[0 [7 8]]\n{head} 4\t:fail\t:cas\t{end}\n")
     };
     assert_eq!(strictly(&failed("[0 [7 8]]")), "broken");
     assert_eq!(strictly(&failed("[0 [7 8]]\t:node-down")), "legal");
     assert_eq!(strictly(&failed(":timed-out")), "legal");
-    let odd = refused(&good.replace("\t[1 9]", "\t[1"));
-    assert!(odd.contains("h.edn:5: the value is not understood"), "{odd}");
+    let odd = rejection(&good.replace("\t[1 9]", "\t[1"));
+    assert!(odd.contains("h.edn:5: cannot parse the value"), "{odd}");
 }
 
 #[test]
-fn keyed_and_unkeyed_values_together_are_refused() {
+fn mixing_keyed_and_unkeyed_values_is_rejected() {
     let line = |number: usize, with: &str| {
         let mut lines: Vec<&str> = GOOD.lines().collect();
         lines[number - 1] = with;
-        refused(&lines.join("\n"))
+        rejection(&lines.join("\n"))
     };
     for (number, with, cause) in [
         (2, "{:process 1, :type :invoke, :f :write, :value 2}", "without a key among those with"),
@@ -124,20 +128,24 @@ fn keyed_and_unkeyed_values_together_are_refused() {
             "without a key among those with",
         ),
     ] {
-        let told = line(number, with);
-        assert!(told.contains(&format!("h.edn:{number}: ")), "{with}: {told}");
-        assert!(told.contains(cause) && told.contains("[KEY "), "{with}: {told}");
+        let message = line(number, with);
+        assert!(message.contains(&format!("h.edn:{number}: ")), "{with}: {message}");
+        assert!(message.contains(cause) && message.contains("[KEY "), "{with}: {message}");
     }
     let plain = "{:process 0, :type :invoke, :f :write, :value 1}\n\
                  {:process 0, :type :ok, :f :write, :value 1}\n";
-    let told = refused(&format!("{plain}{GOOD}"));
-    assert!(told.contains("h.edn:1: an operation without a key among those with"), "{told}");
+    let message = rejection(&format!("{plain}{GOOD}"));
+    assert!(message.contains("h.edn:1: an operation without a key among those with"), "{message}");
     let read =
         "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value [1 1]}";
-    assert_eq!(verdict(&format!("{plain}{read}")), "broken", "a vector is a value like any other");
+    assert_eq!(
+        verdict(&format!("{plain}{read}")),
+        "broken",
+        "without keys, a vector is an ordinary value"
+    );
 }
 
-/// Operations of a few clients on a few keys; now and then a read is of another value.
+/// Generates operations on a few keys, as one keyed history and as one history per key. A few reads are wrong.
 struct Recorder {
     dice: Dice,
     values: BTreeMap<u64, u64>,
@@ -152,13 +160,13 @@ impl Recorder {
         let _ = writeln!(self.alone.entry(key).or_default(), "{head} {value}}}");
     }
 
-    /// The calls of three clients, and then their answers; they take effect in an order of their own.
+    /// Records concurrent calls by three clients, then their responses in a randomly rotated order.
     fn round(&mut self) {
         let mut calls = Vec::new();
         for process in 0..3 {
             let (key, value) = (self.dice.below(3), self.dice.below(4));
             let now = self.values.get(&key).copied();
-            let (name, asked, said) = match self.dice.below(3) {
+            let (name, argument, result) = match self.dice.below(3) {
                 0 => ("write", value.to_string(), value.to_string()),
                 1 if now.is_some() => {
                     let pair = format!("[{} {value}]", now.unwrap_or(0));
@@ -174,14 +182,14 @@ impl Recorder {
             if name != "read" {
                 self.values.insert(key, value);
             }
-            self.line(key, (process, "invoke", name), &asked);
+            self.line(key, (process, "invoke", name), &argument);
             let lost = name != "read" && self.dice.below(10) == 0;
-            calls.push((key, (process, if lost { "info" } else { "ok" }, name), said));
+            calls.push((key, (process, if lost { "info" } else { "ok" }, name), result));
         }
         let first = self.dice.below(3) as usize;
         for place in 0..3 {
-            let (key, what, said) = calls[(first + place) % 3].clone();
-            self.line(key, what, &said);
+            let (key, what, result) = calls[(first + place) % 3].clone();
+            self.line(key, what, &result);
         }
     }
 }

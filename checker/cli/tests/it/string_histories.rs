@@ -1,4 +1,4 @@
-//! Strings that many clients append to and read, as porcupine's key-value logs have them.
+//! Generates histories of concurrent string appends and reads, like Porcupine's key-value logs.
 
 use mettle_check::import::Logged;
 use mettle_search::Call;
@@ -6,8 +6,8 @@ use mettle_search::append::{AppendOp, Seen, Text};
 
 use crate::world::Dice;
 
-/// Back-to-back clients on ten keys: half appends, a few puts, else reads. With `stale`, one read of
-/// one key misses appends that returned before it was called.
+/// Generates `each` back-to-back operations per client on ten keys. Half are appends; of the rest, `puts` percent are
+/// puts and the others reads. With `stale`, one read misses appends that returned before it was called.
 pub(crate) fn strings(
     clients: u64,
     each: u64,
@@ -41,7 +41,9 @@ pub(crate) fn strings(
             AppendOp::Put(Text::of(&value))
         } else if damage && line > damaged && key == 7 && text.len() > 40 {
             damage = false;
-            AppendOp::Get(Seen::of(text[..text.len() / 2].rsplit_once('x').expect("long").0))
+            AppendOp::Get(Seen::of(
+                text[..text.len() / 2].rsplit_once('x').expect("the prefix contains an append").0,
+            ))
         } else {
             AppendOp::Get(Seen::of(text))
         };

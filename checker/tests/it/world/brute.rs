@@ -1,14 +1,14 @@
-//! Brute force: every order that real time allows is tried.
+//! A brute-force linearizability check that tries every order that real time allows.
 
 use mettle_checker::history::{Outcome, Record, Response};
 
-/// A server at some moment.
+/// The state of a sequential server.
 pub(crate) trait Server: Clone {
-    /// Whether a record may come next; does it.
+    /// Applies `record`, and returns whether its response is valid in this state.
     fn fits(&mut self, record: &Record) -> bool;
 }
 
-/// Whether some order fits. `left` are the operations not yet ordered.
+/// Returns whether the remaining operations, `left`, have a valid order.
 pub(crate) fn brute<S: Server>(server: &S, left: &[&Record]) -> bool {
     if left.iter().all(|record| record.outcome == Outcome::Unknown) {
         return true;
@@ -28,7 +28,8 @@ pub(crate) fn brute<S: Server>(server: &S, left: &[&Record]) -> bool {
     })
 }
 
-/// Whether a record fits a server that refuses it, or does not; None if it must be done to say.
+/// Returns whether `record` agrees with the error that the server gives, if any. Returns `None` if neither has an
+/// error, so that the caller must apply the request to decide.
 pub(crate) fn refused(refusal: Option<&'static str>, record: &Record) -> Option<bool> {
     match &record.response {
         Some(Response::Error(error)) if record.outcome == Outcome::Fail => {

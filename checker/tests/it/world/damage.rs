@@ -1,10 +1,10 @@
-//! Small random damage to a history: it may stay legal, it may not.
+//! Small random mutations of a history. The result may or may not be legal.
 
 use mettle_checker::history::{Blob, Header, History, KeyValue, Outcome, Record, Response};
 
 use super::Dice;
 
-/// Changes one thing somewhere; false if there was nothing to change.
+/// Applies one random mutation. Returns false if it does not apply to the chosen record.
 pub(crate) fn damage(history: &mut History, dice: &mut Dice) -> bool {
     let count = history.records.len() as u64;
     let place = dice.below(count) as usize;
@@ -16,13 +16,13 @@ pub(crate) fn damage(history: &mut History, dice: &mut Dice) -> bool {
         }
         1 => squeeze(&mut history.records[place], dice),
         2 => delay(history, place, dice),
-        3 if place != other => swap_answers(history, place, other),
+        3 if place != other => swap_responses(history, place, other),
         4 => forget(&mut history.records[place]),
         _ => field(&mut history.records[place], dice),
     }
 }
 
-/// The interval gets shorter.
+/// Shortens the interval between call and return.
 fn squeeze(record: &mut Record, dice: &mut Dice) -> bool {
     let Some(return_ns) = record.return_ns else { return false };
     let width = return_ns - record.call_ns;
@@ -35,7 +35,7 @@ fn squeeze(record: &mut Record, dice: &mut Dice) -> bool {
     cut > 0
 }
 
-/// Everything from here on of the same process happens later.
+/// Delays the record at `place` and all later records of its process.
 fn delay(history: &mut History, place: usize, dice: &mut Dice) -> bool {
     let (process, from) = (history.records[place].process, history.records[place].call_ns);
     let by = 1 + dice.below(60);
@@ -48,8 +48,8 @@ fn delay(history: &mut History, place: usize, dice: &mut Dice) -> bool {
     true
 }
 
-/// Two operations of one kind get each other's answers.
-fn swap_answers(history: &mut History, a: usize, b: usize) -> bool {
+/// Swaps the responses of two operations with the same type and outcome.
+fn swap_responses(history: &mut History, a: usize, b: usize) -> bool {
     let same = history.records[a].request.op() == history.records[b].request.op()
         && history.records[a].outcome == history.records[b].outcome;
     if same {
@@ -60,7 +60,7 @@ fn swap_answers(history: &mut History, a: usize, b: usize) -> bool {
     same
 }
 
-/// The outcome becomes unknown, and the process goes on under another name.
+/// Makes the outcome unknown, and moves the record to a new process so that the original process can continue.
 fn forget(record: &mut Record) -> bool {
     if record.outcome != Outcome::Ok {
         return false;

@@ -1,4 +1,4 @@
-//! Leases of the little world: granted, renewed, revoked, expiring.
+//! Generates lease grants, renewals, revocations and expiries.
 
 use std::collections::BTreeMap;
 
@@ -10,38 +10,38 @@ use mettle_checker::history::{
 
 use super::World;
 
-/// In a world with leases a tick is so many nanoseconds, so that seconds are not for ever.
+/// The length of a tick in histories with leases. Long ticks let leases expire within a short history.
 pub(crate) const TICK_NS: u64 = 20_000_000;
 const SECOND: u64 = 1_000_000_000 / TICK_NS;
 
 const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
-/// A lease that is there.
-struct Life {
+/// A live lease.
+struct LiveLease {
     ttl: i64,
-    /// When it was granted or renewed last.
+    /// The tick of its grant or last renewal.
     since: u64,
-    /// When the server ends it, unless it is renewed.
+    /// The tick at which it expires, unless it is renewed.
     until: u64,
 }
 
-/// All leases of a world.
+/// The lease state of the generator.
 #[derive(Default)]
 pub(crate) struct Leases {
-    alive: BTreeMap<i64, Life>,
-    /// The last number asked for.
+    alive: BTreeMap<i64, LiveLease>,
+    /// The last lease id that was requested.
     last: i64,
 }
 
 impl Leases {
-    /// Whether a put with a lease is refused.
+    /// Returns whether a put with `lease` must be rejected.
     pub(super) fn refuses(&self, lease: i64) -> bool {
         lease != 0 && !self.alive.contains_key(&lease)
     }
 }
 
 impl World {
-    /// A lease for a put: one that is there, or, where that may be refused, any.
+    /// Picks the lease for a put: none, a live one or, if `any` is set, possibly one that does not exist.
     pub(super) fn lease(&mut self, any: bool) -> i64 {
         if self.shape.leases == 0 || self.dice.chance(50) {
             return 0;
@@ -60,7 +60,7 @@ impl World {
         1 + self.dice.below(self.leases.last as u64 + 1) as i64
     }
 
-    /// Asks something of the lease service.
+    /// Generates a random lease request.
     pub(super) fn lease_request(&mut self) -> Request {
         let more = self.leases.last < self.shape.leases as i64;
         match self.dice.below(if self.shape.renewals { 8 } else { 5 }) {
@@ -70,7 +70,7 @@ impl World {
                 Request::LeaseGrant(LeaseGrantRequest { id: self.leases.last, ttl })
             }
             3 => {
-                // One that is there is refused; one that is over is not asked for again.
+                // Granting the id of a live lease must fail. The ids of ended leases are never reused.
                 let alive = self.leases.alive.keys().next().copied();
                 let id = alive.unwrap_or(0);
                 match id {
@@ -88,25 +88,25 @@ impl World {
         }
     }
 
-    /// Ends every lease that is due by a time.
+    /// Expires every lease that is due by `now`.
     pub(super) fn expire(&mut self, now: u64) {
         while let Some((until, id)) =
-            self.leases.alive.iter().map(|(id, life)| (life.until, *id)).min()
+            self.leases.alive.iter().map(|(id, state)| (state.until, *id)).min()
             && until <= now
         {
             self.leases.alive.remove(&id);
             let ended = self.store.execute(&Request::LeaseRevoke(LeaseRequest { id }));
-            assert!(ended.is_ok(), "a revocation is not refused by the store");
+            assert!(ended.is_ok(), "the model store never rejects a revocation");
             self.note(until);
         }
     }
 
-    fn live(&mut self, ttl: i64, at: u64) -> Life {
+    fn live(&mut self, ttl: i64, at: u64) -> LiveLease {
         let until = at + ttl as u64 * SECOND + self.dice.below(40);
-        Life { ttl, since: at, until }
+        LiveLease { ttl, since: at, until }
     }
 
-    /// Does what was asked of the lease service; None if it was not asked.
+    /// Applies a lease request, or rejects a put with a missing lease. Returns `None` for any other request.
     pub(super) fn apply_lease(
         &mut self,
         request: &Request,
@@ -117,8 +117,8 @@ impl World {
                 Err("etcdserver: lease already exists")
             }
             Request::LeaseGrant(grant) => {
-                let life = self.live(grant.ttl, at);
-                self.leases.alive.insert(grant.id, life);
+                let state = self.live(grant.ttl, at);
+                self.leases.alive.insert(grant.id, state);
                 let header = Some(self.header());
                 let (id, ttl) = (grant.id, grant.ttl);
                 Ok(Response::LeaseGrant(LeaseGrantResponse { header, id, ttl }))
@@ -133,27 +133,27 @@ impl World {
                 Ok(Response::LeaseRevoke(LeaseRevokeResponse { header }))
             }
             Request::LeaseKeepAlive(lease) => {
-                let ttl = self.leases.alive.get(&lease.id).map_or(0, |life| life.ttl);
+                let ttl = self.leases.alive.get(&lease.id).map_or(0, |state| state.ttl);
                 if ttl > 0 {
-                    let life = self.live(ttl, at);
-                    self.leases.alive.insert(lease.id, life);
+                    let state = self.live(ttl, at);
+                    self.leases.alive.insert(lease.id, state);
                 }
                 let (header, id) = (Some(self.header()), lease.id);
                 Ok(Response::LeaseKeepAlive(LeaseKeepAliveResponse { header, id, ttl }))
             }
-            Request::LeaseTimeToLive(asked) => {
+            Request::LeaseTimeToLive(query) => {
                 let mut answer = LeaseTimeToLiveResponse {
                     header: Some(self.header()),
-                    id: asked.id,
+                    id: query.id,
                     ttl: -1,
                     ..LeaseTimeToLiveResponse::default()
                 };
-                if let Some(life) = self.leases.alive.get(&asked.id) {
-                    let end = life.since + life.ttl as u64 * SECOND;
+                if let Some(state) = self.leases.alive.get(&query.id) {
+                    let end = state.since + state.ttl as u64 * SECOND;
                     answer.ttl = (end.saturating_sub(at) / SECOND) as i64;
-                    answer.granted_ttl = life.ttl;
-                    if asked.keys {
-                        answer.keys = self.store.attached(asked.id);
+                    answer.granted_ttl = state.ttl;
+                    if query.keys {
+                        answer.keys = self.store.attached(query.id);
                     }
                 }
                 Ok(Response::LeaseTimeToLive(answer))
@@ -169,7 +169,7 @@ impl World {
     }
 }
 
-/// Stretches the times of a world with leases.
+/// Converts the timestamps from ticks to nanoseconds.
 pub(super) fn stretch(records: &mut [Record]) {
     for record in records {
         record.call_ns *= TICK_NS;

@@ -1,6 +1,6 @@
-//! A little world that makes legal histories: clients at random against the sequential model, with
-//! calls and returns spread around the moment at which each operation takes effect.
-#![allow(dead_code, reason = "each test binary uses its own part of it")]
+//! Generates legal histories. Random client requests run against the sequential model, and each call and return time is
+//! spread around the moment at which the operation takes effect.
+#![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 pub(crate) mod brute;
 pub(crate) mod damage;
@@ -16,7 +16,7 @@ use mettle_checker::history::{
 };
 use mettle_checker::model::{Refusal, Span, Store};
 
-/// Small, and the same on every machine.
+/// A `SplitMix64` generator, so that a seed gives the same history on every machine.
 pub(crate) struct Dice(u64);
 
 impl Dice {
@@ -41,33 +41,33 @@ impl Dice {
     }
 }
 
-/// What kind of world.
+/// The parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     pub(crate) seed: u64,
     pub(crate) processes: u64,
     pub(crate) operations: u64,
     pub(crate) keys: u64,
-    /// Of 1000 operations.
+    /// The number of unknown outcomes per 1000 operations.
     pub(crate) unknown_per_mille: u64,
     pub(crate) watchers: u64,
-    /// Whether every put has a value of its own.
+    /// Whether every put writes a distinct value.
     pub(crate) unique: bool,
-    /// Only puts, single gets and single deletions.
+    /// Whether to use only puts, single-key gets and single-key deletes.
     pub(crate) simple: bool,
     /// Whether there are compactions.
     pub(crate) compaction: bool,
-    /// Whether puts may keep a value, and be refused for it.
+    /// Whether puts may set `ignore_value`, which fails if the key does not exist.
     pub(crate) keeps: bool,
-    /// Requests that were done before the recording began.
+    /// The number of requests that are applied before the history starts.
     pub(crate) before: u64,
-    /// Whether the recording says that it waited in the end.
+    /// Whether the history ends with a `quiesced` record.
     pub(crate) quiet: bool,
-    /// How many leases there are, one after another; some are revoked, some expire.
+    /// The number of leases to grant. Some are revoked, and some expire.
     pub(crate) leases: u64,
-    /// Whether leases are renewed and asked about.
+    /// Whether leases are renewed and queried.
     pub(crate) renewals: bool,
-    /// Of 100 requests that were lost and done: how many are done a second time, which is wrong.
+    /// The percentage of requests with an unknown outcome that are applied an extra time, which can be a violation.
     pub(crate) twice: u64,
 }
 
@@ -96,9 +96,9 @@ impl Default for Shape {
 struct Planned {
     process: u64,
     call: u64,
-    /// None: it never takes effect.
+    /// The time at which the operation takes effect, or `None` if it never does.
     apply: Option<u64>,
-    /// None: unknown.
+    /// The return time, or `None` if the outcome is unknown.
     returns: Option<u64>,
 }
 
@@ -108,13 +108,13 @@ pub(crate) struct World {
     pub(crate) store: Store,
     compacted: i64,
     pub(crate) records: Vec<Record>,
-    /// When each revision was made: revision, time.
+    /// Each revision and the time at which it was produced.
     made: Vec<(i64, u64)>,
-    /// The highest revision that a process has seen.
+    /// The highest revision that each process has seen.
     seen: BTreeMap<u64, i64>,
     leases: leases::Leases,
     values: u64,
-    /// Requests that are done once more, and when.
+    /// Requests to apply again, with their due times.
     again: Vec<(u64, Request)>,
 }
 
@@ -122,13 +122,13 @@ pub(crate) fn legal(shape: Shape) -> History {
     legal_with_store(shape).0
 }
 
-/// The history, and the store with all its past at the end.
+/// Generates a history, and returns it with the final store, which retains all revisions.
 pub(crate) fn legal_with_store(shape: Shape) -> (History, Store) {
     let (history, store, _) = recorded(shape);
     (history, store)
 }
 
-/// A history that begins by saying what the store held.
+/// Generates a history whose first record is a read of the entire initial store.
 pub(crate) fn legal_from_start(shape: Shape) -> History {
     let (mut history, _, begun) = recorded(shape);
     let revision = begun.revision();
@@ -143,7 +143,7 @@ pub(crate) fn legal_from_start(shape: Shape) -> History {
     history
 }
 
-/// The history, the store at the end, and the store when the recording began.
+/// Returns the history, the final store and the initial store.
 fn recorded(shape: Shape) -> (History, Store, Store) {
     let mut world = World {
         dice: Dice::new(shape.seed),
@@ -412,7 +412,7 @@ impl World {
         if let Request::Range(range) = request
             && range.serializable
         {
-            // A member that lags, but not behind what is forgotten, or what it has shown.
+            // The member may lag, but not behind a revision that this process has seen.
             let lag = self.dice.below(4) as i64;
             let revision = (self.store.revision() - lag).max(seen);
             let answer = self.store.at(revision).range(range);
@@ -435,7 +435,7 @@ impl World {
         Ok(response)
     }
 
-    /// Notes when a revision was made.
+    /// Records `at` as the time of the current revision, if that revision is new.
     fn note(&mut self, at: u64) {
         let revision = self.store.revision();
         if self.made.last().is_some_and(|(last, _)| *last < revision) {
@@ -448,7 +448,7 @@ impl World {
     }
 }
 
-/// Takes from every answer its header: what is left names no revision.
+/// Removes the header, and thus the revision, from every key-value response.
 pub(crate) fn without_headers(history: &mut History) {
     for record in &mut history.records {
         match &mut record.response {
@@ -462,8 +462,8 @@ pub(crate) fn without_headers(history: &mut History) {
     }
 }
 
-/// As etcd demands: no key is put twice in one transaction, nor put and deleted. But the deletion of
-/// all keys from one on counts for none, and what one transaction inside puts another may delete.
+/// Drops the operations that etcd rejects as duplicates: a transaction must not put a key twice, or put and delete it.
+/// etcd exempts deletes with `range_end` `\0`, and lets a nested transaction delete what an earlier nested one puts.
 fn one_writer_a_key(ops: &mut Vec<RequestOp>) {
     let mut kept = Vec::new();
     for op in ops.drain(..) {
@@ -475,10 +475,10 @@ fn one_writer_a_key(ops: &mut Vec<RequestOp>) {
     *ops = kept;
 }
 
-/// The keys that a list of operations puts, and the spans that it deletes; None if it is refused.
+/// Returns the keys that `ops` puts and the ranges that it deletes, or `None` if etcd rejects it.
 ///
 /// # Source
-/// etcd 3.4.23, asked.
+/// The observed behaviour of etcd 3.4.23.
 fn written(ops: &[RequestOp]) -> Option<(BTreeSet<Blob>, Vec<Span>)> {
     let mut puts: BTreeSet<Blob> = BTreeSet::new();
     let mut deletes: Vec<Span> = Vec::new();

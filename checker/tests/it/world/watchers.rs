@@ -1,4 +1,4 @@
-//! Watchers of the little world: what each is told, spread over responses at random.
+//! Generates watchers, and batches their events into responses at random.
 
 use mettle_checker::history::{
     Blob, Event, EventType, Header, OnStream, Record, Request, Response, WatchCancelRequest,
@@ -8,20 +8,20 @@ use mettle_checker::model::{Change, Span};
 
 use super::World;
 
-/// One watcher being told.
-struct Teller {
+/// Generates the records of one watcher.
+struct Watcher {
     stream: u64,
     process: u64,
     watch_id: i64,
-    /// Whether no other is on its stream.
+    /// Whether it is the only watcher on its stream.
     only: bool,
     request: WatchCreateRequest,
     now: u64,
     next_id: u64,
 }
 
-/// Lets the watchers of one stream hear of everything they asked for. The first stream has one
-/// watcher of everything from the start on.
+/// Generates a watch stream whose watchers receive all their events. Stream 1 has a single watcher on all keys, which
+/// starts at revision 1.
 pub(super) fn stream(world: &mut World, number: u64) {
     let stream = number + 1;
     let count = if number > 0 && world.dice.chance(40) { 2 } else { 1 };
@@ -29,7 +29,7 @@ pub(super) fn stream(world: &mut World, number: u64) {
         let full = number == 0;
         let start =
             if full { 1 } else { 1 + world.dice.below(world.store.revision() as u64 + 1) as i64 };
-        let mut teller = Teller {
+        let mut watcher = Watcher {
             stream,
             process: 1_000_000 + number,
             watch_id: place as i64,
@@ -38,14 +38,14 @@ pub(super) fn stream(world: &mut World, number: u64) {
             now: 1,
             next_id: 10_000_000 * (number + 1) + 1_000_000 * place,
         };
-        teller.request.stream = stream;
+        watcher.request.stream = stream;
         if place == 1 && world.dice.chance(50) {
-            teller.watch_id = 7;
-            teller.request.watch_id = 7;
+            watcher.watch_id = 7;
+            watcher.request.watch_id = 7;
         }
-        teller.watch(world, start);
+        watcher.watch(world, start);
         if !full && world.dice.chance(20) {
-            teller.cancel(world);
+            watcher.cancel(world);
         }
     }
     let is_cut = number > 0 && count == 1 && cut(world);
@@ -60,8 +60,8 @@ pub(super) fn stream(world: &mut World, number: u64) {
     }
 }
 
-/// Loses the last part of the response that was told last, if it came in parts: its stream ended
-/// between two of them.
+/// If the last response was fragmented, drops its last fragment half of the time, as if the stream had ended there.
+/// Returns whether it did.
 fn cut(world: &mut World) -> bool {
     let [.., before, _] = &world.records[..] else { return false };
     let is_part = matches!(&before.response, Some(Response::Watch(part)) if part.fragment);
@@ -78,7 +78,7 @@ fn request(world: &mut World, full: bool, start: i64) -> WatchCreateRequest {
     } else {
         let key = world.key();
         let end = world.range_end(&key);
-        // Etcd refuses a watcher of no key.
+        // etcd rejects a watch on an empty range.
         let none = !end.is_empty() && end != Blob::from("\0") && end <= key;
         let end = if none { Blob::default() } else { end };
         (key, end)
@@ -101,25 +101,25 @@ fn request(world: &mut World, full: bool, start: i64) -> WatchCreateRequest {
     }
 }
 
-impl Teller {
+impl Watcher {
     fn id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
     }
 
-    fn tell(&mut self, world: &mut World, response: WatchResponse) {
+    fn deliver(&mut self, world: &mut World, response: WatchResponse) {
         let id = self.id();
-        let told = Record::watch_response(
+        let entry = Record::watch_response(
             OnStream { id, process: self.process, member: 1, at_ns: self.now, stream: self.stream },
             response,
         );
-        world.records.push(told);
+        world.records.push(entry);
     }
 
     fn watch(&mut self, world: &mut World, start: i64) {
         let last = world.store.revision();
         let from_now = self.request.start_revision == 0;
-        // "From now on" means: from after the revision that the answer names.
+        // A watch without a start revision begins after the header revision of its create response.
         let revision = if from_now { start - 1 } else { 1 };
         if from_now {
             self.now = time_of(world, revision);
@@ -128,7 +128,7 @@ impl Teller {
         let create = Request::WatchCreate(self.request.clone());
         world.records.push(Record::sent(id, self.process, 1, self.now, create));
         let watch_id = self.watch_id;
-        self.tell(
+        self.deliver(
             world,
             WatchResponse {
                 header: header(revision),
@@ -145,31 +145,31 @@ impl Teller {
                 self.events(world, revision, std::mem::take(&mut events));
             }
             if events.is_empty() && world.dice.chance(10) {
-                let everybody = self.only && world.dice.chance(50);
-                let watch_id = if everybody { -1 } else { self.watch_id };
+                let broadcast = self.only && world.dice.chance(50);
+                let watch_id = if broadcast { -1 } else { self.watch_id };
                 let header = header(revision);
-                self.tell(world, WatchResponse { header, watch_id, ..WatchResponse::default() });
+                self.deliver(world, WatchResponse { header, watch_id, ..WatchResponse::default() });
             }
         }
     }
 
-    /// Tells of events, in parts if the watcher likes them.
+    /// Delivers `events`, sometimes in two fragments if the watcher allows that.
     fn events(&mut self, world: &mut World, revision: i64, mut events: Vec<Event>) {
         let (header, watch_id) = (header(revision), self.watch_id);
         if self.request.fragment && events.len() > 1 && world.dice.chance(70) {
             let rest = events.split_off(1 + world.dice.below(events.len() as u64 - 1) as usize);
             let fragment = true;
-            self.tell(
+            self.deliver(
                 world,
                 WatchResponse { header, watch_id, events, fragment, ..WatchResponse::default() },
             );
             events = rest;
         }
-        self.tell(world, WatchResponse { header, watch_id, events, ..WatchResponse::default() });
+        self.deliver(world, WatchResponse { header, watch_id, events, ..WatchResponse::default() });
     }
 
     fn cancel(&mut self, world: &mut World) {
-        // At once, or after a while.
+        // Cancel immediately or after a delay.
         self.now += world.dice.below(2) * world.dice.below(40);
         let (stream, watch_id) = (self.stream, self.watch_id);
         let id = self.id();
@@ -178,7 +178,7 @@ impl Teller {
         self.now += 1 + world.dice.below(40);
         let made = world.made.iter().rfind(|(_, at)| *at <= self.now);
         let header = header(made.map_or(1, |(revision, _)| *revision));
-        self.tell(
+        self.deliver(
             world,
             WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() },
         );

@@ -1,4 +1,4 @@
-//! A legal history to alter, and what is in it to be altered.
+//! A legal history to mutate, with helpers that find the records to change.
 
 use mettle_checker::history::*;
 use mettle_checker::model::Store;
@@ -6,31 +6,30 @@ use mettle_checker::{Options, Verdict, check};
 
 use crate::world::{Shape, legal_with_store};
 
-/// One way to alter a history, and the checker whose guarantee that breaks.
+/// A mutation of a history, and the check that must detect it.
 pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) checker: &'static str,
-    /// None if this history has nothing to alter.
+    /// Applies the mutation. Returns `None` if the history has no suitable record.
     pub(crate) alter: fn(&mut Case) -> Option<()>,
 }
 
-/// A legal history.
+/// A legal history and the store that it produces.
 pub(crate) struct Case {
     pub(crate) records: Vec<Record>,
     pub(crate) store: Store,
 }
 
-/// What came of altering histories by a row.
+/// The result of running one row.
 #[derive(Default)]
 pub(crate) struct Ran {
     pub(crate) altered: usize,
-    /// How many of them no other checker objected to.
+    /// The number of mutated histories that passed all other checks.
     pub(crate) alone: usize,
 }
 
 impl Row {
-    /// Alters histories of many seeds, as long as there is something to alter, and wants the
-    /// checker to object to each.
+    /// Applies the mutation to up to 30 generated histories. Fails unless the row's check detects it in each.
     pub(crate) fn run(&self, leases: u64) -> Result<Ran, String> {
         let mut ran = Ran::default();
         for seed in 0..400 {
@@ -48,10 +47,13 @@ impl Row {
             };
             if checker != self.checker || !evidence {
                 let path = std::env::temp_dir().join(format!("mettle-sabotage-{seed}.ndjson"));
-                std::fs::write(&path, history.write_to(Vec::new()).expect("memory"))
-                    .expect("the temporary folder");
+                std::fs::write(
+                    &path,
+                    history.write_to(Vec::new()).expect("writing to memory cannot fail"),
+                )
+                .expect("the temporary directory is writable");
                 return Err(format!(
-                    "{}: seed {seed}: {} must object, not {:?}; {}",
+                    "{}: seed {seed}: expected a finding from {}, got {:?}; history in {}",
                     self.name,
                     self.checker,
                     report.verdict,
@@ -67,7 +69,7 @@ impl Row {
         }
         if ran.altered < 5 {
             return Err(format!(
-                "{}: only {} histories had something to alter",
+                "{}: the mutation applied to only {} histories",
                 self.name, ran.altered
             ));
         }
@@ -80,7 +82,7 @@ impl Case {
         Case::with_leases(seed, 0)
     }
 
-    /// A history with so many leases.
+    /// Generates a history with `leases` leases.
     pub(crate) fn with_leases(seed: u64, leases: u64) -> Self {
         let shape = Shape {
             seed,
@@ -96,20 +98,20 @@ impl Case {
         Case { records: history.records, store }
     }
 
-    /// When the quiet time began.
+    /// Returns the start of the `quiesced` period.
     pub(crate) fn quiet_ns(&self) -> Option<u64> {
         let mut quiet = self.records.iter();
         let quiet = quiet.find(|record| matches!(record.request, Request::Quiesced(_)))?;
         Some(quiet.call_ns)
     }
 
-    /// When the quiet time was over.
+    /// Returns the end of the `quiesced` period.
     pub(crate) fn quiet_end_ns(&self) -> Option<u64> {
         let mut quiet = self.records.iter();
         quiet.find(|record| matches!(record.request, Request::Quiesced(_)))?.return_ns
     }
 
-    /// The first answer about the time left of a lease that fits.
+    /// Returns the first `LeaseTimeToLive` response that satisfies `fits`.
     pub(crate) fn time_left(
         &mut self,
         fits: impl Fn(&LeaseTimeToLiveResponse) -> bool,
@@ -120,25 +122,25 @@ impl Case {
         })
     }
 
-    /// The first watch event of the watcher of everything that fits.
+    /// Returns the first event of the all-keys watcher that satisfies `fits`.
     pub(crate) fn event(&mut self, fits: impl Fn(&Event) -> bool) -> Option<&mut Event> {
-        let told = self.told();
-        let place = told.into_iter().find(|place| {
+        let delivered = self.delivered();
+        let place = delivered.into_iter().find(|place| {
             events_of(&self.records[*place]).is_some_and(|events| events.iter().any(&fits))
         })?;
         self.response(place).events.iter_mut().find(|event| fits(event))
     }
 
-    /// A response and the place in it of two events of one revision, of the watcher of everything.
+    /// Finds two adjacent events of one revision on the all-keys watcher. Returns the record index and the event index.
     pub(crate) fn pair(&self) -> Option<(usize, usize)> {
-        self.told().into_iter().find_map(|place| {
+        self.delivered().into_iter().find_map(|place| {
             let mut pairs = events_of(&self.records[place])?.windows(2);
             let at = pairs.position(|pair| pair[0].kv.mod_revision == pair[1].kv.mod_revision)?;
             Some((place, at))
         })
     }
 
-    /// The first answer to a deletion that fits.
+    /// Returns the first delete response that satisfies `fits`.
     pub(crate) fn deletion(
         &mut self,
         fits: impl Fn(&DeleteRangeResponse) -> bool,
@@ -149,12 +151,12 @@ impl Case {
         })
     }
 
-    /// Whether the outcome of something is unknown.
-    pub(crate) fn unsure(&self) -> bool {
+    /// Returns whether any operation has an unknown outcome.
+    pub(crate) fn has_unknown_outcome(&self) -> bool {
         self.records.iter().any(|record| record.outcome == Outcome::Unknown)
     }
 
-    /// The first answer that a member gave from its own store.
+    /// Returns the first response to a serializable read.
     pub(crate) fn local(&mut self) -> Option<&mut RangeResponse> {
         self.records.iter_mut().find_map(|record| match (&record.request, &mut record.response) {
             (Request::Range(request), Some(Response::Range(answer))) if request.serializable => {
@@ -164,12 +166,12 @@ impl Case {
         })
     }
 
-    /// An id that no record has.
+    /// Returns an unused record id.
     pub(crate) fn fresh_id(&self) -> u64 {
         1_000 + self.records.len() as u64
     }
 
-    /// The first answer to a range that fits.
+    /// Returns the first linearizable range that satisfies `fits`.
     pub(crate) fn range(
         &mut self,
         fits: impl Fn(&RangeRequest, &RangeResponse) -> bool,
@@ -184,7 +186,7 @@ impl Case {
         })
     }
 
-    /// The first key of the first range that shows any, in the order of keys.
+    /// Returns the first key-value pair of the first non-empty range response that is sorted by key.
     pub(crate) fn first_kv(&mut self) -> Option<&mut KeyValue> {
         let (_, answer) = self.range(|request, answer| {
             !answer.kvs.is_empty() && request.sort_target == SortTarget::Key
@@ -216,8 +218,8 @@ impl Case {
         })
     }
 
-    /// Places of the responses with events of the watcher of everything.
-    pub(crate) fn told(&self) -> Vec<usize> {
+    /// Returns the record indexes of the all-keys watcher's responses that carry events.
+    pub(crate) fn delivered(&self) -> Vec<usize> {
         let places = self.records.iter().enumerate().filter(|(_, record)| {
             let own = matches!(record.request, Request::WatchResponse(StreamRef { stream: 1 }));
             own && events_of(record).is_some_and(|events| !events.is_empty())
@@ -228,11 +230,11 @@ impl Case {
     pub(crate) fn response(&mut self, place: usize) -> &mut WatchResponse {
         match &mut self.records[place].response {
             Some(Response::Watch(response)) => response,
-            _ => panic!("a watch response"),
+            _ => panic!("record {place} is not a watch response"),
         }
     }
 
-    /// The answer to the create request of the watcher of everything.
+    /// Returns the response that confirms the creation of the all-keys watcher.
     pub(crate) fn created(&mut self) -> &mut WatchResponse {
         let mut all = self.records.iter_mut();
         all.find_map(|record| match (&record.request, &mut record.response) {
@@ -243,7 +245,7 @@ impl Case {
             }
             _ => None,
         })
-        .expect("the watcher of everything was created")
+        .expect("the all-keys watcher was created")
     }
 
     pub(crate) fn create(&mut self) -> &mut WatchCreateRequest {
@@ -252,22 +254,22 @@ impl Case {
             Request::WatchCreate(request) if request.stream == 1 => Some(request),
             _ => None,
         })
-        .expect("the watcher of everything")
+        .expect("the history has an all-keys watcher")
     }
 
-    /// Puts a watch record of stream 1 before another.
-    pub(crate) fn tell(&mut self, before: usize, response: WatchResponse) {
+    /// Inserts a watch response on stream 1 before the record at index `before`.
+    pub(crate) fn insert_response(&mut self, before: usize, response: WatchResponse) {
         let at = &self.records[before];
         let id = 2_000 + self.records.len() as u64;
-        let told = Record::watch_response(
+        let delivered = Record::watch_response(
             OnStream { id, process: at.process, member: 1, at_ns: at.call_ns, stream: 1 },
             response,
         );
-        self.records.insert(before, told);
+        self.records.insert(before, delivered);
     }
 }
 
-/// The events of a watch response.
+/// Returns the events of `record`, if it is a watch response.
 pub(crate) fn events_of(record: &Record) -> Option<&Vec<Event>> {
     match &record.response {
         Some(Response::Watch(response)) => Some(&response.events),
@@ -275,17 +277,17 @@ pub(crate) fn events_of(record: &Record) -> Option<&Vec<Event>> {
     }
 }
 
-/// Moves the revision of a header.
+/// Adds `by` to the header's revision.
 pub(crate) fn bump(header: &mut Option<Header>, by: i64) {
     if let Some(header) = header {
         header.revision += by;
     }
 }
 
-/// Moves the watcher of everything behind all compactions, and says at which revision the first
-/// was answered.
+/// Delays the all-keys watcher until after all compactions. Returns the lowest header revision of a successful
+/// compaction.
 pub(crate) fn watched_after_a_compaction(case: &mut Case) -> Option<i64> {
-    case.told().first()?;
+    case.delivered().first()?;
     let compactions = case.records.iter().filter(|record| {
         matches!((&record.request, record.outcome), (Request::Compact(compact), Outcome::Ok)
             if compact.revision > 1)
@@ -293,7 +295,7 @@ pub(crate) fn watched_after_a_compaction(case: &mut Case) -> Option<i64> {
     let answered = compactions.filter_map(|record| record.response.as_ref()?.header());
     let answered = answered.map(|header| header.revision).min()?;
     let quiet = case.quiet_ns()?;
-    // Behind all writes, so that whatever it is told was there.
+    // Delay it past all writes, so that no event arrives before its write.
     let after = quiet;
     for record in &mut case.records {
         if record.process == 1_000_000 {

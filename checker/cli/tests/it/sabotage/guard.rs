@@ -1,11 +1,12 @@
-//! Every sentence in the sources is shown by a sample: the fixed words of each string literal in the
-//! judging rooms stand somewhere in the golden words, or in the list of those that no history reaches.
+//! Checks that every message of the checker has a sample. The fixed text of each string literal in [`SCANNED`] must
+//! appear in a golden file or in [`UNREACHED`].
 
 use std::path::{Path, PathBuf};
 
-/// Rooms whose literals become part of what is said.
-const ROOMS: [&str; 22] = [
+/// Files and directories, relative to `checker/`, whose string literals appear in the checker's output.
+const SCANNED: [&str; 23] = [
     "cli/src/judge.rs",
+    "cli/src/log/search.rs",
     "cli/src/rows.rs",
     "search/src",
     "src/assumptions.rs",
@@ -29,7 +30,7 @@ const ROOMS: [&str; 22] = [
     "src/words",
 ];
 
-/// The string literals of a source, without comments, tests, and what is said only of bugs of our own.
+/// Returns the string literals of `source`, except those in comments, tests, assertions and check descriptions.
 fn literals(source: &str) -> Vec<String> {
     let source = source.split("#[cfg(test)]").next().unwrap_or_default();
     let source = without_assertions(source);
@@ -40,7 +41,7 @@ fn literals(source: &str) -> Vec<String> {
         if rest.starts_with("//") {
             left = rest.split_once('\n').map_or("", |(_, after)| after);
         } else if let Some(quoted) = rest.strip_prefix('\'') {
-            // A character, or a lifetime.
+            // A character literal or a lifetime.
             let escaped = quoted.starts_with('\\');
             let length = quoted.char_indices().nth(if escaped { 2 } else { 1 });
             let end = length.map(|(end, _)| end).filter(|end| quoted[*end..].starts_with('\''));
@@ -49,8 +50,8 @@ fn literals(source: &str) -> Vec<String> {
             let end = closing(quoted);
             let bug =
                 ["expect(", "reason = ", "unreachable!("].iter().any(|by| before.ends_with(by));
-            let told = !before.trim_end().ends_with("question:");
-            if told && !bug {
+            let is_message = !before.trim_end().ends_with("question:");
+            if is_message && !bug {
                 found.push(unescaped(&quoted[..end]));
             }
             left = &quoted[end + 1..];
@@ -61,7 +62,7 @@ fn literals(source: &str) -> Vec<String> {
     found
 }
 
-/// A source without its assertions: their words are of bugs of our own, and no verdict carries them.
+/// Removes assertions from `source`. Their messages report bugs in the checker and never appear in a verdict.
 fn without_assertions(source: &str) -> String {
     let mut kept = String::new();
     let mut left = source;
@@ -77,7 +78,7 @@ fn without_assertions(source: &str) -> String {
     kept
 }
 
-/// How long a text in parentheses is that stands at the beginning; literals inside count as one.
+/// Returns the length of the parenthesized group that starts `text`, ignoring parentheses in string literals.
 fn parenthesis(text: &str) -> usize {
     let (mut depth, mut at) = (0_i32, 0);
     while let Some(character) = text[at..].chars().next() {
@@ -95,7 +96,7 @@ fn parenthesis(text: &str) -> usize {
     text.len()
 }
 
-/// Where a literal ends.
+/// Returns the offset of the quote that closes a string literal.
 fn closing(quoted: &str) -> usize {
     let mut escaped = false;
     let end = quoted.char_indices().find(|(_, character)| {
@@ -115,7 +116,7 @@ fn unescaped(literal: &str) -> String {
     text.replace("\\\"", "\"")
 }
 
-/// The parts of a literal between its placeholders that are words: two at least.
+/// Splits `literal` at its placeholders, and returns the parts that have at least two words.
 fn fragments(literal: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
     let mut depth = 0;
@@ -126,7 +127,7 @@ fn fragments(literal: &str) -> Vec<String> {
                 parts.push(String::new());
             }
             '}' => depth -= 1,
-            _ if depth == 0 => parts.last_mut().expect("one").push(character),
+            _ if depth == 0 => parts.last_mut().expect("`parts` is never empty").push(character),
             _ => {}
         }
     }
@@ -146,8 +147,8 @@ fn sources(path: &Path, into: &mut Vec<PathBuf>) {
         return;
     }
     let mut inside: Vec<PathBuf> = std::fs::read_dir(path)
-        .expect("a room")
-        .map(|entry| entry.expect("an entry").path())
+        .expect("every scanned path exists")
+        .map(|entry| entry.expect("the directory can be listed").path())
         .collect();
     inside.sort();
     for path in inside {
@@ -155,35 +156,38 @@ fn sources(path: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// As one line: the terminal breaks sentences.
+/// Collapses whitespace, to undo the line wrapping of the terminal output.
 fn flat(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-fn words_of_assertions_are_no_sentences() {
+fn assertion_messages_are_not_scanned() {
     let source = "f(\"one two\"); assert_eq!(a(1), 2, \"bug (three {four}\", x); g(\"five six\")";
     assert_eq!(literals(source), ["one two", "five six"]);
 }
 
 #[test]
-fn every_sentence_has_a_sample() {
+fn every_message_has_a_sample() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut golden = String::new();
-    let folder = root.join("tests/it/sabotage/words");
-    for entry in std::fs::read_dir(folder).expect("the golden words") {
-        let text = std::fs::read_to_string(entry.expect("an entry").path()).expect("text");
-        golden += &flat(&text);
+    let dir = root.join("tests/it/sabotage/words");
+    for entry in std::fs::read_dir(dir).expect("the golden files exist") {
+        let text = std::fs::read_to_string(entry.expect("the directory can be listed").path())
+            .expect("valid UTF-8");
+        // The names of the samples are not output of the checker.
+        let output: Vec<&str> = text.lines().filter(|line| !line.starts_with("## ")).collect();
+        golden += &flat(&output.join("\n"));
         golden.push('\n');
     }
     let mut unshown = Vec::new();
     let mut listed = vec![false; UNREACHED.len()];
     let mut examined = 0;
-    for room in ROOMS {
+    for scanned in SCANNED {
         let mut files = Vec::new();
-        sources(&root.join("..").join(room), &mut files);
+        sources(&root.join("..").join(scanned), &mut files);
         for file in files {
-            let source = std::fs::read_to_string(&file).expect("a source");
+            let source = std::fs::read_to_string(&file).expect("the source is readable");
             let all = literals(&source);
             for fragment in all.iter().flat_map(|literal| fragments(literal)) {
                 examined += 1;
@@ -197,68 +201,95 @@ fn every_sentence_has_a_sample() {
         }
     }
     assert!(examined > 200, "only {examined} fragments were found: the scan is broken");
-    assert!(unshown.is_empty(), "no sample shows:\n{}", unshown.join("\n"));
+    assert!(
+        unshown.is_empty(),
+        "add a sample for these messages, or list them in UNREACHED:\n{}",
+        unshown.join("\n")
+    );
     let stale: Vec<&str> =
         UNREACHED.iter().zip(&listed).filter(|(_, seen)| !**seen).map(|(one, _)| one.0).collect();
-    assert!(stale.is_empty(), "listed, but shown or gone:\n{}", stale.join("\n"));
+    assert!(
+        stale.is_empty(),
+        "remove these from UNREACHED; a sample shows them or they no longer exist:\n{}",
+        stale.join("\n")
+    );
 }
 
-/// What no sample shows, and why.
+/// The fragments that no sample shows, each with the reason.
 const UNREACHED: &[(&str, &str)] = &[
-    // Only who calls the library can build such a record: readers give each answer the kind of its
-    // request, and refuse a return before the call in words of their own.
-    ("the answer is not of the request's kind", "library only"),
-    ("record the answer to this very request", "library only"),
-    ("it returned before it was called", "library only"),
-    // 200,000 records, or 2,000,000 steps: too long for a sample.
-    ("which unknown write made revision", "follow: after a guess that fell out of the window"),
-    ("was guessed", "the same"),
-    (", so this proves nothing:", "the same, or an interrupt"),
+    // Only a caller of the library can build such a record. The readers parse each response by its request type, and
+    // have their own error for a return before the call.
+    ("the response type does not match the request type", "library only"),
+    ("record the response that belongs to this request", "library only"),
+    ("the operation returned before it was called", "library only"),
+    ("the request's type", "library only"),
+    ("a response of another type", "library only"),
+    // The command prints logs through `cli/src/log`, which has its own rows and messages.
+    ("cas from", "library only"),
+    ("found another value", "library only"),
+    ("it read", "library only"),
+    ("bytes, but the string held a different value of", "library only"),
+    (", but the register held", "library only"),
+    ("it expected", "library only"),
+    ("and succeeded, but the register held", "library only"),
+    ("and failed, but the register held", "library only"),
+    ("it fits nowhere in the order", "library only"),
+    // These need a signal, or a history that is too long for a sample.
     (
-        "the recording was interrupted, and what was in flight is not in it",
-        "an interrupt: follow_command.rs",
+        "the checker guessed which write of unknown outcome produced revision",
+        "follow mode, 200,000 records",
+    ),
+    (", so this violation is not proven:", "follow mode, after a guess or an interrupt"),
+    (
+        "the recording was interrupted and omits the requests in flight",
+        "tested in follow_command.rs",
+    ),
+    ("follow mode would have to keep more than", "follow mode, a million records"),
+    (
+        "records, because the history does not give the initial store or a response has no header; \
+         check the complete history instead",
+        "follow mode, a million records",
     ),
     ("; there may be a smaller contradiction: the steps for that ran out", "2,000,000 steps"),
-    ("(there may be a smaller contradiction: the steps for that ran out)", "400,000 steps"),
-    // A megabyte of memory is the least that can be allowed; tests/memory.rs goes beyond it.
-    ("judging it takes up to", "more memory than a sample has"),
-    ("MB of memory, and", "the same"),
-    ("MB are allowed; --memory gives more", "the same"),
-    ("the memory for a search ran out (more than", "the same"),
-    ("MB are needed,", "the same"),
-    ("are left)", "the same"),
-    ("a search ran out of memory (", "the same"),
-    ("MB were taken for its choices)", "the same"),
+    ("(a smaller counterexample may exist: minimization reached its step limit)", "400,000 steps"),
+    // The lowest `--memory` is 1 MB, which no sample exceeds. `tests/memory.rs` tests the limit.
+    ("checking the history needs up to", "memory limit"),
+    ("MB of memory, but the limit is", "memory limit"),
+    ("MB; raise it with --memory", "memory limit"),
+    ("the memory for a search ran out (more than", "memory limit"),
+    ("MB are needed,", "memory limit"),
+    ("are left)", "memory limit"),
+    ("the search ran out of memory (it used", "memory limit"),
+    // These report the use of a lease that ended in records that follow mode has already discarded.
+    ("successfully, but lease", "follow mode, a discarded lease"),
+    ("had expired", "follow mode, a discarded lease"),
+    ("had been revoked", "follow mode, a discarded lease"),
+    ("by revision", "follow mode, a discarded lease"),
+    // The search runs only if the history has a lease or a write with an unknown outcome.
+    ("; this holds", "a search with nothing to place"),
+    // Internal markers that `words::mismatch` turns into messages, and an internal key.
+    ("an answer", "printed as: with success, or: as if it changed nothing"),
+    ("without it", "printed as: without K=V"),
+    ("each once", "printed as: with a key twice"),
+    ("a response of the operation's type", "printed as: with a response of the wrong type"),
+    ("\\0the end of lease \\0", "the internal key for the end of a lease"),
+    // Fallbacks: an earlier check rejects every known history that would reach these.
     (
-        "records would have to be kept to the end: the recording does not say what the store held \
-         before it, or an answer has no header; judge the whole of it without following it",
-        "follow: a million records",
-    ),
-    (", but lease", "follow: a lease that ended in what was let go"),
-    ("had ended by itself", "the same"),
-    ("by revision", "the same"),
-    // Without a write of unknown outcome or a lease nothing is searched.
-    ("; so it is", "a search without anything to place"),
-    // No sentence: markers that words::mismatch turns into one, and a key.
-    ("without it", "told as: without K=V"),
-    ("each once", "told as: with a key twice"),
-    ("an answer of the operation's kind", "told as: an answer of another kind"),
-    ("\\0the end of lease \\0", "the internal key of a lease's end"),
-    // Earlier checks refuse every such history that we could think of; the words are there in case
-    // they do not.
-    (
-        "as a change, but there was nothing there that it could change",
-        "a deletion that deletes nothing is refused for its count first",
+        "was acknowledged as a write at revision",
+        "a delete of nothing is first reported for its count",
     ),
     (
-        "succeeded, but no moment of its call lies between the answers around it: it must come \
-         after all compactions at lower revisions and before those at higher ones",
-        "two compactions whose bounds cross are out of order in real time first",
+        ", but it would have changed nothing at that revision",
+        "a delete of nothing is first reported for its count",
     ),
     (
-        "came after a change that its transaction made after it",
-        "the change that came too early is told first",
+        "succeeded, but it cannot be ordered: it must come after all compactions at lower revisions \
+         and before all at higher ones, and no time during its call satisfies both",
+        "such compactions are first reported for violating real-time order",
     ),
-    ("operations, then", "needs nine operations that contradict only all together"),
-    ("no place is left for it", "the search over the few always finds what it is stuck at"),
+    (
+        "after a change that the transaction applied later",
+        "the event that arrived too early is reported first",
+    ),
+    ("operations, then", "needs a minimal contradiction of nine operations"),
 ];

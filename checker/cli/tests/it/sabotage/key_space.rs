@@ -1,4 +1,4 @@
-//! Answers of the key space, altered.
+//! Mutations of key-value responses.
 
 use mettle_checker::history::*;
 
@@ -71,7 +71,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "J6 prev_kv of another value",
+        name: "J6 prev_kv with a wrong value",
         checker: "linearizability",
         alter: |case| {
             case.put(|_, answer| answer.prev_kv.is_some())?.prev_kv.as_mut()?.value =
@@ -88,7 +88,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "J6 prev_kv not asked for",
+        name: "J6 prev_kv not requested",
         checker: "linearizability",
         alter: |case| {
             case.put(|request, _| !request.prev_kv)?.prev_kv = Some(KeyValue::default());
@@ -107,7 +107,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "J8 revisions against real time",
+        name: "J8 revisions violate real-time order",
         checker: "linearizability",
         alter: |case| {
             let mut puts = case.records.iter().enumerate().filter(|(_, record)| {
@@ -142,7 +142,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a condition that did not hold held",
+        name: "transaction with an inverted succeeded flag",
         checker: "linearizability",
         alter: |case| {
             let answer = case.txn(|request, answer| {
@@ -156,7 +156,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "an answer of a transaction missing",
+        name: "transaction with a missing response",
         checker: "linearizability",
         alter: |case| {
             let answer = case.txn(|_, answer| !answer.responses.is_empty())?;
@@ -165,7 +165,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "compacted, but nobody compacted",
+        name: "compacted error without a compaction",
         checker: "linearizability",
         alter: |case| {
             case.records.retain(|record| {
@@ -208,7 +208,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a read of the past shows the present",
+        name: "read at a past revision returns current data",
         checker: "linearizability",
         alter: |case| {
             let store = case.store.clone();
@@ -226,7 +226,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a member's own value is another",
+        name: "serializable read returns a wrong value",
         checker: "serializable",
         alter: |case| {
             let answers = case.records.iter_mut().filter_map(|record| {
@@ -244,7 +244,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a member with two identities",
+        name: "member with two member ids",
         checker: "header",
         alter: |case| {
             let member = |member_id| Header { cluster_id: 3, member_id, ..Header::default() };
@@ -291,7 +291,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "an id used twice",
+        name: "duplicate record id",
         checker: "assumptions",
         alter: |case| {
             case.records[1].id = case.records[0].id;
@@ -299,7 +299,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a call while another has not returned",
+        name: "overlapping calls of one process",
         checker: "assumptions",
         alter: |case| {
             let mut asked = case.records.iter_mut().filter(|record| {
@@ -311,7 +311,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "more deleted than there was",
+        name: "delete count too high",
         checker: "linearizability",
         alter: |case| {
             let answer = case.deletion(|answer| answer.deleted > 0)?;
@@ -320,7 +320,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "deletion shows another value",
+        name: "delete returns a wrong previous value",
         checker: "linearizability",
         alter: |case| {
             let answer = case.deletion(|answer| !answer.prev_kvs.is_empty())?;
@@ -329,7 +329,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "deletion of nothing made a revision",
+        name: "delete of a missing key reports a deletion",
         checker: "linearizability",
         alter: |case| {
             let answer = case.deletion(|answer| answer.deleted == 0)?;
@@ -338,7 +338,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a key is missing",
+        name: "range omits a key",
         checker: "linearizability",
         alter: |case| {
             let (_, answer) =
@@ -349,7 +349,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "keys in another order",
+        name: "range in the wrong order",
         checker: "linearizability",
         alter: |case| {
             let (_, answer) = case.range(|_, answer| answer.kvs.len() > 1)?;
@@ -358,7 +358,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a key twice",
+        name: "range returns a key twice",
         checker: "linearizability",
         alter: |case| {
             let (_, answer) = case.range(|_, answer| !answer.kvs.is_empty())?;
@@ -368,7 +368,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "values where only keys were asked for",
+        name: "keys_only range returns values",
         checker: "linearizability",
         alter: |case| {
             let (_, answer) =
@@ -378,7 +378,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "keys where only a count was asked for",
+        name: "count_only range returns keys",
         checker: "linearizability",
         alter: |case| {
             let (_, answer) =
@@ -388,7 +388,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a key beyond the limit",
+        name: "range exceeds its limit",
         checker: "linearizability",
         alter: |case| {
             let (request, answer) = case.range(|request, answer| {
@@ -402,10 +402,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a write that nobody made",
+        name: "revision without a write",
         checker: "linearizability",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             let place = case.records.iter().position(|record| {
@@ -416,10 +416,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a write applied twice",
+        name: "duplicate put at the same revision",
         checker: "linearizability",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             let put = case.records.iter().rposition(|record| {
@@ -433,7 +433,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "compacted twice",
+        name: "same compaction succeeds twice",
         checker: "linearizability",
         alter: |case| {
             let compact = case.records.iter().find(|record| {
@@ -450,7 +450,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "the future was reached long ago",
+        name: "future revision error for a past revision",
         checker: "linearizability",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -466,7 +466,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "refused for a key that was there",
+        name: "key not found error for an existing key",
         checker: "linearizability",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -477,11 +477,11 @@ pub(crate) const ROWS: &[Row] = &[
             let missing = error("etcdserver: key not found");
             case.records
                 .push(Record::called(id, id, 1, at, Request::Put(put)).failed(at + 1, missing));
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "refused for nothing",
+        name: "valid put rejected",
         checker: "refusal",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -494,7 +494,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "read without a key",
+        name: "range with an empty key succeeds",
         checker: "refusal",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -508,7 +508,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a transaction went the other way",
+        name: "transaction reports the wrong branch",
         checker: "linearizability",
         alter: |case| {
             let answer = case.txn(|_, answer| !answer.responses.is_empty() && !answer.succeeded)?;
@@ -517,7 +517,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "the first answer of a transaction is of the second",
+        name: "transaction responses swapped",
         checker: "linearizability",
         alter: |case| {
             let answer = case.txn(|_, answer| match &answer.responses[..] {
@@ -532,7 +532,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a term goes back",
+        name: "term decreases",
         checker: "header",
         alter: |case| {
             let mut puts = case.records.iter_mut().filter(|record| {
@@ -551,7 +551,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a read shows what came after it",
+        name: "key newer than the header revision",
         checker: "header",
         alter: |case| {
             let (_, answer) =
@@ -561,7 +561,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "an answer of another cluster",
+        name: "response from another cluster",
         checker: "header",
         alter: |case| {
             for cluster_id in [3, 4] {
@@ -573,7 +573,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a member's own answer from a revision that was never made",
+        name: "serializable read at a revision that does not exist",
         checker: "serializable",
         alter: |case| {
             let answer = case.local()?;
@@ -582,7 +582,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a member's own answer from before its write",
+        name: "serializable read returns a write before its call",
         checker: "serializable",
         alter: |case| {
             let (store, last) = (case.store.clone(), case.store.revision());
@@ -635,17 +635,18 @@ pub(crate) const ROWS: &[Row] = &[
                 let held = Record::called(id, id, 1, at + more as u64, Request::Txn(request));
                 case.records.push(held.ok(at + 10, Response::Txn(response)));
             }
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "a member's own answers go back on a connection",
+        name: "serializable read goes back on one connection",
         checker: "session",
         alter: |case| back(case, false),
     },
 ];
 
-/// Lets a member's own answer be from before what its process has seen on the connection.
+/// Makes a serializable read return an older revision than an earlier response on its connection. With `elsewhere`, the
+/// read moves to a new connection.
 pub(crate) fn back(case: &mut Case, elsewhere: bool) -> Option<()> {
     let own = |record: &Record| match &record.request {
         Request::Range(range) => {

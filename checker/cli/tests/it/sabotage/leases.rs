@@ -1,11 +1,11 @@
-//! What was said of leases, altered.
+//! Mutations of lease operations.
 
 use mettle_checker::history::*;
 
 use super::case::{Case, Row};
 use crate::world::error;
 
-/// Leases that were granted with an answer and never asked to end, with the place of the grant.
+/// Returns the id and record index of each acknowledged lease grant whose lease cannot have been revoked.
 fn granted(case: &Case) -> Vec<(i64, usize)> {
     let ended = |id: i64| {
         case.records.iter().any(|record| {
@@ -20,7 +20,7 @@ fn granted(case: &Case) -> Vec<(i64, usize)> {
     grants.collect()
 }
 
-/// The first answered revocation, its lease, and whether it deleted keys.
+/// Returns the lease id and return time of the first successful revocation that did, or did not, delete keys.
 fn revoked(case: &Case, deleted: bool) -> Option<(i64, u64)> {
     case.records.iter().find_map(|record| {
         let (Request::LeaseRevoke(lease), Outcome::Ok) = (&record.request, record.outcome) else {
@@ -39,32 +39,33 @@ fn revoked(case: &Case, deleted: bool) -> Option<(i64, u64)> {
     })
 }
 
-/// A client that does nothing else.
-const STRANGER: u64 = 99;
+/// The process id for added operations. It has no other operations.
+const EXTRA_PROCESS: u64 = 99;
 
-/// Adds an operation that was answered.
+/// Appends a successful operation.
 fn add(case: &mut Case, at: u64, request: Request, response: Response) {
     let id = case.fresh_id();
-    case.records.push(Record::called(id, STRANGER, 1, at, request).ok(at + 1, response));
+    case.records.push(Record::called(id, EXTRA_PROCESS, 1, at, request).ok(at + 1, response));
 }
 
-/// Adds an operation that was refused.
-fn refuse(case: &mut Case, at: u64, request: Request, text: &str) {
+/// Appends an operation that failed with the error `text`.
+fn add_rejected(case: &mut Case, at: u64, request: Request, text: &str) {
     let id = case.fresh_id();
-    case.records.push(Record::called(id, STRANGER, 1, at, request).failed(at + 1, error(text)));
+    case.records
+        .push(Record::called(id, EXTRA_PROCESS, 1, at, request).failed(at + 1, error(text)));
 }
 
 fn header(case: &Case, more: i64) -> Header {
     Header { revision: case.store.revision() + more, ..Header::default() }
 }
 
-/// A put at the end, with a lease.
+/// Appends a put with `lease` at the end of the history.
 fn put(case: &mut Case, lease: i64) -> Option<()> {
     let at = case.quiet_ns()?;
     let request = PutRequest { key: "k0".into(), lease, ..PutRequest::default() };
     let response = PutResponse { header: Some(header(case, 1)), prev_kv: None };
     add(case, at, Request::Put(request), Response::Put(response));
-    (!case.unsure()).then_some(())
+    (!case.has_unknown_outcome()).then_some(())
 }
 
 pub(crate) const ROWS: &[Row] = &[
@@ -72,7 +73,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J16 lease expired early",
         checker: "lease",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             let (id, _) = granted(case).into_iter().find(|(id, _)| {
@@ -105,7 +106,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "J17 key of an expired lease still there",
+        name: "J17 key outlives its lease",
         checker: "lease",
         alter: |case| {
             let (quiet, end) = (case.quiet_ns()?, case.quiet_end_ns()?);
@@ -129,11 +130,11 @@ pub(crate) const ROWS: &[Row] = &[
             let header = Some(header(case, 1));
             let found = RangeResponse { header, kvs: vec![kv], count: 1, more: false };
             add(case, end, Request::Range(range), Response::Range(found));
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "a put with a lease that had been revoked",
+        name: "put with a revoked lease",
         checker: "lease",
         alter: |case| {
             let (lease, _) = revoked(case, false)?;
@@ -141,7 +142,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a put with a lease whose keys had been deleted",
+        name: "put with a lease whose revocation deleted keys",
         checker: "linearizability",
         alter: |case| {
             let (lease, _) = revoked(case, true)?;
@@ -149,7 +150,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a put with a lease that nobody granted",
+        name: "put with a lease that was never granted",
         checker: "lease",
         alter: |case| {
             granted(case).first()?;
@@ -157,7 +158,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a put refused although its lease was there",
+        name: "put rejected although its lease exists",
         checker: "lease",
         alter: |case| {
             let long = |(_, place): &(i64, usize)| match &case.records[*place].request {
@@ -167,12 +168,12 @@ pub(crate) const ROWS: &[Row] = &[
             let (lease, place) = granted(case).into_iter().find(long)?;
             let at = case.records[place].return_ns? + 1;
             let request = PutRequest { key: "k0".into(), lease, ..PutRequest::default() };
-            refuse(case, at, Request::Put(request), "etcdserver: requested lease not found");
+            add_rejected(case, at, Request::Put(request), "etcdserver: requested lease not found");
             Some(())
         },
     },
     Row {
-        name: "a revocation left a key",
+        name: "revocation does not delete a key",
         checker: "linearizability",
         alter: |case| {
             let (lease, _) = revoked(case, true)?;
@@ -183,11 +184,11 @@ pub(crate) const ROWS: &[Row] = &[
                 .find(|record| record.request == revoke && record.outcome == Outcome::Ok)?;
             let Some(Response::LeaseRevoke(answer)) = &mut record.response else { return None };
             answer.header.as_mut()?.revision -= 1;
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "a lease renewed after it was revoked",
+        name: "renewal after revocation",
         checker: "lease",
         alter: |case| {
             let (id, at) = revoked(case, false)?;
@@ -198,7 +199,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a lease not found right after its grant",
+        name: "lease not found right after its grant",
         checker: "lease",
         alter: |case| {
             let long = |(_, place): &(i64, usize)| match &case.records[*place].request {
@@ -214,7 +215,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a renewal for less time than was granted",
+        name: "renewal with a shorter TTL than granted",
         checker: "lease",
         alter: |case| {
             let (id, place) = *granted(case).first()?;
@@ -232,7 +233,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "the time of another lease",
+        name: "TTL response for another lease",
         checker: "lease",
         alter: |case| {
             case.time_left(|answer| answer.ttl >= 0)?.id += 1;
@@ -240,7 +241,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "keys of a lease that were not asked for",
+        name: "TTL response with unrequested keys",
         checker: "lease",
         alter: |case| {
             let id = case.time_left(|answer| !answer.keys.is_empty())?.id;
@@ -253,7 +254,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a lease revoked twice",
+        name: "lease revoked twice",
         checker: "lease",
         alter: |case| {
             let (id, _) = revoked(case, false)?;
@@ -261,14 +262,14 @@ pub(crate) const ROWS: &[Row] = &[
             let answer = LeaseRevokeResponse { header: Some(header(case, 0)) };
             let request = Request::LeaseRevoke(LeaseRequest { id });
             add(case, at, request, Response::LeaseRevoke(answer));
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "a lease granted twice",
+        name: "lease granted twice",
         checker: "lease",
         alter: |case| {
-            // In a slow answer there is room for the end of the first.
+            // A slow grant leaves time for the first lease to expire, which would make the second grant legal.
             let slow = |record: &Record| match (&record.request, record.return_ns) {
                 (Request::LeaseGrant(request), Some(at)) => {
                     at - record.call_ns + 200_000_000 > request.ttl as u64 * 1_000_000_000
@@ -283,13 +284,13 @@ pub(crate) const ROWS: &[Row] = &[
             }
             add(case, grant.return_ns? + 1, grant.request, grant.response?);
             let last = case.records.last_mut()?;
-            // Nobody saw anything in between.
+            // Make both grants concurrent, so that no other operation falls between them.
             (last.call_ns, last.return_ns) = (grant.call_ns, grant.return_ns);
             Some(())
         },
     },
     Row {
-        name: "a lease for less time than was asked",
+        name: "grant with a shorter TTL than requested",
         checker: "lease",
         alter: |case| {
             let (_, place) = *granted(case).first()?;
@@ -301,7 +302,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "more time left than was granted",
+        name: "remaining TTL exceeds the granted TTL",
         checker: "lease",
         alter: |case| {
             let answer = case.time_left(|answer| answer.ttl >= 0)?;
@@ -310,7 +311,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a key that was never put with the lease",
+        name: "TTL response lists an unattached key",
         checker: "lease",
         alter: |case| {
             case.time_left(|answer| !answer.keys.is_empty())?.keys.push("nobody".into());
@@ -318,7 +319,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a list with a lease that nobody granted",
+        name: "lease list includes a lease that was never granted",
         checker: "lease",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -331,17 +332,17 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a grant refused although there was no such lease",
+        name: "grant rejected although the id is free",
         checker: "lease",
         alter: |case| {
             let at = case.quiet_ns()?;
             let request = Request::LeaseGrant(LeaseGrantRequest { id: 4_444, ttl: 5 });
-            refuse(case, at, request, "etcdserver: lease already exists");
+            add_rejected(case, at, request, "etcdserver: lease already exists");
             Some(())
         },
     },
     Row {
-        name: "deletions of an expiry in two responses",
+        name: "deletions of one revision split across responses",
         checker: "watch.atomic",
         alter: |case| {
             let (place, at) = case.pair()?;
@@ -352,7 +353,7 @@ pub(crate) const ROWS: &[Row] = &[
             let mut first = response.clone();
             response.events.drain(..=at);
             first.events.truncate(at + 1);
-            case.tell(place, first);
+            case.insert_response(place, first);
             Some(())
         },
     },

@@ -1,5 +1,5 @@
-//! A legal history is altered in one way, and the checker whose guarantee that breaks must say so.
-//! Names J1-J20 are those of the list of things that really went wrong in systems of this kind.
+//! Mutation tests: each row alters a legal history in one way, and names the check that must detect it.
+//! Rows J1 to J20 reproduce anomalies that were found in real systems.
 
 mod case;
 mod guard;
@@ -13,13 +13,13 @@ use case::{Case, Row, watched_after_a_compaction};
 use mettle_checker::history::*;
 use mettle_checker::{CHECKERS, Options, Verdict, check};
 
-/// All rows, each with the number of leases that its histories have.
+/// Returns all rows, each with the number of leases in its histories.
 fn rows() -> impl Iterator<Item = (&'static Row, u64)> {
     let without = key_space::ROWS.iter().chain(watch::ROWS).map(|row| (row, 0));
     without.chain(leases::ROWS.iter().map(|row| (row, 6)))
 }
 
-/// Every row is caught by its checker, and every checker has a history that no other objects to.
+/// Each row is detected by its check, and each check detects a history that passes all other checks.
 #[test(slow)]
 fn every_checker_is_needed() {
     let mut alone: BTreeMap<&str, usize> = BTreeMap::new();
@@ -33,16 +33,16 @@ fn every_checker_is_needed() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     for checker in CHECKERS {
         let histories = alone.get(checker).copied().unwrap_or(0);
-        assert!(histories > 0, "{checker}: no history is caught by it alone");
+        assert!(histories > 0, "no mutation is detected by {checker} alone");
     }
     let names: std::collections::BTreeSet<&str> = rows().map(|(row, _)| row.name).collect();
-    assert_eq!(names.len(), rows().count(), "each row has a name of its own");
+    assert_eq!(names.len(), rows().count(), "row names must be unique");
     let others = names.iter().filter(|name| !name.starts_with('J')).count();
-    assert!(others >= 20, "only {others} rows besides those of the list");
+    assert!(others >= 20, "only {others} rows besides J1 to J20");
 }
 
-/// A member that restarted may stand before a compaction that it answered: whoever asks it then
-/// for an older revision, and gets all of it, has lost nothing.
+/// After a restart, a member may lag behind a compaction that it acknowledged. It is legal for it to serve a watch from
+/// an older revision, provided that it delivers every event.
 #[test]
 fn member_behind_a_compaction_serves_compacted_revisions() {
     let mut tried = 0;
@@ -57,7 +57,7 @@ fn member_behind_a_compaction_serves_compacted_revisions() {
     assert!(tried > 20, "only {tried} histories had a compaction and a watcher from the start");
 }
 
-/// On a connection of its own the same answer is only old, which a serializable read may be.
+/// A serializable read may return an older revision than its client has seen, if it uses a new connection.
 #[test]
 fn reconnected_client_may_see_an_older_store() {
     let mut tried = 0;
@@ -70,5 +70,5 @@ fn reconnected_client_may_see_an_older_store() {
         let history = History { origin: Origin::default(), records: case.records };
         assert_eq!(check(&history, &Options::default()).verdict, Verdict::Legal, "seed {seed}");
     }
-    assert!(tried > 20, "only {tried} histories had such a read");
+    assert!(tried > 20, "only {tried} histories had a serializable read to mutate");
 }

@@ -1,4 +1,4 @@
-//! What watchers were told, altered.
+//! Mutations of watch responses.
 
 use mettle_checker::history::*;
 
@@ -9,14 +9,14 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J9 event dropped",
         checker: "watch.reliable",
         alter: |case| {
-            let place = *case.told().get(2)?;
+            let place = *case.delivered().get(2)?;
             case.create().start_revision = 0;
             let response = case.response(place);
             response.events.remove(0);
             if response.events.is_empty() {
                 case.records.remove(place);
             }
-            // A notice in between would be what is wrong first.
+            // Remove progress notifications, or `watch.bookmarkable` would report the gap first.
             case.records.retain(|record| {
                 events_of(record).is_none_or(|events| !events.is_empty())
                     || matches!(&record.response, Some(Response::Watch(watch)) if watch.created)
@@ -28,9 +28,9 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J10 event duplicated",
         checker: "watch.unique",
         alter: |case| {
-            let told = case.told();
-            let event = case.response(*told.first()?).events[0].clone();
-            case.response(*told.get(1)?).events.insert(0, event);
+            let delivered = case.delivered();
+            let event = case.response(*delivered.first()?).events[0].clone();
+            case.response(*delivered.get(1)?).events.insert(0, event);
             Some(())
         },
     },
@@ -38,7 +38,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J11 events reordered",
         checker: "watch.ordered",
         alter: |case| {
-            let place = case.told().into_iter().find(|place| {
+            let place = case.delivered().into_iter().find(|place| {
                 events_of(&case.records[*place]).is_some_and(|events| {
                     events.len() > 1 && events[0].kv.mod_revision != events[1].kv.mod_revision
                 })
@@ -51,7 +51,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J12 transaction split",
         checker: "watch.atomic",
         alter: |case| {
-            let mut places = case.told().into_iter();
+            let mut places = case.delivered().into_iter();
             let (place, at) = places.find_map(|place| {
                 let events = events_of(&case.records[place])?;
                 let pair = events.windows(2);
@@ -64,7 +64,7 @@ pub(crate) const ROWS: &[Row] = &[
             let mut first = response.clone();
             response.events.drain(..=at);
             first.events.truncate(at + 1);
-            case.tell(place, first);
+            case.insert_response(place, first);
             Some(())
         },
     },
@@ -72,10 +72,13 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J13 progress ahead of its events",
         checker: "watch.bookmarkable",
         alter: |case| {
-            let place = *case.told().get(1)?;
+            let place = *case.delivered().get(1)?;
             let revision = case.response(place).events[0].kv.mod_revision;
             let header = Header { revision, ..Header::default() };
-            case.tell(place, WatchResponse { header, watch_id: -1, ..WatchResponse::default() });
+            case.insert_response(
+                place,
+                WatchResponse { header, watch_id: -1, ..WatchResponse::default() },
+            );
             Some(())
         },
     },
@@ -83,7 +86,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J14 event outside the range",
         checker: "watch.range",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             let create = case.create();
             create.key = Blob::from("k0");
             create.range_end = Blob::default();
@@ -94,7 +97,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "J14 event that was filtered out",
         checker: "watch.range",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             case.create().filters = vec![WatchFilter::NoPut];
             Some(())
         },
@@ -109,10 +112,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "cancelled for a compaction that never was",
+        name: "cancelled by a compaction that never happened",
         checker: "watch.compacted",
         alter: |case| {
-            let place = *case.told().last()?;
+            let place = *case.delivered().last()?;
             let revision = case.response(place).header.revision;
             let cancel = WatchResponse {
                 header: Header { revision, ..Header::default() },
@@ -125,10 +128,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "event with another lease",
+        name: "event with a wrong lease",
         checker: "watch.event",
         alter: |case| {
-            let place = *case.told().get(1)?;
+            let place = *case.delivered().get(1)?;
             case.response(place).events[0].kv.lease += 1;
             Some(())
         },
@@ -139,7 +142,7 @@ pub(crate) const ROWS: &[Row] = &[
         alter: |case| {
             let compacted =
                 case.records.iter().any(|record| matches!(record.request, Request::Compact(_)));
-            let place = case.told().into_iter().find(|place| {
+            let place = case.delivered().into_iter().find(|place| {
                 events_of(&case.records[*place]).is_some_and(|events| events[0].prev_kv.is_some())
             })?;
             let event = &mut case.response(place).events[0];
@@ -152,7 +155,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "event told as a creation",
+        name: "update with is_create set",
         checker: "watch.is_create",
         alter: |case| {
             case.event(|event| event.kind == EventType::Put && event.kv.version > 1)?.is_create =
@@ -161,7 +164,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "creation told as none",
+        name: "creation without is_create",
         checker: "watch.is_create",
         alter: |case| {
             case.event(|event| event.kv.version == 1)?.is_create = Some(IsCreate(false));
@@ -169,7 +172,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "deletion told as a creation",
+        name: "deletion with is_create set",
         checker: "watch.is_create",
         alter: |case| {
             case.event(|event| event.kind == EventType::Delete)?.is_create = Some(IsCreate(true));
@@ -177,10 +180,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "event that creates, with prev_kv",
+        name: "creation with a prev_kv",
         checker: "watch.prev_kv",
         alter: |case| {
-            let place = case.told().into_iter().find(|place| {
+            let place = case.delivered().into_iter().find(|place| {
                 events_of(&case.records[*place]).is_some_and(|events| events[0].prev_kv.is_none())
             })?;
             case.response(place).events[0].prev_kv = Some(KeyValue::default());
@@ -188,10 +191,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "response older than its events",
+        name: "header revision below its events",
         checker: "watch.header",
         alter: |case| {
-            let place = *case.told().get(1)?;
+            let place = *case.delivered().get(1)?;
             case.response(place).header.revision -= 40;
             Some(())
         },
@@ -200,7 +203,7 @@ pub(crate) const ROWS: &[Row] = &[
         name: "first event after the start missing",
         checker: "watch.resumable",
         alter: |case| {
-            let place = *case.told().first()?;
+            let place = *case.delivered().first()?;
             let response = case.response(place);
             let first = response.events[0].kv.mod_revision;
             if response.events.len() < 2 || response.events[1].kv.mod_revision == first {
@@ -218,25 +221,25 @@ pub(crate) const ROWS: &[Row] = &[
         name: "event from before the start",
         checker: "watch.resumable",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             case.create().start_revision = 5;
             Some(())
         },
     },
     Row {
-        name: "event for a watcher that is not there",
+        name: "event for an unknown watcher",
         checker: "watch.created",
         alter: |case| {
-            let place = *case.told().first()?;
+            let place = *case.delivered().first()?;
             case.response(place).watch_id = 9;
             Some(())
         },
     },
     Row {
-        name: "a watcher never heard of the last writes",
+        name: "last events never delivered",
         checker: "watch.live",
         alter: |case| {
-            let place = *case.told().last()?;
+            let place = *case.delivered().last()?;
             let stream = StreamRef { stream: 1 };
             let mut at = 0;
             case.records.retain(|record| {
@@ -247,17 +250,17 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a create request was not answered",
+        name: "no response to a create request",
         checker: "watch.live",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             let stream = StreamRef { stream: 1 };
             case.records.retain(|record| record.request != Request::WatchResponse(stream));
             Some(())
         },
     },
     Row {
-        name: "a watcher told to end does not",
+        name: "no response to a cancel request",
         checker: "watch.live",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -267,10 +270,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "the rest of a response does not come",
+        name: "last fragment never delivered",
         checker: "watch.live",
         alter: |case| {
-            let place = *case.told().last()?;
+            let place = *case.delivered().last()?;
             case.create().fragment = true;
             case.response(place).fragment = true;
             let rest = case.records[place + 1..].iter();
@@ -279,44 +282,44 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "parts that were not asked for",
+        name: "unrequested fragmentation",
         checker: "watch.fragment",
         alter: |case| {
-            let place = *case.told().first()?;
+            let place = *case.delivered().first()?;
             case.create().fragment = false;
             case.response(place).fragment = true;
             Some(())
         },
     },
     Row {
-        name: "a notice between the parts of a response",
+        name: "progress notification between fragments",
         checker: "watch.fragment",
         alter: |case| {
-            let told = case.told();
-            let (first, next) = (*told.first()?, *told.get(1)?);
+            let delivered = case.delivered();
+            let (first, next) = (*delivered.first()?, *delivered.get(1)?);
             case.create().fragment = true;
             case.response(first).fragment = true;
             let revision = case.response(first).events.last()?.kv.mod_revision;
             let header = Header { revision, ..Header::default() };
-            case.tell(next, WatchResponse { header, ..WatchResponse::default() });
+            case.insert_response(next, WatchResponse { header, ..WatchResponse::default() });
             Some(())
         },
     },
     Row {
-        name: "a notice that was not asked for",
+        name: "unrequested progress notification",
         checker: "watch.bookmarkable",
         alter: |case| {
-            let told = case.told();
-            let (first, next) = (*told.first()?, *told.get(1)?);
+            let delivered = case.delivered();
+            let (first, next) = (*delivered.first()?, *delivered.get(1)?);
             case.create().progress_notify = false;
             let revision = case.response(first).events.last()?.kv.mod_revision;
             let header = Header { revision, ..Header::default() };
-            case.tell(next, WatchResponse { header, ..WatchResponse::default() });
+            case.insert_response(next, WatchResponse { header, ..WatchResponse::default() });
             Some(())
         },
     },
     Row {
-        name: "ended without a cause",
+        name: "cancelled without a reason",
         checker: "watch.canceled",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -331,51 +334,51 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "an event after the end",
+        name: "event after cancellation",
         checker: "watch.canceled",
         alter: |case| {
-            let place = *case.told().last()?;
+            let place = *case.delivered().last()?;
             let header = case.response(place).header;
             let cancel_reason = "tired".to_owned();
             let end =
                 WatchResponse { header, canceled: true, cancel_reason, ..WatchResponse::default() };
-            case.tell(place, end);
+            case.insert_response(place, end);
             Some(())
         },
     },
     Row {
-        name: "a response of a revision that cannot have been made",
+        name: "header revision beyond all writes",
         checker: "watch.header",
         alter: |case| {
-            let place = *case.told().get(1)?;
+            let place = *case.delivered().get(1)?;
             case.response(place).header.revision += 1_000;
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "a response before its write was called",
+        name: "response before its write was called",
         checker: "watch.header",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             for record in &mut case.records {
                 if record.process == 1_000_000 {
                     (record.call_ns, record.return_ns) = (1, Some(1));
                 }
             }
-            (!case.unsure()).then_some(())
+            (!case.has_unknown_outcome()).then_some(())
         },
     },
     Row {
-        name: "another number than was asked for",
+        name: "watch id differs from the requested one",
         checker: "watch.created",
         alter: |case| {
-            case.told().first()?;
+            case.delivered().first()?;
             case.create().watch_id = 5;
             Some(())
         },
     },
     Row {
-        name: "a number given twice",
+        name: "watch id assigned twice",
         checker: "watch.created",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -393,7 +396,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a watcher that nobody asked for",
+        name: "watcher created without a request",
         checker: "watch.created",
         alter: |case| {
             let at = case.quiet_ns()?;
@@ -409,7 +412,7 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "prev_kv that was not asked for",
+        name: "unrequested prev_kv",
         checker: "watch.prev_kv",
         alter: |case| {
             case.event(|event| event.prev_kv.is_some())?;
@@ -418,10 +421,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "a put told as a deletion",
+        name: "put delivered as a deletion",
         checker: "watch.event",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             case.event(|event| event.kind == EventType::Put)?.kind = EventType::Delete;
@@ -429,10 +432,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "event with another value",
+        name: "event with a wrong value",
         checker: "watch.event",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             case.event(|event| event.kind == EventType::Put)?.kv.value = "other".into();
@@ -440,13 +443,13 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "event of a key that was not changed",
+        name: "event for an unchanged key",
         checker: "watch.event",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
-            let place = *case.told().first()?;
+            let place = *case.delivered().first()?;
             let mut event = case.response(place).events.last()?.clone();
             event.kv.key = "nobody".into();
             case.response(place).events.push(event);
@@ -457,17 +460,17 @@ pub(crate) const ROWS: &[Row] = &[
         name: "the same event twice in one response",
         checker: "watch.unique",
         alter: |case| {
-            let place = *case.told().first()?;
+            let place = *case.delivered().first()?;
             let event = case.response(place).events[0].clone();
             case.response(place).events.insert(0, event);
             Some(())
         },
     },
     Row {
-        name: "the changes of a transaction in another order",
+        name: "events of a transaction reordered",
         checker: "watch.ordered",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             let (place, at) = case.pair()?;
@@ -476,10 +479,10 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
-        name: "one change of a transaction is missing",
+        name: "event of a transaction missing",
         checker: "watch.reliable",
         alter: |case| {
-            if case.unsure() {
+            if case.has_unknown_outcome() {
                 return None;
             }
             let (place, at) = case.pair()?;

@@ -1,6 +1,5 @@
-//! The whole terminal words of every sample: what an engineer reads who has never seen the tool.
-//! `UPDATE_EXPECT=1 cargo test -p mettle-check sabotage` writes them anew; read what
-//! changed.
+//! Golden tests of the terminal output for every mutation and sample.
+//! `UPDATE_EXPECT=1 cargo test -p mettle-check sabotage` regenerates the golden files; review the diff.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -12,38 +11,42 @@ use mettle_checker::history::*;
 use super::case::{Case, Row};
 use super::{key_space, leases, watch};
 
-/// What `mettle-check` prints of a file.
+/// Returns the output of `mettle-check` for a file that contains `bytes`.
 fn printed(name: &str, bytes: &[u8], args: &[&str]) -> String {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    std::fs::create_dir_all(folder).expect("a folder for files");
-    let path = folder.join(format!("words-{name}"));
-    std::fs::write(&path, bytes).expect("written");
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    std::fs::create_dir_all(dir).expect("the directory can be created");
+    let path = dir.join(format!("words-{name}"));
+    std::fs::write(&path, bytes).expect("test file I/O succeeds");
     let output = Command::new(env!("CARGO_BIN_EXE_mettle-check"))
         .args(args)
         .arg(&path)
         .output()
-        .expect("the program starts");
+        .expect("mettle-check starts");
     let _ = std::fs::remove_file(&path);
-    let text = |bytes| String::from_utf8(bytes).expect("text");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
     let all = text(output.stdout) + &text(output.stderr);
     all.replace(&path.display().to_string(), "history")
 }
 
-/// The first history of a row that has something to alter, as it is printed.
+/// Returns the output for the first history that the row's mutation applies to.
 fn of_row(row: &Row, leases: u64) -> String {
     let altered = (0..400).find_map(|seed| {
         let mut case = Case::with_leases(seed, leases);
         (row.alter)(&mut case).map(|()| case.records)
     });
-    let mut records = altered.expect("some history has something to alter");
-    // A tick of a world without leases is a nanosecond, which nobody can tell from another.
+    let mut records = altered.expect("the mutation applies to some history");
+    // Without leases a generator tick is 1 ns, too short to show in the output, so scale it to 1 ms.
     let tick = if leases == 0 { 1_000_000 } else { 1 };
     for record in &mut records {
         record.call_ns *= tick;
         record.return_ns = record.return_ns.map(|at| at * tick);
     }
     let history = History { origin: Origin::default(), records };
-    printed("row.ndjson", &history.write_to(Vec::new()).expect("memory"), &[])
+    printed(
+        "row.ndjson",
+        &history.write_to(Vec::new()).expect("writing to memory cannot fail"),
+        &[],
+    )
 }
 
 fn of_rows(rows: &[Row], leases: u64) -> String {
@@ -54,15 +57,15 @@ fn of_rows(rows: &[Row], leases: u64) -> String {
     all
 }
 
-/// The samples of a room: `## name`, perhaps `$ arguments`, and a history up to the next.
-fn of_samples(room: &str) -> String {
+/// Returns the output for a file of samples. Each has a `## name` line, an optional `$ arguments` line and a history.
+fn of_samples(topic: &str) -> String {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/sabotage/samples");
-    let text = std::fs::read_to_string(samples.join(room)).expect("samples");
+    let text = std::fs::read_to_string(samples.join(topic)).expect("the samples are readable");
     let mut all = String::new();
     for sample in text.split("## ").skip(1) {
-        let (name, rest) = sample.split_once('\n').expect("a name");
+        let (name, rest) = sample.split_once('\n').expect("a history follows the name");
         let (args, history) = match rest.strip_prefix("$ ") {
-            Some(rest) => rest.split_once('\n').expect("arguments"),
+            Some(rest) => rest.split_once('\n').expect("a history follows the arguments"),
             None => ("", rest),
         };
         let args: Vec<&str> = args.split_whitespace().collect();
@@ -74,9 +77,9 @@ fn of_samples(room: &str) -> String {
 }
 
 #[test]
-fn samples_in_words() {
-    for room in ["follow", "key_space", "leases", "logs", "refusals", "start", "watch"] {
-        let name = format!("{room}.txt");
+fn samples_match_golden_files() {
+    for topic in ["follow", "key_space", "leases", "logs", "refusals", "start", "watch"] {
+        let name = format!("{topic}.txt");
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests/it/sabotage/words")
             .join(format!("samples_{name}"));
@@ -85,7 +88,7 @@ fn samples_in_words() {
 }
 
 #[test]
-fn rows_in_words() {
+fn mutations_match_golden_files() {
     expect_file!["words/key_space.txt"].assert_eq(&of_rows(key_space::ROWS, 0));
     expect_file!["words/watch.txt"].assert_eq(&of_rows(watch::ROWS, 0));
     expect_file!["words/leases.txt"].assert_eq(&of_rows(leases::ROWS, 6));
