@@ -1,4 +1,4 @@
-//! The register as clients see it: `Put` and `Range` of etcd's API.
+//! The client API of the register: etcd's `Put` and `Range`.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use tonic::{Request, Response, Status, async_trait};
 
 use crate::{Register, Write};
 
-/// The revision of a register without writes.
+/// The revision before the first write.
 const EMPTY: i64 = 1;
 
-/// What every key holds after these writes.
+/// Returns the contents of the store after `writes`.
 fn store(writes: &[Write]) -> BTreeMap<&[u8], KeyValue> {
     let mut store: BTreeMap<&[u8], KeyValue> = BTreeMap::new();
     for (write, revision) in writes.iter().zip(EMPTY + 1..) {

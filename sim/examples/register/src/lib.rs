@@ -1,9 +1,9 @@
-//! A small replicated register that is not Mettle: no log, no leader, and one bug that can be planted.
+//! An example of simulating a system other than Mettle: a replicated register with one optional planted bug.
 //!
-//! A change is two rounds of questions, and a quorum has to answer each. *Prepare* brings the newest
-//! value that a quorum holds, and the promise to take no older one. *Accept* gives a quorum that value
-//! with the change. Reads do the same without a change. (The protocol is CASPaxos.) The value is the
-//! list of all writes, so every revision can be read, and a write that is tried again is found there.
+//! The protocol is CASPaxos, which has no log and no leader. A change takes two rounds, each of which needs a quorum.
+//! *Prepare* fetches the newest accepted value, and a promise to reject older ballots. *Accept* stores that value with
+//! the change applied. A read runs both rounds without a change. The value is the list of all writes, so any revision
+//! can be read and a retried write can be deduplicated.
 
 mod api;
 
@@ -22,15 +22,15 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Mutex;
 
-/// How long a member waits for the answers to one question.
+/// The timeout for one round.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// So often a change is tried before the client hears that there is no quorum.
+/// The number of attempts at a change before the client gets an `Unavailable` error.
 const ATTEMPTS: u64 = 8;
 
-/// Numbers an attempt; the second part is drawn, so no two attempts have the same.
+/// A ballot number: a round, and a random part that makes it unique.
 pub type Ballot = (u64, u64);
 
-/// One write of a client.
+/// A client write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Write {
     id: u64,
@@ -38,7 +38,7 @@ pub struct Write {
     value: Vec<u8>,
 }
 
-/// What a member keeps on its disk.
+/// The persistent state of a member.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Kept {
     promised: Ballot,
@@ -52,18 +52,18 @@ enum Question {
     Accept(Ballot, Vec<Write>),
 }
 
-/// What a member of the register starts with.
+/// The configuration of a member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Its number.
+    /// The member id.
     pub number: u64,
-    /// Where it serves clients.
+    /// The listen address for clients.
     pub client_addr: SocketAddr,
-    /// Where it hears the others.
+    /// The listen address for peers.
     pub peer_addr: SocketAddr,
-    /// All of them, itself included.
+    /// The peer addresses of all members, including this one.
     pub peers: Vec<SocketAddr>,
-    /// The planted bug: it answers before its disk has what it promised.
+    /// Enables the planted bug: the member responds without an fsync of its state.
     pub forgets_to_sync: bool,
 }
 
@@ -74,10 +74,10 @@ pub struct Register {
     kept: Mutex<Kept>,
 }
 
-/// Runs a member until it is told to stop.
+/// Runs a member until `stop` completes.
 ///
 /// # Errors
-/// When it cannot listen, or its disk fails while it starts.
+/// Fails if the member cannot listen or accept a peer connection, or on a disk error during startup.
 pub async fn run(
     config: Config,
     platform: Platform,
@@ -92,7 +92,7 @@ pub async fn run(
         loop {
             let (stream, _) = peers.accept().await?;
             let register = register.clone();
-            // Whoever asked hears of an error by its connection.
+            // On an error the connection closes, which the peer sees as a failed request.
             tokio::spawn(async move { register.hear(stream).await });
         }
     };
@@ -106,12 +106,12 @@ pub async fn run(
     }
 }
 
-/// Where a member keeps what it promised.
+/// The file that holds the persistent state.
 const FILE: &str = "wal/register";
 
 async fn recover(platform: &Platform) -> io::Result<Kept> {
     platform.disk.create_dir("wal").await?;
-    // Without this a power loss takes the whole folder.
+    // Without this fsync, a power loss can remove the new directory.
     platform.disk.sync_dir("").await?;
     let file = match platform.disk.open(FILE, Open::Existing).await {
         Ok(file) => file,
@@ -123,7 +123,7 @@ async fn recover(platform: &Platform) -> io::Result<Kept> {
 }
 
 impl Register {
-    /// Writes a new file in the place of the old one, so that a crash leaves one of the two.
+    /// Replaces the state file by a rename, so that a crash leaves either the old or the new state.
     async fn keep(&self, kept: &Kept) -> io::Result<()> {
         let disk = &self.platform.disk;
         let bytes = postcard::to_stdvec(kept).map_err(io::Error::other)?;
@@ -139,7 +139,7 @@ impl Register {
         Ok(())
     }
 
-    /// Answers a question: the newest value and its ballot, or nothing after a newer promise.
+    /// Handles a prepare or accept. Returns the accepted ballot and value, or `None` if a newer ballot was promised.
     async fn answer(&self, question: Question) -> io::Result<Option<(Ballot, Vec<Write>)>> {
         let mut kept = self.kept.lock().await;
         let (Question::Prepare(ballot) | Question::Accept(ballot, _)) = question;
@@ -156,7 +156,7 @@ impl Register {
         Ok(Some((kept.accepted, kept.writes.clone())))
     }
 
-    /// One question of another member, on a connection of its own.
+    /// Serves one peer request. Each request uses its own connection.
     async fn hear(&self, mut stream: Box<dyn Stream>) -> io::Result<()> {
         let question = read(&mut stream).await?;
         let answer = self.answer(question).await?;
@@ -173,7 +173,7 @@ impl Register {
         read(&mut stream).await
     }
 
-    /// Asks everybody; the newest value of the first quorum that agrees.
+    /// Sends a request to all members. Returns the newest value among the first quorum that grants it.
     async fn quorum(&self, question: Question) -> Option<Vec<Write>> {
         let peers = &self.config.peers;
         let mut asked: FuturesUnordered<_> =
@@ -193,22 +193,22 @@ impl Register {
         newest.filter(|_| values.len() > peers.len() / 2)
     }
 
-    /// Makes a change, or none: all writes up to then. Nothing when no quorum answers, and then nobody
-    /// knows what becomes of the change.
+    /// Applies `change`, if any, and returns all writes so far. Returns `None` if no attempt reaches a quorum; the outcome
+    /// of the change is then unknown.
     async fn change(&self, change: Option<Write>) -> Option<Vec<Write>> {
         for attempt in 0..ATTEMPTS {
             let drawn = self.platform.entropy.next_u64();
             let round = self.kept.lock().await.promised.0 + 1 + attempt;
             let ballot = (round, drawn);
             if let Some(mut writes) = self.quorum(Question::Prepare(ballot)).await {
-                // An earlier attempt may have got through.
+                // An earlier attempt may already have applied the write.
                 let missing = change.iter().find(|change| !writes.contains(change));
                 writes.extend(missing.cloned());
                 if self.quorum(Question::Accept(ballot, writes.clone())).await.is_some() {
                     return Some(writes);
                 }
             }
-            // Somebody else is at it, or nobody is there.
+            // Another proposer is competing, or no quorum is reachable. Back off for a random time.
             self.platform.clock.sleep(Duration::from_millis(drawn % (20 << attempt))).await;
         }
         None

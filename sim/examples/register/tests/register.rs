@@ -1,4 +1,4 @@
-//! The register in the simulated world: it holds, and its planted bug is found, made small and told.
+//! Simulates the register. The correct version must pass, and the planted bug must be found, shrunk and reported.
 
 use mettle_platform::hook::Fact;
 use mettle_platform::{BoxFuture, Platform};
@@ -8,7 +8,7 @@ use mettle_sim::system::{Ended, Process, Seat, System};
 use mettle_sim::workload::{Turn, Workload};
 use register::Config;
 
-/// Members of the register; with the planted bug, or without.
+/// The system under test: the members of the register, with or without the planted bug.
 struct Members {
     forget_to_sync: bool,
 }
@@ -27,7 +27,7 @@ impl System for Members {
     }
 }
 
-/// Clients put and get one of three keys.
+/// A workload of puts and gets on three keys.
 struct PutsAndGets;
 
 impl Workload for PutsAndGets {
@@ -42,7 +42,7 @@ impl Workload for PutsAndGets {
     }
 }
 
-/// A member starts with the value that it accepted last, or with a newer one.
+/// The invariant that a member restarts with a ballot at least as high as the last one it accepted.
 struct NothingForgotten;
 
 impl Invariant for NothingForgotten {
@@ -103,7 +103,7 @@ fn clients_see_that_a_member_forgets_to_sync() {
 
 #[test]
 fn the_invariant_sees_that_a_member_forgets_to_sync() {
-    // The disks keep nothing that was not synced, so a member that is struck starts empty.
+    // A power loss drops all unsynced data, so an affected member restarts empty.
     let scenario = POWER.replace("[floor]", "keep = \"none\"\n[floor]");
     let failure = mettle_sim::scenario(&scenario)
         .system(Members { forget_to_sync: true })
@@ -114,7 +114,7 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
         .expect("a member forgets what it accepted");
     assert_eq!(failure.checker, "observe.accepted_values_survive", "{failure}");
     assert!(failure.reason.ends_with("and starts with 0"), "{failure}");
-    // The message tells the fault with its time, and the page is there.
+    // The message lists the fault with its time, and the HTML report exists.
     assert!(failure.to_string().contains(" s  power_loss"), "{failure}");
     assert!(failure.report.join("index.html").is_file(), "{failure}");
     let verdict = std::fs::read_to_string(failure.report.join("verdict.json")).unwrap();
@@ -127,7 +127,7 @@ fn an_empty_range_of_seeds_fails() {
     mettle_sim::scenario(POWER).system(Members { forget_to_sync: false }).seeds(5..5).run();
 }
 
-/// The register has no compaction, and a run this long would have one by default.
+/// The register does not support compaction, which a run of this length would otherwise include by default.
 #[test]
 fn nothing_compacts_unless_the_scenario_says_so() {
     let long = POWER.replace("\"6s\"", "\"20s\"");
