@@ -1,4 +1,4 @@
-//! While the cluster is left alone, members give back what they hold for work that is over, and seal their logs.
+//! Checks that idle members free the resources of finished work and seal their WALs.
 
 use std::time::Duration;
 
@@ -7,29 +7,29 @@ use mettle_scenarios::checks;
 
 use super::{MILLISECOND_NS, RETRY_NS};
 use crate::member::Member;
-use crate::observe::Left;
+use crate::observe::LeakContext;
 use crate::run_context::RunContext;
 
-/// How long it may take after the quiet time until all is given back: a client that left has to be noticed.
-const PATIENCE_NS: u64 = 2_000 * MILLISECOND_NS;
+/// Time allowed after the idle period to free everything, since a member must first notice that a client disconnected.
+const TIMEOUT_NS: u64 = 2_000 * MILLISECOND_NS;
 
-/// From the begin of the quiet time to the first look at the logs: by then most have been sealed.
-const FIRST_LOOK_NS: u64 = 800 * MILLISECOND_NS;
+/// Delay from the start of the idle period to the first WAL inspection. Most WALs are sealed by then.
+const FIRST_INSPECTION_NS: u64 = 800 * MILLISECOND_NS;
 
-/// A log that was not written to for so long is idle.
+/// A WAL counts as idle after this long without a write.
 const IDLE_NS: u64 = 1_100 * MILLISECOND_NS;
 
-/// Asks the members what they hold, from now until the quiet time is over. `listening` lasts as long, and answers
-/// whose watchers have left then.
+/// Samples the members' resource usage during the idle period, and checks for leaks afterwards. `listening` lasts for
+/// that period, and returns the member of each watcher that it closed.
 pub(super) async fn look(
     run: &RunContext,
     members: &[Member],
     listening: impl Future<Output = Vec<Member>>,
 ) {
     run.observer.ask_what_is_left();
-    let (gone, ()) = join(listening, look_at_logs(run, members)).await;
+    let (gone, ()) = join(listening, inspect_wals(run, members)).await;
     let left_ns = run.environment.now_ns();
-    let of = |member: Member| Left {
+    let of = |member: Member| LeakContext {
         watchers: gone.iter().filter(|left| **left == member).count(),
         newcomers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
         lacks_peers: members.len() < run.plan.members as usize,
@@ -41,16 +41,16 @@ pub(super) async fn look(
         let leftovers = run.observer.leftovers();
         let mut left = members.iter().filter_map(|member| leftovers.of(*member, of(*member)));
         let Some(reason) = left.next() else { return };
-        if run.environment.now_ns() >= left_ns + PATIENCE_NS {
+        if run.environment.now_ns() >= left_ns + TIMEOUT_NS {
             return run.broken(checks::NOTHING_LEFT, reason);
         }
         run.sleep(Duration::from_nanos(RETRY_NS / 2)).await;
     }
 }
 
-/// Looks at the logs twice: the second time whoever was not written to since is to be sealed.
-async fn look_at_logs(run: &RunContext, members: &[Member]) {
-    for wait_ns in [FIRST_LOOK_NS, IDLE_NS] {
+/// Inspects the WALs twice. A WAL that was not written in between must be sealed.
+async fn inspect_wals(run: &RunContext, members: &[Member]) {
+    for wait_ns in [FIRST_INSPECTION_NS, IDLE_NS] {
         run.sleep(Duration::from_nanos(wait_ns)).await;
         run.observer.look_at_tails(members);
     }

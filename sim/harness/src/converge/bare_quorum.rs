@@ -1,8 +1,7 @@
-//! A core alone: a quorum drawn by coins is healed, everybody else stands still, and writes succeed.
+//! Directed test: only a random quorum is healed and the other members are frozen. Writes must succeed.
 //!
-//! When everything is healed at once, a cluster that needs every one of its members looks well. So
-//! before that happens the core has to make progress by itself. Some cores are told then to have a member lead that
-//! stands still: that cannot be, and they have to go on.
+//! Healing all members at once would hide a bug that makes the cluster depend on all of them. For one seed in three,
+//! the leader is then asked to transfer leadership to a frozen member. That must fail, and writes must succeed again.
 
 use mettle_scenarios::directed::DirectedTest;
 
@@ -29,7 +28,7 @@ impl Script for BareQuorum {
     }
 }
 
-/// The members of a core, and since when the others stand still.
+/// A minimal quorum of running members, with the frozen members and the time at which they were frozen.
 #[derive(Clone, Debug)]
 pub struct Core {
     members: Vec<Member>,
@@ -38,8 +37,8 @@ pub struct Core {
 }
 
 impl Core {
-    /// Draws a core of members whose copies are whole, starts it, and freezes the others. `None` for a
-    /// cluster without a minority, and where too few copies are whole.
+    /// Picks a random quorum of members with intact disks, starts them, and freezes the others. Returns `None` if a
+    /// quorum needs every member, or if too few disks are intact.
     pub fn raise(run: &RunContext) -> Option<Core> {
         let refused = run.cluster.refused();
         let is_whole = |member: &Member| !refused.contains(member) && run.atlas.is_whole(*member);
@@ -58,22 +57,23 @@ impl Core {
         Some(Core { members, rest, from_ns })
     }
 
-    /// Writes through each member of the core; what was missing at the deadline, in words.
+    /// Writes through each member of the quorum. The error describes the write that did not succeed in time.
     pub async fn progress(&self, run: &RunContext, client: &mut Client) -> Result<(), String> {
-        self.writes(run, client, "healed").await?;
-        let has_heir = run.environment.streams_now().open("converge heir", 0, 0).below(3) == 0;
-        if has_heir && run.custom.system.has_hashes() {
-            self.hands_over_in_vain(run, client).await;
-            self.writes(run, client, "left to lead again").await?;
+        self.writes(run, client, "after the faults were healed").await?;
+        let tries_transfer =
+            run.environment.streams_now().open("converge heir", 0, 0).below(3) == 0;
+        if tries_transfer && run.custom.system.has_hashes() {
+            self.transfer_to_frozen(run, client).await;
+            self.writes(run, client, "after a leadership transfer to a frozen member").await?;
         }
         Ok(())
     }
 
-    /// Whoever leads is told to hand over to somebody who stands still.
-    async fn hands_over_in_vain(&self, run: &RunContext, client: &Client) {
+    /// Asks each member of the quorum to transfer leadership to a frozen member.
+    async fn transfer_to_frozen(&self, run: &RunContext, client: &Client) {
         let deadline_ns = run.plan.traffic.deadline_ns;
         for member in &self.members {
-            // Only the leader tries; it says no after some time.
+            // Only the leader attempts the transfer, which times out.
             let order = client.hand_over(*member, self.rest[0], deadline_ns);
             let _ = run.judge_handover(*member, self.rest[0], order).await;
         }
@@ -90,20 +90,23 @@ impl Core {
         for member in &self.members {
             attempt.progress(client, *member).await.map_err(|reason| {
                 let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();
-                format!("with {} {after} and all others frozen: {reason}", members.join(" and "))
+                format!(
+                    "{after}, with {} running and all others frozen: {reason}",
+                    members.join(" and ")
+                )
             })?;
         }
         Ok(())
     }
 
-    /// Everybody goes on.
+    /// Resumes or starts all members.
     pub fn release(&self, run: &RunContext) {
         run.exempt_since(&self.rest, self.from_ns);
         run.cluster.raise_all();
     }
 }
 
-/// A quorum of `members` by coins, ascending.
+/// Picks a random minimal quorum from `whole`, the members with intact disks, and preserves their order.
 fn drawn(members: u32, mut whole: Vec<Member>, stream: &mut Stream) -> Option<Vec<Member>> {
     let quorum = members as usize / 2 + 1;
     if quorum == members as usize || whole.len() < quorum {
@@ -129,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn every_quorum_of_whole_members_is_drawn_by_some_seed() {
+    fn every_intact_quorum_is_drawn_by_some_seed() {
         assert_eq!(cores(3, &[1, 2, 3]).len(), 3);
         assert_eq!(cores(5, &[1, 2, 3, 4, 5]).len(), 10);
         assert_eq!(cores(3, &[1, 3]), BTreeSet::from([Some(vec![Member::of(1), Member::of(3)])]));

@@ -1,26 +1,26 @@
-//! Members that may be down for good when a run ends.
+//! Decides which members are allowed to stay down at the end of a run.
 //!
-//! A fault that damaged a member's disk explains why the member ended, and no more: what it has lost it gets back
-//! from the others as long as a quorum of copies is whole.
+//! Disk damage explains why a member exited, but not why it stays down: while a quorum of disks is intact, the member
+//! must restore its data from its peers.
 
 use mettle_reports::timeline::{FaultSpan, Stop};
 
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// Faults after which a member may find the disk of somebody else, or one of a life that is over: it must not
-/// mend that by itself, since the disk may be of use to whoever it belongs to.
+/// Faults that leave a member with another member's disk, or with a stale copy of its own. The member must not repair
+/// such a disk automatically, because the data may still be needed.
 const FOREIGN_DISKS: [&str; 2] = ["swap", "rollback"];
 
-/// Whether an operator has to help a member that ended for good.
+/// Returns whether one of `faults` leaves `member` in a state that only an operator can repair.
 fn needs_operator(member: Member, faults: &[FaultSpan]) -> bool {
     let member = member.to_string();
-    let strikes = |fault: &FaultSpan| fault.target.split(' ').any(|word| word == member);
-    faults.iter().any(|fault| FOREIGN_DISKS.contains(&&*fault.name) && strikes(fault))
+    let targets = |fault: &FaultSpan| fault.target.split(' ').any(|word| word == member);
+    faults.iter().any(|fault| FOREIGN_DISKS.contains(&&*fault.name) && targets(fault))
 }
 
-/// Those that are down for good, and of which nobody can expect that they mend themselves.
-pub(super) fn for_a_reason(run: &RunContext) -> Vec<Member> {
+/// Returns the members that are permanently down and are not expected to repair themselves.
+pub(super) fn allowed_to_stay_down(run: &RunContext) -> Vec<Member> {
     let (exits, faults) = (run.cluster.exits(), run.ledger.spans());
     let is_short = run.atlas.is_short(run.plan.members);
     let is_explained = |member: Member| {
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operator_helps_whoever_has_the_disk_of_another() {
+    fn a_swapped_or_rolled_back_disk_needs_an_operator() {
         let fault = |name: &str, target: &str| FaultSpan {
             id: 1,
             name: name.to_owned(),

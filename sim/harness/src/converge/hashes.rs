@@ -1,4 +1,4 @@
-//! Hashes at the end of a run: all members say one, and it shows what was written.
+//! The final `HashKV` checks: all members must return the same hash, and a put must change it.
 
 use super::{Attempt, RETRY_NS};
 use crate::client::Client;
@@ -6,7 +6,7 @@ use crate::member::Member;
 use crate::outcome::Convergence;
 use crate::sabotage::sabotaged;
 
-/// What one member says of its state.
+/// A member's `HashKV` response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct State {
     revision: i64,
@@ -15,7 +15,7 @@ struct State {
 }
 
 impl State {
-    /// Whether the two cannot both be right: equally compacted, they must say the same hash.
+    /// Returns whether the hashes differ at the same compact revision, which means that the stores have diverged.
     fn contradicts(&self, other: &State) -> bool {
         self.hash != other.hash
             && self.compact_revision == other.compact_revision
@@ -24,8 +24,8 @@ impl State {
 }
 
 impl Attempt<'_> {
-    /// All members say the same hash at `revision`, and after one more put the same other one. The
-    /// revision of that put.
+    /// Checks that all members return the same hash at `revision`, and that they agree on a different hash after one
+    /// more put. Returns the revision after that put.
     pub(super) async fn hashes(
         &mut self,
         client: &mut Client,
@@ -45,7 +45,7 @@ impl Attempt<'_> {
         }
     }
 
-    /// Every member stands at `revision`, and all say the same hash.
+    /// Waits until all members report the same current revision, compact revision, and hash at `revision`.
     async fn agree(
         &self,
         client: &Client,
@@ -57,17 +57,17 @@ impl Attempt<'_> {
             let mut missing = None;
             for member in members {
                 match client.hash_kv(*member, revision, self.call_ns()).await {
-                    Ok(answer) => {
+                    Ok(response) => {
                         let state = State {
-                            revision: answer.header.map_or(0, |header| header.revision),
-                            compact_revision: answer.compact_revision,
-                            hash: answer.hash,
+                            revision: response.header.map_or(0, |header| header.revision),
+                            compact_revision: response.compact_revision,
+                            hash: response.hash,
                         };
                         states.push((*member, state));
                     }
                     Err(status) => {
                         missing = Some(format!(
-                            "{member} has no hash at revision {revision}: {}",
+                            "HashKV at revision {revision} failed at {member}: {}",
                             status.message()
                         ));
                     }
@@ -86,16 +86,15 @@ impl Attempt<'_> {
     }
 }
 
-/// The first member whose hash is what it was, though both stores are equally compacted and one has a
-/// put more; in words.
+/// Returns a finding for the first member whose hash is unchanged after a put, at the same compact revision.
 fn unchanged(before: &[(Member, State)], after: &[(Member, State)]) -> Option<String> {
     let same = |(member, was): &(Member, State)| {
         let (_, is) = after.iter().find(|(other, _)| other == member)?;
         let changed = was.revision < is.revision && was.compact_revision == is.compact_revision;
         (changed && was.hash == is.hash).then(|| {
             format!(
-                "{member} has the hash {:08x} at revision {} and at revision {}, though a put lies \
-                 between",
+                "{member} returned the same hash {:08x} at revisions {} and {}, although a put \
+                 changed the store in between",
                 is.hash, was.revision, is.revision
             )
         })
@@ -103,8 +102,8 @@ fn unchanged(before: &[(Member, State)], after: &[(Member, State)]) -> Option<St
     before.iter().find_map(same)
 }
 
-/// The first two members whose states are apart, in words: any two, since a third one may agree with
-/// neither.
+/// Describes the first pair of members for which `apart` is true. All pairs are compared, because two members can
+/// conflict while the first member is comparable with neither.
 fn first_pair(
     states: &[(Member, State)],
     apart: impl Fn(&State, &State) -> bool,
@@ -114,11 +113,13 @@ fn first_pair(
         .enumerate()
         .flat_map(|(place, first)| states[place + 1..].iter().map(move |other| (first, other)));
     let ((first, a), (other, b)) = pairs.find(|((_, a), (_, b))| apart(a, b))?;
-    let say = |member: &Member, state: &State| {
+    let describe = |member: &Member, state: &State| {
         let State { revision, compact_revision, hash } = state;
-        format!("{member} at revision {revision}, compacted at {compact_revision}: {hash:08x}")
+        format!(
+            "{member} has {hash:08x} (revision {revision}, compact revision {compact_revision})"
+        )
     };
-    Some(format!("hash of {}, of {}", say(first, a), say(other, b)))
+    Some(format!("HashKV responses differ: {}, {}", describe(first, a), describe(other, b)))
 }
 
 #[cfg(test)]
@@ -135,36 +136,40 @@ mod tests {
     }
 
     #[test]
-    fn equal_members_are_no_pair() {
+    fn equal_states_are_not_reported() {
         assert_eq!(first_pair(&states(&[(9, 4, 1), (9, 4, 1)]), |a, b| a != b), None);
         assert_eq!(first_pair(&[], |_, _| true), None);
     }
 
     #[test]
-    fn the_first_member_that_is_apart_is_named_with_both_states() {
+    fn the_first_differing_pair_is_reported() {
         let states = states(&[(9, 4, 0xa), (9, 4, 0xa), (8, 4, 0xb), (7, 4, 0xc)]);
         assert_eq!(
             first_pair(&states, |a, b| a != b).unwrap(),
-            "hash of m1 at revision 9, compacted at 4: 0000000a, of m3 at revision 8, compacted at \
-             4: 0000000b"
+            "HashKV responses differ: m1 has 0000000a (revision 9, compact revision 4), m3 has 0000000b \
+             (revision 8, compact revision 4)"
         );
     }
 
     #[test]
-    fn any_two_members_may_be_apart() {
+    fn all_pairs_are_compared() {
         let states = states(&[(9, 4, 0xa), (9, 5, 0xb), (9, 5, 0xc)]);
         let told = first_pair(&states, State::contradicts).unwrap();
-        assert!(told.starts_with("hash of m2"), "{told}");
+        assert!(told.starts_with("HashKV responses differ: m2"), "{told}");
     }
 
     #[test]
-    fn a_hash_shows_a_put() {
+    fn a_put_must_change_the_hash() {
         let (before, after) = (states(&[(9, 4, 1), (9, 4, 1)]), states(&[(10, 4, 2), (10, 4, 1)]));
         assert_eq!(
             unchanged(&before, &after).unwrap(),
-            "m2 has the hash 00000001 at revision 9 and at revision 10, though a put lies between"
+            "m2 returned the same hash 00000001 at revisions 9 and 10, although a put changed the store in between"
         );
-        assert_eq!(unchanged(&before, &states(&[(10, 6, 1), (10, 6, 1)])), None, "more is gone");
+        assert_eq!(
+            unchanged(&before, &states(&[(10, 6, 1), (10, 6, 1)])),
+            None,
+            "compacted further"
+        );
     }
 
     #[test]

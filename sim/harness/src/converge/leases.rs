@@ -1,5 +1,4 @@
-//! Leases while a whole cluster is at rest: members tell what hangs on one, and nothing hangs on those that are
-//! over.
+//! Lease checks of the converge phase: every member reports a lease's keys and TTL, and all leases finally expire.
 
 use mettle_checker::history::{
     Blob, LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, Request,
@@ -14,29 +13,29 @@ use crate::traffic::LONGEST_TTL;
 
 const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
-/// A lease without renewals is over so long after its time at the latest. A new leader gives an election timeout on
-/// top.
-const OVER_WITHIN_NS: u64 = 12 * SECOND_NS;
+/// Maximum time from the end of a lease's TTL to its revocation. It allows for new leaders, each of which extends
+/// leases by an election timeout.
+const EXPIRY_WITHIN_NS: u64 = 12 * SECOND_NS;
 
-/// What a new lease holds is asked for until so long before its end.
-const SPARED_NS: u64 = 2 * SECOND_NS;
+/// Queries for a new lease's keys are retried until this long before it expires.
+const MARGIN_NS: u64 = 2 * SECOND_NS;
 
-/// By then a lease without renewals has clearly less time left than it was granted.
+/// Time after a grant at which the remaining TTL must be measurably lower than the granted TTL.
 const PASSED_NS: u64 = 3 * SECOND_NS;
 
 impl Attempt<'_> {
-    /// Members tell what hangs on leases, until all leases are over.
+    /// Checks that all members report a new lease, then waits until all leases have expired.
     pub(super) async fn leases(&self, client: &mut Client) -> Result<(), String> {
-        self.lease_is_told(client).await?;
-        self.leases_are_over(client).await
+        self.lease_is_listed(client).await?;
+        self.leases_expire(client).await
     }
 
-    /// A lease whose id the member chooses gets two keys in one transaction, and loses one. Every member lists the
-    /// lease, with the other key.
-    async fn lease_is_told(&self, client: &mut Client) -> Result<(), String> {
+    /// Grants a lease, attaches two keys in one transaction, and detaches one. Every member must then list the lease
+    /// with the remaining key.
+    async fn lease_is_listed(&self, client: &mut Client) -> Result<(), String> {
         let members = self.members();
         let Some(&first) = members.first() else { return Ok(()) };
-        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS - SPARED_NS;
+        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS - MARGIN_NS;
         let changes = self.run.observer.leader_changes();
         let id = self.granted(client, first).await?;
         let granted_ns = self.run.environment.now_ns();
@@ -47,76 +46,76 @@ impl Attempt<'_> {
         };
         let success = vec![RequestOp::Put(put(&kept, id)), RequestOp::Put(put(&lost, id))];
         let both = TxnRequest { success, ..TxnRequest::default() };
-        self.answer(client, first, Request::Txn(both)).await?;
-        // `ignore_value` keeps the value, not the lease.
+        self.call_until_ok(client, first, Request::Txn(both)).await?;
+        // `ignore_value` keeps the value but still detaches the lease.
         let kept_value = PutRequest { value: Blob::default(), ignore_value: true, ..put(&lost, 0) };
-        self.answer(client, first, Request::Put(kept_value)).await?;
+        self.call_until_ok(client, first, Request::Put(kept_value)).await?;
         for member in &members {
-            while let Some(wrong) = self.untold(client, *member, id, &kept).await {
+            while let Some(wrong) = self.missing_listing(client, *member, id, &kept).await {
                 if self.run.environment.now_ns() >= until_ns {
                     return Err(wrong);
                 }
                 client.pause(RETRY_NS).await;
             }
         }
-        // From outside nobody sees every change of leader, and a new one gives each lease its whole time again.
+        // A new leader restarts each lease's TTL, and only in simulation is every leader change observed.
         if cfg!(madsim) {
             let passed_ns = self.run.environment.now_ns() - granted_ns;
             client.pause(PASSED_NS.saturating_sub(passed_ns)).await;
-            self.less_is_left(client, id, granted_ns, changes).await;
+            self.ttl_counts_down(client, id, granted_ns, changes).await;
         }
         Ok(())
     }
 
-    /// Nobody renews the lease, and every member tells that less of its time is left. Each is asked twice: a question
-    /// must not renew the lease.
-    async fn less_is_left(&self, client: &mut Client, id: i64, granted_ns: u64, changes: u64) {
+    /// Checks that every member reports a reduced TTL for a lease that is not renewed. Each member is queried twice, to
+    /// check that the query itself does not renew the lease.
+    async fn ttl_counts_down(&self, client: &mut Client, id: i64, granted_ns: u64, changes: u64) {
         let members = self.members();
         for member in members.iter().chain(&members) {
             let passed_s = ((self.run.environment.now_ns() - granted_ns) / SECOND_NS) as i64;
-            let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
-            let called = client.call(*member, asked, self.call_ns()).await;
-            let Some(Response::LeaseTimeToLive(told)) = called.response() else { continue };
+            let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
+            let called = client.call(*member, query, self.call_ns()).await;
+            let Some(Response::LeaseTimeToLive(remaining)) = called.response() else { continue };
             if self.run.observer.leader_changes() != changes {
                 continue;
             }
             self.run.looked(checks::LEASE_COUNTS_DOWN);
-            if told.ttl > told.granted_ttl - passed_s + 1 {
+            if remaining.ttl > remaining.granted_ttl - passed_s + 1 {
                 let reason = format!(
-                    "{member} says that {} s of {} s are left to the lease {id:x}, {passed_s} s after its grant",
-                    told.ttl, told.granted_ttl
+                    "{member} reported {} s of {} s remaining for lease {id:x}, {passed_s} s after its grant",
+                    remaining.ttl, remaining.granted_ttl
                 );
                 return self.run.broken(checks::LEASE_COUNTS_DOWN, reason);
             }
         }
     }
 
-    /// A new lease, whose id the member chooses.
+    /// Grants a lease with a server-assigned id, and returns the id.
     pub(super) async fn granted(&self, client: &mut Client, member: Member) -> Result<i64, String> {
         let grant = LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 };
-        match self.answer(client, member, Request::LeaseGrant(grant)).await? {
+        match self.call_until_ok(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
-            other => Err(format!("{member} answered a grant with {other:?}")),
+            other => Err(format!("{member} sent an unexpected response to LeaseGrant: {other:?}")),
         }
     }
 
-    /// What a member does not say of a lease with one key.
-    async fn untold(
+    /// Returns a description of the problem unless `member` lists lease `id` with `key` as its only key.
+    async fn missing_listing(
         &self,
         client: &mut Client,
         member: Member,
         id: i64,
         key: &Blob,
     ) -> Option<String> {
-        let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
-        let called = client.call(member, asked, self.call_ns()).await;
-        let is_told = matches!(
+        let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
+        let called = client.call(member, query, self.call_ns()).await;
+        let has_key = matches!(
             called.response(),
             Some(Response::LeaseTimeToLive(answer)) if answer.keys == [key.clone()]
         );
-        if !is_told {
+        if !has_key {
             return Some(format!(
-                "{member} does not say that {key:?} alone hangs on the lease {id:x}"
+                "LeaseTimeToLive at {member} did not return {key:?} as the only key of lease {id:x}"
             ));
         }
         let called =
@@ -125,11 +124,11 @@ impl Attempt<'_> {
             called.response(),
             Some(Response::LeaseLeases(answer)) if answer.leases.iter().any(|lease| lease.id == id)
         );
-        (!is_listed).then(|| format!("{member} does not list the lease {id:x}"))
+        (!is_listed).then(|| format!("LeaseLeases at {member} did not list lease {id:x}"))
     }
 
-    /// The answer of a member that serves.
-    async fn answer(
+    /// Retries `request` at `member` until it succeeds or the deadline passes.
+    async fn call_until_ok(
         &self,
         client: &mut Client,
         member: Member,
@@ -138,31 +137,38 @@ impl Attempt<'_> {
         loop {
             let called = client.call(member, request.clone(), self.call_ns()).await;
             let Some(error) = called.error() else {
-                return Ok(called.response().expect("no error, so an answer").clone());
+                return Ok(called
+                    .response()
+                    .expect("a call without an error has a response")
+                    .clone());
             };
             if self.late() {
-                return Err(format!("{member} said {error}, and nothing is wrong with it"));
+                return Err(format!(
+                    "a request to {member} kept failing with no fault active: {error}"
+                ));
             }
             client.pause(RETRY_NS).await;
         }
     }
 
-    /// Every lease runs out: nobody renews any. What hangs on one would go at some later time.
-    async fn leases_are_over(&self, client: &mut Client) -> Result<(), String> {
+    /// Waits until all leases have expired, so that no expiry deletes keys during the later steps.
+    async fn leases_expire(&self, client: &mut Client) -> Result<(), String> {
         let Some(&member) = self.members().first() else { return Ok(()) };
-        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS + OVER_WITHIN_NS;
+        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS + EXPIRY_WITHIN_NS;
         loop {
             let request = Request::LeaseLeases(LeaseLeasesRequest {});
             let called = client.call(member, request, self.call_ns()).await;
             let left = match called.response() {
                 Some(Response::LeaseLeases(answer)) if answer.leases.is_empty() => return Ok(()),
                 Some(Response::LeaseLeases(answer)) => {
-                    format!("{} leases live on", answer.leases.len())
+                    format!("{} leases remain", answer.leases.len())
                 }
                 _ => called.error().unwrap_or_default(),
             };
             if self.run.environment.now_ns() >= until_ns {
-                return Err(format!("nobody renews a lease, and still, at {member}: {left}"));
+                return Err(format!(
+                    "leases did not expire although none was renewed; LeaseLeases at {member}: {left}"
+                ));
             }
             client.pause(5 * RETRY_NS).await;
         }

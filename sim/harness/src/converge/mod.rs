@@ -1,22 +1,22 @@
 //! The converge phase: checks that the cluster recovers after the last fault.
 //!
-//! Every fault is healed and every member is started. Within the plan's time to converge:
+//! Every fault is healed and every member is started. Within the plan's convergence timeout:
 //!
 //! 1. a put through each member must succeed,
 //! 2. each learner must be promoted,
-//! 3. the plan's directed tests run (`script`), and the time starts over after each,
+//! 3. the plan's directed tests run (`script`), and the timeout restarts after each,
 //! 4. every member must list a new lease with its keys, and then all leases must expire,
-//! 5. all members must reach one revision, with one compact revision and one hash,
-//! 6. the evidence watcher of each member must deliver every event up to that revision,
+//! 5. all members must reach the same revision, compact revision and hash,
+//! 6. each member's evidence watcher, which watches all keys, must deliver every event up to that revision,
 //! 7. every member must report that it is healthy.
 //!
-//! One more put must then change every member's hash, since a hash that ignores a change proves nothing. The cluster
-//! stays idle for two seconds, which the history marks with a `quiesced` record: events that were due at its start must
-//! arrive by its end, and members must free the memory of finished work. Last, the whole store of each member is read
-//! with serializable reads, at the current and an older revision, so that the checker compares it with its model.
+//! In step 5, one more put must change every member's hash, since a hash that ignores changes proves nothing. After
+//! step 7 the cluster stays idle for two seconds, which the history marks with a `quiesced` record: pending watch
+//! events must arrive by its end, and members must free the memory of finished work. Last, each member's store is read
+//! with serializable reads, at the current and an older revision, so that the checker can compare it with its model.
 //!
-//! A member that is down for good counts as missing, unless its repair needs an operator by design. If faults have
-//! damaged a quorum of disks (in an unrestricted plan), no progress is required.
+//! A member that stays down fails the phase, unless its repair needs an operator by design. If faults have damaged so
+//! many disks that no intact quorum is left (only in an unrestricted plan), no progress is required.
 //!
 //! Different hashes at the same compact revision are a violation. Anything else that is missing at the deadline is a
 //! failure to converge.
@@ -52,26 +52,26 @@ use crate::run_context::RunContext;
 use mettle_scenarios::directed::DirectedTest;
 
 const MILLISECOND_NS: u64 = 1_000_000;
-/// Between two attempts at what is still missing.
+/// Delay before a failed step is retried.
 const RETRY_NS: u64 = 100 * MILLISECOND_NS;
 
-/// Asks until the answer is yes, or the deadline has passed.
+/// Runs the converge phase until all steps succeed or one of them times out.
 pub async fn run(run: &RunContext, client: Client) -> Convergence {
-    match asked(run, client).await {
+    match run_steps(run, client).await {
         Convergence::Missed { reason } if run.atlas.is_short(run.plan.members) => {
             Convergence::NotOwed { reason }
         }
         Convergence::Missed { reason } => {
             let given_up = run.cluster.exits().into_iter().filter(|exit| exit.last);
-            let told = given_up
-                .map(|exit| format!("; m{} is down for good: {}", exit.member, exit.reason));
-            Convergence::Missed { reason: reason + &told.collect::<String>() }
+            let exits = given_up
+                .map(|exit| format!("; m{} is permanently down: {}", exit.member, exit.reason));
+            Convergence::Missed { reason: reason + &exits.collect::<String>() }
         }
         other => other,
     }
 }
 
-async fn asked(run: &RunContext, mut client: Client) -> Convergence {
+async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
     let began_ns = run.environment.now_ns();
     let deadline_ns = began_ns + run.plan.converge_ns;
     let mut attempt = Attempt { run, deadline_ns, puts: 0 };
@@ -86,7 +86,7 @@ async fn asked(run: &RunContext, mut client: Client) -> Convergence {
     }
     let members = attempt.members();
     if members.is_empty() {
-        return Convergence::Missed { reason: "no member runs any more".to_owned() };
+        return Convergence::Missed { reason: "all members are permanently down".to_owned() };
     }
     let revision = match attempt.read(&mut client, &members).await {
         Ok(revision) => revision,
@@ -124,10 +124,10 @@ async fn asked(run: &RunContext, mut client: Client) -> Convergence {
     Convergence::Converged { after_ns: quiet_ns - began_ns, revision }
 }
 
-/// How long a whole cluster is then left alone: what watchers are owed arrives well within.
+/// Length of the final idle period, which is ample for pending watch events to arrive.
 const QUIESCED_NS: u64 = 2_000 * MILLISECOND_NS;
 
-/// A put without anything special.
+/// Builds a put with default options.
 fn put(key: &str, value: String) -> Request {
     let (key, value) = (Blob::from(key), Blob::from(value));
     Request::Put(PutRequest { key, value, ..PutRequest::default() })
@@ -143,7 +143,7 @@ impl Attempt<'_> {
     /// Starts every member, waits for progress, and runs the directed tests.
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
-        // This test needs the members as the faults left them.
+        // `BareQuorum` must run before all members are healed.
         let (first, rest) =
             tests.split_at(tests.partition_point(|it| *it == DirectedTest::BareQuorum));
         self.directed(client, first).await?;
@@ -172,9 +172,10 @@ impl Attempt<'_> {
         self.run.environment.now_ns() >= self.deadline_ns
     }
 
-    /// All members but those that may be down for good. Who was given up while a fault held runs again.
+    /// Returns the members that must converge: all except those that are allowed to stay down. A member that the
+    /// supervisor stopped restarting during a fault is started again, and is included.
     fn members(&self) -> Vec<Member> {
-        let gone = given_up::for_a_reason(self.run);
+        let gone = given_up::allowed_to_stay_down(self.run);
         Member::all(self.run.plan.members).filter(|member| !gone.contains(member)).collect()
     }
 
@@ -182,7 +183,7 @@ impl Attempt<'_> {
         self.run.plan.traffic.deadline_ns
     }
 
-    /// A put through this member succeeds, unless the member turns out to be down for good.
+    /// Retries a put through `member` until it succeeds, the member may stay down, or the deadline passes.
     async fn progress(&mut self, client: &mut Client, member: Member) -> Result<(), String> {
         loop {
             self.puts += 1;
@@ -193,19 +194,19 @@ impl Attempt<'_> {
                 return Ok(());
             }
             if self.late() {
-                return Err(format!("no put through {member} succeeded, the last said {error}"));
+                return Err(format!("no put through {member} succeeded; last error: {error}"));
             }
             client.pause(RETRY_NS).await;
         }
     }
 
-    /// Whoever joined as a learner has caught up, and votes.
+    /// Waits until every learner has been promoted to voter.
     async fn all_vote(&self, client: &Client) -> Result<(), String> {
         let Some(&member) = self.members().first() else { return Ok(()) };
         loop {
             let missing = match client.member_list(member, true, self.call_ns()).await {
                 Ok(listed) => {
-                    // Whoever may be down for good cannot catch up.
+                    // Ignore learners that are allowed to stay down, since they cannot catch up.
                     let urls: Vec<String> = self.members().into_iter().map(peer_url).collect();
                     let is_due = |member: &Listed| {
                         member.is_learner && member.peer_urls.iter().any(|url| urls.contains(url))
@@ -213,9 +214,9 @@ impl Attempt<'_> {
                     let Some(learner) = listed.members.into_iter().find(is_due) else {
                         return Ok(());
                     };
-                    format!("{} at {:?} is a learner still", learner.name, learner.peer_urls)
+                    format!("learner {} at {:?} was not promoted", learner.name, learner.peer_urls)
                 }
-                Err(status) => format!("{member} does not list the members: {}", status.message()),
+                Err(status) => format!("MemberList failed at {member}: {}", status.message()),
             };
             if self.late() {
                 return Err(missing);
@@ -224,17 +225,17 @@ impl Attempt<'_> {
         }
     }
 
-    /// Every member says that it serves.
+    /// Waits until each of `members` reports `SERVING` to a health check.
     async fn serve(&self, client: &Client, members: &[Member]) -> Result<(), String> {
         for member in members {
             loop {
-                let answer = client.health(*member, self.call_ns()).await;
+                let response = client.health(*member, self.call_ns()).await;
                 let serving = i32::from(ServingStatus::Serving);
-                if answer.is_ok_and(|health| health.status == serving) {
+                if response.is_ok_and(|health| health.status == serving) {
                     break;
                 }
                 if self.late() {
-                    return Err(format!("{member} does not say that it serves"));
+                    return Err(format!("{member} did not report healthy before the deadline"));
                 }
                 client.pause(RETRY_NS).await;
             }
@@ -242,7 +243,7 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Every evidence watcher was given everything up to `revision`.
+    /// Waits until each member's evidence watcher has received all events up to `revision`.
     async fn watched(
         &self,
         client: &Client,
@@ -258,8 +259,8 @@ impl Attempt<'_> {
             if self.late() {
                 let delivered = self.run.recorder.delivered_by(*member);
                 return Err(format!(
-                    "the watcher of every key at {member} was given events up to revision \
-                     {delivered} of {revision}"
+                    "the watch on all keys at {member} received events only up to revision \
+                     {delivered}, expected {revision}"
                 ));
             }
             client.pause(RETRY_NS).await;

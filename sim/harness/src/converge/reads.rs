@@ -1,4 +1,4 @@
-//! Reads of everything: through each member as the cluster has it, and from each member alone.
+//! The final reads of the whole key space: linearizable through each member, and serializable from each member's store.
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 
@@ -6,11 +6,11 @@ use super::{Attempt, RETRY_NS};
 use crate::client::Client;
 use crate::member::Member;
 
-/// Keys in one page of the last reads.
+/// Maximum number of keys per page of a serializable read.
 const PAGE: i64 = 256;
 
 impl Attempt<'_> {
-    /// A read of everything through each member; the revision it answers.
+    /// Reads all keys through each member, retrying while any key has a lease. Returns the highest revision seen.
     pub(super) async fn read(
         &mut self,
         client: &mut Client,
@@ -32,10 +32,10 @@ impl Attempt<'_> {
                         revision = answer.header.map_or(0, |header| header.revision).max(revision);
                         break;
                     };
-                    format!("{member} has a key on the lease {:x}, which is over", left.lease)
+                    format!("{member} still has a key attached to expired lease {:x}", left.lease)
                 } else {
                     let error = called.error().unwrap_or_default();
-                    format!("no full read through {member} succeeded, the last said {error}")
+                    format!("no read of all keys through {member} succeeded; last error: {error}")
                 };
                 if self.late() {
                     return Err(missing);
@@ -46,7 +46,8 @@ impl Attempt<'_> {
         Ok(revision)
     }
 
-    /// Reads a member's whole store from that member alone, as it is and as it was.
+    /// Reads all keys from `member` with serializable reads: at its current revision, at `revision`, and at an older
+    /// one.
     pub(super) async fn read_own(
         &self,
         client: &mut Client,
@@ -61,7 +62,7 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Reads a member's whole store page by page, at a revision, or at present for 0.
+    /// Reads a member's store page by page at revision `at`, where 0 means the current revision.
     async fn pages(&self, client: &mut Client, member: Member, at: i64) -> Result<(), String> {
         let mut key = Blob::from(&[0u8]);
         let mut revision = at;
@@ -79,7 +80,7 @@ impl Attempt<'_> {
                 if self.late() {
                     let error = called.error().unwrap_or_default();
                     return Err(format!(
-                        "no read of {member}'s own store succeeded, the last said {error}"
+                        "no serializable read at {member} succeeded; last error: {error}"
                     ));
                 }
                 client.pause(RETRY_NS).await;

@@ -17,8 +17,8 @@ use crate::trace::Kind;
 
 /// The steps of a directed test.
 pub(super) trait Script {
-    /// Injects the test's faults, checks the responses, and heals the faults. If the cluster is in no state for the
-    /// test, it returns at once. The error says how the cluster failed to recover.
+    /// Injects the test's faults, checks the responses, and heals the faults. Returns `Ok` immediately if the test's
+    /// preconditions do not hold. An error describes how the cluster failed to recover.
     fn run(
         attempt: &mut Attempt<'_>,
         client: &mut Client,
@@ -26,7 +26,7 @@ pub(super) trait Script {
     ) -> impl Future<Output = Result<(), String>> + Send;
 }
 
-/// A [`Script`] without its type.
+/// A type-erased [`Script`].
 pub(super) type Runner = for<'a> fn(
     &'a mut Attempt<'_>,
     &'a mut Client,
@@ -53,9 +53,10 @@ fn script(test: DirectedTest) -> Option<Runner> {
     }
 }
 
-/// The random stream of a test, after the draw that put it into the plan. `None` if the run cannot have the test.
+/// Returns a test's random stream, advanced past the draw that selects the test, or `None` if the run cannot support
+/// it.
 pub(super) fn stream(run: &RunContext, test: DirectedTest) -> Option<Stream> {
-    // The other tests use more of etcd's API than keys and leases.
+    // Only these two tests work with a system that implements just the key-value and lease APIs.
     let is_supported = run.custom.system.has_hashes()
         || matches!(test, DirectedTest::BareQuorum | DirectedTest::LaggingLeaseReader);
     let mut stream = run.environment.streams_now().open(test.stream(), 0, 0);
@@ -64,7 +65,7 @@ pub(super) fn stream(run: &RunContext, test: DirectedTest) -> Option<Stream> {
 }
 
 impl Attempt<'_> {
-    /// Runs the tests in order, each as an interval of the timeline. The time to converge starts over after each.
+    /// Runs the tests in order, records each in the timeline, and restarts the deadline after each.
     pub(super) async fn directed(
         &mut self,
         client: &mut Client,
@@ -86,19 +87,19 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Whether no member is down for good.
+    /// Returns whether all members take part, that is, none is allowed to stay down.
     #[cfg(madsim)]
     pub(super) fn has_all_members(&self) -> bool {
         self.members().len() == self.run.plan.members as usize
     }
 
-    /// The leader, if no member is down for good.
+    /// Returns the leader, if all members take part.
     #[cfg(madsim)]
     pub(super) fn leader_of_all(&self) -> Option<Member> {
         self.run.observer.leader().filter(|_| self.has_all_members())
     }
 
-    /// The leader and the first other member.
+    /// Returns the leader and the first other member.
     pub(super) fn leader_and_follower(&self) -> Option<(Member, Member)> {
         let members = self.members();
         let leader = self.run.observer.leader().filter(|leader| members.contains(leader))?;

@@ -20,17 +20,20 @@ impl Attempt<'_> {
                     break;
                 }
                 if self.late() {
-                    return Err(format!("{member} tells of an error in a whole cluster: {errors}"));
+                    return Err(format!(
+                        "Status at {member} reports an error with no fault active: {errors}"
+                    ));
                 }
                 client.pause(RETRY_NS).await;
             }
         }
         #[cfg(madsim)]
-        self.are_where_they_say(client, members).await?;
+        self.client_urls_are_current(client, members).await?;
         self.serve(client, members).await
     }
 
-    /// A member that calls itself a learner lists itself as one. A member that starts again may be behind for a moment.
+    /// Waits until a member's `Status` and `MemberList` agree on whether it is a learner. They may briefly differ at
+    /// startup.
     async fn is_listed_as_learner(&self, client: &Client, member: Member) -> Result<(), String> {
         let until_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
         while self.run.environment.now_ns() < until_ns {
@@ -45,24 +48,32 @@ impl Attempt<'_> {
             }
             client.pause(RETRY_NS).await;
         }
-        Err(format!("{member} lists itself as a voter, and its status says that it is a learner"))
+        Err(format!("{member} is a voter in its MemberList but a learner in its Status"))
     }
 
-    /// Each member is listed at the client URL that it gave at its last start.
+    /// Waits until each member is listed with the client URL that it advertised at its last start.
     #[cfg(madsim)]
-    async fn are_where_they_say(&self, client: &Client, members: &[Member]) -> Result<(), String> {
+    async fn client_urls_are_current(
+        &self,
+        client: &Client,
+        members: &[Member],
+    ) -> Result<(), String> {
         for (at, member) in members.iter().zip(members.iter().rev()) {
             loop {
                 let url = crate::host::client_url(*member, self.run.cluster.life(*member));
                 let listed = match client.member_list(*at, true, self.call_ns()).await {
-                    Ok(answer) if answer.members.iter().any(|it| it.client_urls == [&url[..]]) => {
+                    Ok(response)
+                        if response.members.iter().any(|it| it.client_urls == [&url[..]]) =>
+                    {
                         break;
                     }
-                    Ok(answer) => format!("{:?}", answer.members),
+                    Ok(response) => format!("{:?}", response.members),
                     Err(status) => status.message().to_owned(),
                 };
                 if self.late() {
-                    return Err(format!("{at} does not list {member} at {url}: {listed}"));
+                    return Err(format!(
+                        "MemberList at {at} does not show {member} with client URL {url}: {listed}"
+                    ));
                 }
                 client.pause(RETRY_NS).await;
             }

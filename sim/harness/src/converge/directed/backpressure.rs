@@ -1,7 +1,7 @@
-//! Writes are held back, and the leader stays in office: its log is behind, the way to the leader is full, or a handover
-//! comes to nothing. Small writes overtake large ones meanwhile.
+//! Directed tests: writes are delayed by a stalled WAL, a full outbox, or a failed leadership transfer.
 //!
-//! No election and no broken connection makes a member hand the writes out anew. Each write is answered all the same.
+//! Small writes can overtake large ones during the delay. There is no election or reconnect that would make a member
+//! resubmit its proposals, yet every write must get a response.
 
 use std::time::Duration;
 
@@ -19,15 +19,15 @@ use crate::net::LinkFault;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-const HOLDS: FaultId = FaultId(DirectedTest::WalBackpressure.id());
+const FAULT: FaultId = FaultId(DirectedTest::WalBackpressure.id());
 
-/// A log is behind when it has done nothing for so many heartbeats.
-const BEHIND_BEATS: u32 = 6;
+/// Heartbeat intervals without WAL progress after which the leader applies backpressure.
+const STALLED_HEARTBEATS: u32 = 6;
 
-/// A log that is behind takes one write of this size, and not two.
+/// A value size for which a stalled WAL admits one write but not two.
 const LARGE_BYTES: usize = 34 << 10;
 
-/// Time for a few messages, and short beside an election timeout.
+/// Long enough for a few messages, and much shorter than an election timeout.
 const STEP: Duration = Duration::from_millis(20);
 
 pub(super) struct WalBackpressure;
@@ -39,7 +39,7 @@ impl Script for WalBackpressure {
         _: &mut Stream,
     ) -> Result<(), String> {
         let Some(steps) = Steps::begin(attempt, client) else { return Ok(()) };
-        steps.log_is_behind(&attempt.members()).await;
+        steps.stall_wal(&attempt.members()).await;
         end(attempt, steps.from_ns, client).await
     }
 }
@@ -57,7 +57,7 @@ impl Script for OutboxBackpressure {
         else {
             return Ok(());
         };
-        steps.way_is_full(follower).await;
+        steps.fill_outbox(follower).await;
         end(attempt, steps.from_ns, client).await
     }
 }
@@ -73,7 +73,7 @@ impl Script for FailedTransfer {
         let Some(steps) = Steps::begin(attempt, client) else { return Ok(()) };
         let followers: Vec<Member> =
             attempt.members().into_iter().filter(|it| *it != steps.leader).collect();
-        steps.handover_fails(followers[0], followers[1]).await;
+        steps.fail_transfer(followers[0], followers[1]).await;
         end(attempt, steps.from_ns, client).await
     }
 }
@@ -102,64 +102,66 @@ impl<'a> Steps<'a> {
         })
     }
 
-    /// All disks hang for a moment, so nobody could do better than the leader.
-    async fn log_is_behind(&self, members: &[Member]) {
+    /// Briefly stalls all disks under writes. Stalling only the leader's disk would make it step down.
+    async fn stall_wal(&self, members: &[Member]) {
         let Steps { run, leader, .. } = *self;
         let beat = Duration::from_millis(run.plan.cluster.heartbeat_ms);
         for member in members {
-            run.environment.disk.inject(HOLDS, *member, DiskFault::Stall);
+            run.environment.disk.inject(FAULT, *member, DiskFault::Stall);
         }
-        let behind = BEHIND_BEATS * beat;
+        let behind = STALLED_HEARTBEATS * beat;
         let writes = [
             (Duration::ZERO, 0),
             (behind, LARGE_BYTES),
             (behind + STEP, LARGE_BYTES),
             (behind + 2 * STEP, 0),
         ];
-        let goes_on = async {
+        let resumes = async {
             run.sleep(behind + 3 * STEP + beat).await;
-            run.environment.disk.heal(HOLDS);
+            run.environment.disk.heal(FAULT);
         };
-        self.judge(leader, &writes, goes_on, "the log was behind").await;
+        self.check_writes(leader, &writes, resumes, "a stalled WAL").await;
     }
 
-    /// A follower stands still for a moment, and then finds more writes than its outbox takes.
-    async fn way_is_full(&self, follower: Member) {
+    /// Briefly freezes a follower, so that it resumes to more writes than its outbox can hold.
+    async fn fill_outbox(&self, follower: Member) {
         let run = self.run;
         let bytes = run.plan.limits.outbox_bytes as usize / 2;
         let writes = [bytes, bytes, bytes, 0].map(|bytes| (Duration::ZERO, bytes));
-        // Client and follower connect for the first write.
+        // This write opens the connections from the client to the follower and on to the leader.
         self.write(follower, "first".to_owned(), 0).await;
-        run.cluster.pause(follower, HOLDS);
-        let goes_on = async {
+        run.cluster.pause(follower, FAULT);
+        let resumes = async {
             run.sleep(2 * STEP).await;
-            run.cluster.resume(follower, HOLDS);
+            run.cluster.resume(follower, FAULT);
         };
-        self.judge(follower, &writes, goes_on, "the way to the leader was full").await;
+        self.check_writes(follower, &writes, resumes, "a full outbox to the leader").await;
     }
 
-    /// The leader is told to hand over to a member that does not hear the leader, and gives up after a while.
-    async fn handover_fails(&self, heir: Member, follower: Member) {
+    /// Writes while the leader tries to transfer leadership to an unreachable member, until the transfer times out.
+    async fn fail_transfer(&self, successor: Member, follower: Member) {
         let Steps { run, client, leader, .. } = *self;
         let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
         let net = &run.environment.net;
-        net.inject(HOLDS, Host::Member(leader), Host::Member(heir), LinkFault::Clog);
-        // The heir lacks this entry, so no order to campaign waits on the link.
+        net.inject(FAULT, Host::Member(leader), Host::Member(successor), LinkFault::Clog);
+        // The transferee misses this entry, so the leader queues no `TimeoutNow` on the blocked link.
         self.write(follower, "first".to_owned(), 0).await;
         let writes = [(3 * STEP, 0)];
         let given_up = || run.sleep(Duration::from_nanos(election_ns) + 4 * STEP);
-        let at = |member| self.judge(member, &writes, given_up(), "a handover came to nothing");
-        let order = client.hand_over(leader, heir, election_ns);
+        let at =
+            |member| self.check_writes(member, &writes, given_up(), "a failed leadership transfer");
+        let order = client.hand_over(leader, successor, election_ns);
         let _ = Box::pin(join3(order, at(leader), at(follower))).await;
-        net.heal(HOLDS);
+        net.heal(FAULT);
     }
 
-    /// Writes so many bytes after each of the times, and once more when the obstacle is gone.
-    async fn judge(
+    /// Sends `writes`, given as (delay, value size), and one more write after `resumes` has ended the backpressure.
+    /// Reports a violation if that write completes and an earlier one stays pending.
+    async fn check_writes(
         &self,
         at: Member,
         writes: &[(Duration, usize)],
-        goes_on: impl Future<Output = ()>,
+        resumes: impl Future<Output = ()>,
         why: &str,
     ) {
         let run = self.run;
@@ -168,7 +170,7 @@ impl<'a> Steps<'a> {
             self.write(at, number.to_string(), *bytes).await
         });
         let later = async {
-            goes_on.await;
+            resumes.await;
             run.sleep(STEP).await;
             self.write(at, "later".to_owned(), 0).await
         };
@@ -178,14 +180,14 @@ impl<'a> Steps<'a> {
             .find_map(|write| write.left_waiting_ms(run, checks::BACKPRESSURE_RELEASED, &later));
         if let Some(waited_ms) = left {
             let reason = format!(
-                "{why} under a write at {at}; the write has no answer {waited_ms} ms after {at} \
-                 answered a later one"
+                "a write at {at} that was delayed by {why} still had no response {waited_ms} ms \
+                 after {at} completed a later write"
             );
             run.broken(checks::BACKPRESSURE_RELEASED, reason);
         }
     }
 
-    /// Puts a value of at least so many bytes, and waits until the cluster has to serve again.
+    /// Puts a value of at least `bytes` bytes, with the timeout of [`delayed_write::write`].
     async fn write(&self, at: Member, name: String, bytes: usize) -> Ended {
         let value = format!("held_back.{at}.{name}{}", ".".repeat(bytes));
         delayed_write::write(self.run, self.client, at, "converge.held_back", value).await

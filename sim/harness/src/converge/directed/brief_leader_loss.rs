@@ -1,5 +1,7 @@
-//! Nobody leads for a moment, again and again: whoever asked for a leader goes on with its watch. The watch ends when
-//! three looks in a row, an election timeout apart, find no leader; a moment here is shorter than that.
+//! Directed test: a member briefly loses its leader several times. A watch with `hasleader` must continue.
+//!
+//! Such a watch ends only after three consecutive polls, one election timeout apart, find no leader. Each loss here is
+//! shorter than that.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -15,11 +17,11 @@ use crate::stream::{FaultId, Stream};
 
 const FREEZE: FaultId = FaultId(DirectedTest::BriefLeaderLoss.id());
 
-/// So often nobody leads.
-const MOMENTS: u64 = 4;
+/// Number of times that the member loses its leader.
+const LOSSES: u64 = 4;
 
-/// What comes afterwards needs so long.
-const SPARED_NS: u64 = 10_000 * MILLISECOND_NS;
+/// Time that must remain before the deadline once the watch has ended.
+const MARGIN_NS: u64 = 10_000 * MILLISECOND_NS;
 
 pub(super) struct BriefLeaderLoss;
 
@@ -31,20 +33,20 @@ impl Script for BriefLeaderLoss {
     ) -> Result<(), String> {
         let (run, members) = (attempt.run, &attempt.members());
         let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
-        let until_ns = run.environment.now_ns() + 5 * MOMENTS * election_ns;
-        if !attempt.has_all_members() || until_ns + SPARED_NS > attempt.deadline_ns {
+        let until_ns = run.environment.now_ns() + 5 * LOSSES * election_ns;
+        if !attempt.has_all_members() || until_ns + MARGIN_NS > attempt.deadline_ns {
             return Ok(());
         }
         let alone = members[stream.below(members.len() as u64) as usize];
         let rest: Vec<Member> = members.iter().copied().filter(|other| *other != alone).collect();
-        let life = run.cluster.life(alone);
+        let incarnation = run.cluster.life(alone);
         let mut beside = client.beside();
         let mut listening = pin!(beside.listen(watch(alone, until_ns, attempt.call_ns()), |_| {}));
-        for _ in 0..MOMENTS {
+        for _ in 0..LOSSES {
             let is_led = tokio::select! {
                 biased;
                 _ = &mut listening => return Ok(()),
-                is_led = attempt.is_led_for_long(client, alone) => is_led,
+                is_led = attempt.has_stable_leader(client, alone) => is_led,
             };
             if !is_led {
                 break;
@@ -63,8 +65,9 @@ impl Script for BriefLeaderLoss {
             }
             let now_ns = run.environment.now_ns();
             run.exempt_since(&rest, from_ns);
-            // A member that finds rot in its state ends, and all its watches with it. `members_stay_up` judges that end.
-            if run.cluster.life(alone) != life || !run.cluster.running().contains(&alone) {
+            // A member that finds corruption exits, which ends its watches. The `members_stay_up` check covers that
+            // exit.
+            if run.cluster.life(alone) != incarnation || !run.cluster.running().contains(&alone) {
                 return Ok(());
             }
             if over != Some(WatchOver::Left) {
@@ -74,7 +77,7 @@ impl Script for BriefLeaderLoss {
             if over != WatchOver::Left {
                 let after_ms = (now_ns - from_ns) / MILLISECOND_NS;
                 let reason = format!(
-                    "{alone} ended a watch that asked for a leader {after_ms} ms after the others fell silent"
+                    "{alone} ended a watch with `hasleader` only {after_ms} ms after its peers were frozen"
                 );
                 run.broken(checks::NO_LEADER_BRIEFLY, reason);
             }
@@ -86,17 +89,18 @@ impl Script for BriefLeaderLoss {
 }
 
 impl Attempt<'_> {
-    /// Waits until a member has named one leader of one term for two election timeouts.
-    async fn is_led_for_long(&self, client: &Client, member: Member) -> bool {
+    /// Waits until `member` has reported the same leader and term for two election timeouts. Returns false at the
+    /// deadline.
+    async fn has_stable_leader(&self, client: &Client, member: Member) -> bool {
         let long_ns = 2 * self.run.plan.cluster.election_ms * MILLISECOND_NS;
-        let (mut office, mut since_ns) = (None, 0);
+        let (mut leadership, mut since_ns) = (None, 0);
         while !self.late() {
             let status = client.status(member, self.call_ns()).await.ok();
             let named = status.map(|status| (status.raft_term, status.leader));
             let named = named.filter(|(_, leader)| *leader != 0);
             let now_ns = self.run.environment.now_ns();
-            if named.is_none() || named != office {
-                (office, since_ns) = (named, now_ns);
+            if named.is_none() || named != leadership {
+                (leadership, since_ns) = (named, now_ns);
             } else if now_ns - since_ns >= long_ns {
                 return true;
             }
@@ -106,7 +110,7 @@ impl Attempt<'_> {
     }
 }
 
-/// A watch that is to end when nobody leads.
+/// Builds a watch with `hasleader`, which the member ends if it has no leader.
 fn watch(member: Member, until_ns: u64, deadline_ns: u64) -> Listen {
     let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
     Listen {

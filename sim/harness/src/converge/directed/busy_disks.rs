@@ -1,7 +1,7 @@
-//! Disks that turn: a whole cluster whose syncs take as long as on a spinning disk, under steady writes.
+//! Directed test: every fsync is as slow as on a spinning disk, under steady writes. Members must stay healthy.
 //!
-//! Storage always works on something then, and no disk hangs: whoever leads stays, and every member serves. Each
-//! member has two writers, so that its disk is never idle. An idle moment would hide the mistake.
+//! The disks are always busy but never stalled. Each member has two writers so that its disk is never idle, because an
+//! idle moment would hide a stall detector that mistakes a busy disk for a stalled one.
 
 use std::time::Duration;
 
@@ -17,15 +17,15 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-const TURNS: FaultId = FaultId(DirectedTest::BusyDisks.id());
+const FAULT: FaultId = FaultId(DirectedTest::BusyDisks.id());
 
-/// So many syncs fit into the time between two heartbeats.
+/// Number of slowed fsyncs that fit into one heartbeat interval.
 const SYNCS_A_HEARTBEAT: u64 = 3;
 
-/// Writers at each member: one is always behind another.
+/// Writers per member. With two, one write is always queued behind the other.
 const WRITERS: u32 = 2;
 
-/// The writes go on for so many election timeouts. A disk hangs when it does nothing for one.
+/// Duration of the writes, in election timeouts. A disk counts as stalled after one timeout without progress.
 const ELECTIONS: u64 = 3;
 
 pub(super) struct BusyDisks;
@@ -43,20 +43,21 @@ impl Script for BusyDisks {
         let election_ns = cluster.election_ms * MILLISECOND_NS;
         let until_ns = run.environment.now_ns() + ELECTIONS * election_ns;
         for member in members {
-            disks.inject(TURNS, *member, DiskFault::SyncsAtLeast { least_ns });
+            disks.inject(FAULT, *member, DiskFault::SyncsAtLeast { least_ns });
         }
         let writers =
             members.iter().flat_map(|member| (0..WRITERS).map(move |number| (*member, number)));
         let writes =
             writers.map(|(member, number)| write(run, client.beside(), member, number, until_ns));
-        let asks = members.iter().map(|member| ask(run, client, *member, 2 * election_ns));
-        join(join_all(writes), join_all(asks)).await;
-        disks.heal(TURNS);
+        let health_checks =
+            members.iter().map(|member| check_health(run, client, *member, 2 * election_ns));
+        join(join_all(writes), join_all(health_checks)).await;
+        disks.heal(FAULT);
         Ok(())
     }
 }
 
-/// Puts one value after the other.
+/// Writes sequentially through `member` until `until_ns`.
 async fn write(run: &RunContext, mut client: Client, member: Member, number: u32, until_ns: u64) {
     let mut written = 0;
     while run.environment.now_ns() < until_ns {
@@ -67,15 +68,15 @@ async fn write(run: &RunContext, mut client: Client, member: Member, number: u32
     }
 }
 
-/// Asks after a while whether the member serves: twice, since a word may be late.
-async fn ask(run: &RunContext, client: &Client, member: Member, after_ns: u64) {
+/// Checks the member's health after `after_ns`. Retries once, because the reported status can lag.
+async fn check_health(run: &RunContext, client: &Client, member: Member, after_ns: u64) {
     run.sleep(Duration::from_nanos(after_ns)).await;
     for _ in 0..2 {
         let health = client.health(member, run.plan.traffic.deadline_ns).await;
         if health.is_ok() {
             run.looked(checks::BUSY_DISK);
         }
-        // A member that has just found damage in its state answers nobody.
+        // A failed call is no violation: a member that has just found corruption rejects all requests.
         if health.is_ok_and(|health| health.status != i32::from(ServingStatus::Serving)) {
             run.sleep(Duration::from_nanos(RETRY_NS)).await;
         } else {
@@ -84,6 +85,6 @@ async fn ask(run: &RunContext, client: &Client, member: Member, after_ns: u64) {
     }
     run.broken(
         checks::BUSY_DISK,
-        format!("{member} says that it does not serve, and its disk is only busy"),
+        format!("{member} reported unhealthy although its slow disk kept making progress"),
     );
 }

@@ -1,7 +1,7 @@
-//! The last write that a member acknowledged rots while the member is down. Only the seal of the log shows that the
-//! write had been durable. The observer judges what the member makes of that log.
+//! Directed test: a stopped member's last acknowledged WAL write is corrupted. The member must be repaired.
 //!
-//! Only in plans with rot in a log, and at a member whose copy a fault has damaged before.
+//! Only the seal record after that write shows that it was durable and not torn. The observer checks how the member
+//! recovers this WAL. The test needs a plan with WAL bit rot, and targets a member whose disk was already damaged.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,15 +14,15 @@ use crate::disk::{FileClass, Volume};
 use crate::observe::Damage;
 use crate::stream::{FaultId, Stream};
 
-const ROTS: FaultId = FaultId(DirectedTest::CorruptWalTail.id());
+const FAULT: FaultId = FaultId(DirectedTest::CorruptWalTail.id());
 
-/// An idle log has sealed itself after so long.
+/// Time after which an idle WAL has appended its seal record.
 const SEALED_NS: u64 = 700 * MILLISECOND_NS;
 
-/// Every write of a log begins on a page of its own.
+/// Every WAL write starts on a new page of this size.
 const PAGE: usize = 4096;
 
-/// Where the first batch of a segment has its magic. The old batches in a recycled segment have another.
+/// Position of the first batch's magic number in a segment. Stale batches in a recycled segment have a different one.
 const MAGIC: Range<usize> = 60..64;
 
 pub(super) struct CorruptWalTail;
@@ -45,13 +45,13 @@ impl Script for CorruptWalTail {
         }
         run.sleep(Duration::from_nanos(SEALED_NS)).await;
         let from_ns = run.environment.now_ns();
-        if !run.cluster.kill(member, ROTS) {
+        if !run.cluster.kill(member, FAULT) {
             return Ok(());
         }
         run.observer.disk_damaged(member, Damage::FromNowOn);
-        run.environment.disk.with(member, rot);
-        run.cluster.disk_fault(member, ROTS, FileClass::Wal);
-        run.cluster.release(member, ROTS);
+        run.environment.disk.with(member, corrupt);
+        run.cluster.disk_fault(member, FAULT, FileClass::Wal);
+        run.cluster.release(member, FAULT);
         let mut recovered = attempt.recover(client, members.clone()).await;
         if recovered.is_ok() {
             recovered = attempt.all_vote(client).await;
@@ -61,14 +61,14 @@ impl Script for CorruptWalTail {
     }
 }
 
-/// Flips a bit in the last write but one of the last segment.
-fn rot(volume: &mut Volume, now_ns: u64) {
+/// Flips a bit in the second-to-last write of the last segment. The last write is the seal.
+fn corrupt(volume: &mut Volume, now_ns: u64) {
     let files = volume.durable_files(now_ns, "wal");
     let last = files.into_iter().rfind(|(name, ..)| name.strip_suffix(".wal").is_some());
     let Some((_, file, bytes)) = last else { return };
     let Some(magic) = bytes.get(MAGIC) else { return };
     let Some(page) = bytes.chunks(PAGE).rposition(|page| page.starts_with(magic)) else { return };
     if let Some(at) = bytes[..page * PAGE].iter().rposition(|byte| *byte != 0) {
-        volume.rot_at(now_ns, ROTS, file, at as u64);
+        volume.rot_at(now_ns, FAULT, file, at as u64);
     }
 }

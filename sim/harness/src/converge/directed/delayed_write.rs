@@ -1,17 +1,17 @@
-//! A write that a trial puts an obstacle in the way of, and whether its member left the write waiting.
+//! Sends a write that a directed test delays, and detects whether the member left it pending.
 
 use crate::client::Client;
 use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// How a write ended, and when.
+/// The outcome and end time of a write.
 pub(super) struct Ended {
-    is_answered: bool,
+    has_response: bool,
     at_ns: u64,
 }
 
-/// Puts a value, and waits until the cluster has to serve again.
+/// Puts a value. The timeout is the plan's limit for recovery plus its limit for a pending request.
 pub(super) async fn write(
     run: &RunContext,
     client: &Client,
@@ -20,26 +20,27 @@ pub(super) async fn write(
     value: String,
 ) -> Ended {
     let (service, election_ns) = (&run.plan.service, run.plan.cluster.election_ms * MILLISECOND_NS);
-    let owed_ns = service.recovery * election_ns + service.pending_ns;
+    let limit_ns = service.recovery * election_ns + service.pending_ns;
     let mut writer = client.beside();
-    let called = writer.call(at, put(key, value), owed_ns).await;
-    Ended { is_answered: called.response().is_some(), at_ns: run.environment.now_ns() }
+    let called = writer.call(at, put(key, value), limit_ns).await;
+    Ended { has_response: called.response().is_some(), at_ns: run.environment.now_ns() }
 }
 
 impl Ended {
-    /// For how many milliseconds the write had no answer after a `later` one at the same member, if that is too long.
+    /// Returns how many milliseconds this write stayed pending after a `later` write at the same member completed, if
+    /// that exceeds the limit. Also counts a case for the check `rule`.
     ///
-    /// A write may fail for many reasons. No reason keeps a write waiting while its member serves a later one.
-    /// Counts the case for the `rule`.
+    /// A write may fail for many reasons, but it must not stay pending while its member completes later writes.
     pub(super) fn left_waiting_ms(
         &self,
         run: &RunContext,
         rule: &'static str,
         later: &Ended,
     ) -> Option<u64> {
-        let owed_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
-        let is_left = later.is_answered && !self.is_answered && self.at_ns > later.at_ns + owed_ns;
-        if is_left || (later.is_answered && self.is_answered) {
+        let limit_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
+        let is_left =
+            later.has_response && !self.has_response && self.at_ns > later.at_ns + limit_ns;
+        if is_left || (later.has_response && self.has_response) {
             run.looked(rule);
         }
         is_left.then(|| (self.at_ns - later.at_ns) / MILLISECOND_NS)

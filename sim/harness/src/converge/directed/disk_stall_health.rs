@@ -1,4 +1,4 @@
-//! The disk of one member hangs under a write. The member says that it does not serve, whoever leads meanwhile.
+//! Directed test: one member's disk stalls during a write. Whether leader or follower, it must report unhealthy.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-const HANGS: FaultId = FaultId(DirectedTest::DiskStallHealth.id());
+const STALL: FaultId = FaultId(DirectedTest::DiskStallHealth.id());
 
-/// The first question comes after so many election timeouts. A disk hangs when it does nothing for one.
+/// Election timeouts until the first health check. A disk counts as stalled after one timeout without progress.
 const FIRST_ELECTIONS: u64 = 2;
 
-/// The member has to know after so many.
+/// Election timeouts within which the member must report unhealthy.
 const LAST_ELECTIONS: u64 = 4;
 
 pub(super) struct DiskStallHealth;
@@ -38,36 +38,44 @@ impl Script for DiskStallHealth {
         let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
         let write = |name: &str| put("converge.hanging", format!("hanging.{name}"));
         let mut writer = client.beside();
-        // Whoever answers a write gets the next entry, too.
+        // A member that completes this write is caught up, so it will also receive the next entry.
         if writer.call(member, write("before"), election_ns).await.response().is_none() {
             return Ok(());
         }
-        let (from_ns, life) = (run.environment.now_ns(), run.cluster.life(member));
+        let (from_ns, incarnation) = (run.environment.now_ns(), run.cluster.life(member));
         let committed = run.observer.committed_by(member);
-        run.environment.disk.inject(HANGS, member, DiskFault::Stall);
+        run.environment.disk.inject(STALL, member, DiskFault::Stall);
         let written = writer.call(member, write("under"), FIRST_ELECTIONS * election_ns);
-        let (_, hides_it) = join(written, hides_it(run, client, member, election_ns)).await;
-        // A write that was refused is in no log. Where nobody else can commit, only the disk tells of the write.
+        let (_, stays_healthy) =
+            join(written, stays_healthy(run, client, member, election_ns)).await;
+        // Confirm that the write reached this member's log, since a rejected write reaches none. A single member cannot
+        // commit while stalled, so there the stalled disk operation is the only evidence.
         let has_entry = members.len() == 1 || run.observer.committed_by(member) > committed;
-        let has_waited = run.environment.disk.effect(HANGS).stalled > 0;
-        let has_hung = has_entry && has_waited && life == run.cluster.life(member);
+        let has_waited = run.environment.disk.effect(STALL).stalled > 0;
+        let has_hung = has_entry && has_waited && incarnation == run.cluster.life(member);
         if has_hung {
             run.looked(checks::STALLED_DISK);
         }
-        if hides_it && has_hung {
+        if stays_healthy && has_hung {
             let hung_ms = (run.environment.now_ns() - from_ns) / MILLISECOND_NS;
-            let reason =
-                format!("{member} says that it serves, and its disk has hung for {hung_ms} ms");
+            let reason = format!(
+                "{member} still reported healthy after its disk had stalled for {hung_ms} ms"
+            );
             run.broken(checks::STALLED_DISK, reason);
         }
-        run.environment.disk.heal(HANGS);
+        run.environment.disk.heal(STALL);
         run.exempt_since(members, from_ns);
         attempt.recover(client, members.clone()).await
     }
 }
 
-/// Whether the member says that it serves, each time that it is asked.
-async fn hides_it(run: &RunContext, client: &Client, member: Member, election_ns: u64) -> bool {
+/// Returns whether the member reports healthy on every poll until `LAST_ELECTIONS` have passed.
+async fn stays_healthy(
+    run: &RunContext,
+    client: &Client,
+    member: Member,
+    election_ns: u64,
+) -> bool {
     let until_ns = run.environment.now_ns() + LAST_ELECTIONS * election_ns;
     run.sleep(Duration::from_nanos(FIRST_ELECTIONS * election_ns)).await;
     while run.environment.now_ns() < until_ns {

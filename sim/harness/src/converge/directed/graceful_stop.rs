@@ -1,7 +1,9 @@
-//! The leader is told to stop. It hands over first, so that nobody waits for an election timeout.
+//! Directed test: the leader is stopped gracefully. It must transfer leadership first, and exit in time.
 //!
-//! In some runs all others stand still meanwhile: the leader has to stop without an heir. In others a minority has
-//! been silent for a while, and lacks no entry: the observer sees whether the leader chooses an heir that answers.
+//! The transfer saves the cluster an election timeout. The seed may pick one of two variants:
+//!
+//! - All other members are frozen, so the leader must exit without a successor.
+//! - A minority with complete logs is frozen beforehand. The observer checks that the leader picks a responsive member.
 
 use std::time::Duration;
 
@@ -14,25 +16,25 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-/// In one of so many trials no heir answers.
+/// With a probability of one in this number, all other members are frozen during the stop.
 const ALONE_ONE_IN: u64 = 3;
 
-/// One in so many of the other trials begins with a silent minority.
+/// Otherwise, with a probability of one in this number, the test starts with a stop while a minority is frozen.
 const SILENT_ONE_IN: u64 = 2;
 
-const TOLD: FaultId = FaultId(DirectedTest::GracefulStop.id());
+const FAULT: FaultId = FaultId(DirectedTest::GracefulStop.id());
 
-/// The rule is broken by so many leaders in a row: one leader may know of no heir at that moment.
+/// Consecutive stops without a transfer that count as a violation. A single leader may have no suitable successor.
 const LEADERS: u32 = 4;
 
-/// A leader waits for an heir for fewer election timeouts than this.
+/// Upper limit on a stopping leader's wait for a successor, in election timeouts.
 const ELECTIONS: u64 = 3;
 
-/// Granted beside that for making the state durable.
+/// Additional time allowed for flushing the state to disk.
 const FLUSH_NS: u64 = 3_000 * MILLISECOND_NS;
 
-/// Between two looks at the process.
-const LOOK: Duration = Duration::from_millis(10);
+/// Interval at which the test polls for the leader's exit.
+const POLL: Duration = Duration::from_millis(10);
 
 pub(super) struct GracefulStop;
 
@@ -47,62 +49,63 @@ impl Script for GracefulStop {
         let is_alone = stream.below(ALONE_ONE_IN) == 0;
         if !is_alone && stream.below(SILENT_ONE_IN) == 0 {
             let members = attempt.members();
-            stop_beside_the_silent(run, &members).await;
+            stop_with_frozen_minority(run, &members).await;
             attempt.recover(client, members).await?;
         }
         for _ in 0..LEADERS {
             let members = attempt.members();
-            let is_whole = run.cluster.running().len() == run.plan.members as usize;
-            let Some(leader) = run.observer.leader().filter(|_| is_whole) else { return Ok(()) };
+            let all_running = run.cluster.running().len() == run.plan.members as usize;
+            let Some(leader) = run.observer.leader().filter(|_| all_running) else { return Ok(()) };
             let from_ns = run.environment.now_ns();
             let frozen = || members.iter().filter(|it| is_alone && **it != leader);
             for member in frozen() {
-                run.cluster.pause(*member, TOLD);
+                run.cluster.pause(*member, FAULT);
             }
-            let has_left_office_empty = stop(run, leader).await;
+            let left_no_successor = stop(run, leader).await;
             if !is_alone {
                 run.looked(checks::TRANSFER_ON_STOP);
             }
             for member in frozen() {
-                run.cluster.resume(*member, TOLD);
+                run.cluster.resume(*member, FAULT);
             }
-            run.cluster.release(leader, TOLD);
+            run.cluster.release(leader, FAULT);
             run.exempt_since(&members, from_ns);
             attempt.recover(client, members).await?;
-            if is_alone || !has_left_office_empty {
+            if is_alone || !left_no_successor {
                 return Ok(());
             }
         }
-        let reason = format!("{LEADERS} leaders in a row stopped at once, and nobody else led");
+        let reason =
+            format!("{LEADERS} consecutive leaders stopped without transferring leadership");
         run.broken(checks::TRANSFER_ON_STOP, reason);
         Ok(())
     }
 }
 
-/// Freezes the largest minority, stops the leader when an election timeout is well over, and lets all go on.
-async fn stop_beside_the_silent(run: &RunContext, members: &[Member]) {
-    let is_whole = run.cluster.running().len() == run.plan.members as usize;
-    let Some(leader) = run.observer.leader().filter(|_| is_whole) else { return };
+/// Freezes the largest possible minority, stops the leader after 1.5 election timeouts, and then resumes all members.
+async fn stop_with_frozen_minority(run: &RunContext, members: &[Member]) {
+    let all_running = run.cluster.running().len() == run.plan.members as usize;
+    let Some(leader) = run.observer.leader().filter(|_| all_running) else { return };
     let from_ns = run.environment.now_ns();
     let minority = members.len().saturating_sub(1) / 2;
     let silent = || members.iter().filter(|it| **it != leader).take(minority);
     for member in silent() {
-        run.cluster.pause(*member, TOLD);
+        run.cluster.pause(*member, FAULT);
     }
     run.sleep(Duration::from_millis(run.plan.cluster.election_ms * 3 / 2)).await;
     stop(run, leader).await;
     for member in silent() {
-        run.cluster.resume(*member, TOLD);
+        run.cluster.resume(*member, FAULT);
     }
-    run.cluster.release(leader, TOLD);
+    run.cluster.release(leader, FAULT);
     run.exempt_since(members, from_ns);
 }
 
-/// Stops the leader. Answers whether the leader ended with no heir elected, and without waiting for one.
+/// Stops the leader gracefully. Returns whether it exited within an election timeout and no successor was elected.
 async fn stop(run: &RunContext, leader: Member) -> bool {
     let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
     let (from_ns, changes) = (run.environment.now_ns(), run.observer.leader_changes());
-    if !run.cluster.stop(leader, TOLD) {
+    if !run.cluster.stop(leader, FAULT) {
         return false;
     }
     run.looked(checks::STOPS_IN_TIME);
@@ -112,12 +115,12 @@ async fn stop(run: &RunContext, leader: Member) -> bool {
             let after_ms = took_ns() / MILLISECOND_NS;
             run.broken(
                 checks::STOPS_IN_TIME,
-                format!("{leader} runs {after_ms} ms after it was told to stop"),
+                format!("{leader} was still running {after_ms} ms after it was asked to stop"),
             );
-            run.cluster.kill(leader, TOLD);
+            run.cluster.kill(leader, FAULT);
             return false;
         }
-        run.sleep(LOOK).await;
+        run.sleep(POLL).await;
     }
     run.observer.leader_changes() == changes && took_ns() < election_ns
 }

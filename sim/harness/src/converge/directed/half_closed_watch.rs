@@ -1,7 +1,7 @@
-//! A watcher with unusual manners: its client asks for a revision below zero, says what means nothing, and closes its
-//! half of the stream. The member refuses the first wish, ignores the nonsense, and goes on telling.
+//! Directed test: a client sends invalid watch requests and closes its half of the stream. Events must continue.
 //!
-//! A plain stream on the same connection shows that the member could tell.
+//! The member must reject a negative start revision, ignore an empty request, and keep the valid watch running. A
+//! control stream on the same connection shows that the member was able to deliver events.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ use crate::stream::Stream;
 /// The key that is watched.
 const KEY: &str = "converge.manners";
 
-/// One stream may have bad luck. A member is wrong when it is wrong so often in a row.
+/// Consecutive failures that count as a violation. A single stream may fail by chance.
 const TRIES: u32 = 3;
 
-/// The client has said everything by then, and the key is written.
-const SAID: Duration = Duration::from_millis(50);
+/// Delay before the key is written, by which time the client has sent all its requests.
+const WRITE_DELAY: Duration = Duration::from_millis(50);
 
-/// So long the streams are open. The plain one has to be told within half of the time.
+/// How long the streams stay open. The control stream must receive the event within half of this time.
 const LISTEN_NS: u64 = 400 * MILLISECOND_NS;
 
 pub(super) struct HalfClosedWatch;
@@ -41,7 +41,9 @@ impl Script for HalfClosedWatch {
         }
         let member = members[stream.below(members.len() as u64) as usize];
         for number in 1..=TRIES {
-            let Some(wrong) = complaint(run, client, member, number).await else { return Ok(()) };
+            let Some(wrong) = find_violation(run, client, member, number).await else {
+                return Ok(());
+            };
             if number == TRIES {
                 run.broken(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
             }
@@ -50,8 +52,8 @@ impl Script for HalfClosedWatch {
     }
 }
 
-/// What the member does wrong in one try.
-async fn complaint(
+/// Runs one attempt, and returns what the member did wrong, if anything.
+async fn find_violation(
     run: &RunContext,
     client: &Client,
     member: Member,
@@ -80,26 +82,29 @@ async fn complaint(
     };
     let acts = [Act::Nonsense, Act::Close].map(|act| TimedAct { at_ns: 0, act }).into();
     let unusual = Listen { requests: vec![from(before + 1), from(-1)], acts, ..plain.clone() };
-    let (mut one, mut other, mut could_tell) = (client.beside(), client.beside(), false);
+    let (mut one, mut other, mut control_delivered) = (client.beside(), client.beside(), false);
     let plain = one.listen(plain, |heard| {
         let is_early = client.now_ns() + LISTEN_NS / 2 <= until_ns;
-        could_tell |= is_early && heard.iter().any(|heard| heard.events > 0);
+        control_delivered |= is_early && heard.iter().any(|heard| heard.events > 0);
     });
     let written = async {
-        run.sleep(SAID).await;
+        run.sleep(WRITE_DELAY).await;
         write("after").await
     };
     let (plain, unusual, _) = Box::pin(join3(plain, other.listen(unusual, |_| {}), written)).await;
-    let ([plain], [told, refused]) = (&plain[..], &unusual[..]) else { return None };
-    if !could_tell || plain.over != WatchOver::Left {
+    let ([plain], [valid, refused]) = (&plain[..], &unusual[..]) else { return None };
+    if !control_delivered || plain.over != WatchOver::Left {
         return None;
     }
     run.looked(checks::WATCH_HALF_CLOSE);
-    if told.over != WatchOver::Left {
-        Some("ended a watch whose client said nonsense and closed its half of the stream")
-    } else if told.events == 0 {
-        Some("told nothing to a client that said nonsense and closed its half of the stream")
+    if valid.over != WatchOver::Left {
+        Some("ended a watch after its client sent an empty request and half-closed the stream")
+    } else if valid.events == 0 {
+        Some(
+            "sent no watch event after the client sent an empty request and half-closed the stream",
+        )
     } else {
-        (refused.over != WatchOver::Canceled(0)).then_some("did not refuse a revision below zero")
+        (refused.over != WatchOver::Canceled(0))
+            .then_some("did not reject a watch with a negative start revision")
     }
 }

@@ -1,8 +1,8 @@
-//! A snapshot that breaks off: a member comes back after its peers have cut the log, and it, or whoever sends it the
-//! state, ends in the middle.
+//! Directed test: a snapshot transfer is interrupted. The receiver must still catch up.
 //!
-//! Both sides have to forget that attempt. The member serves again after the next one. In some runs nobody ends
-//! (`refused_connections`).
+//! A follower restarts after its peers have truncated their logs, and either it or the leader is killed during the
+//! snapshot. Both sides must discard that transfer, and the next one must succeed. The seed may instead pick a variant
+//! in which only connections fail (`refused_connections`).
 
 mod refused_connections;
 
@@ -19,27 +19,27 @@ use crate::observe::Happening;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-/// In one of so many trials only connections fail.
-const HINDERED_ONE_IN: u64 = 5;
+/// With a probability of one in this number, connections fail and no member is killed.
+const REFUSED_ONE_IN: u64 = 5;
 
-/// Writers at a time.
+/// Number of concurrent writers.
 const WRITERS: u64 = 8;
 
-/// What leads to a snapshot.
+/// The probe that the leader reaches before it sends a snapshot.
 const NEEDED: &str = "consensus follower needs a snapshot";
 
-const ENDS: FaultId = FaultId(DirectedTest::InterruptedSnapshot.id());
+const FAULT: FaultId = FaultId(DirectedTest::InterruptedSnapshot.id());
 
-/// A log waits so long for a member that is away, and no longer.
+/// The follower's minimum downtime. After this long, the leader stops retaining log entries for it.
 const AWAY: Duration = Duration::from_millis(2_500);
 
-/// A snapshot is asked for within this time after a start.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Maximum wait for the leader to start a snapshot.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The end comes so long after the snapshot was asked for at most: by then a small one is in place.
+/// Maximum delay from the start of the snapshot to the kill. A small snapshot is installed within this time.
 const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
 
-/// Who ended starts again after this time.
+/// Downtime of the killed member.
 const DOWN: Duration = Duration::from_millis(300);
 
 pub(super) struct InterruptedSnapshot;
@@ -58,29 +58,30 @@ impl Script for InterruptedSnapshot {
             return Ok(());
         };
         let from_ns = run.environment.now_ns();
-        run.cluster.kill(behind, ENDS);
+        run.cluster.kill(behind, FAULT);
         let writers = (0..WRITERS)
             .map(|writer| write(run, client.beside(), leader, writer, writes / WRITERS));
         join_all(writers).await;
         let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
         run.sleep(AWAY.saturating_sub(passed)).await;
-        let asked = run.observer.wait_for(Happening::Trigger(Trigger::Probe(NEEDED.to_owned())));
-        run.cluster.release(behind, ENDS);
-        let is_asked = tokio::select! {
+        let requested =
+            run.observer.wait_for(Happening::Trigger(Trigger::Probe(NEEDED.to_owned())));
+        run.cluster.release(behind, FAULT);
+        let is_requested = tokio::select! {
             biased;
-            _ = asked => true,
-            () = run.sleep(PATIENCE) => false,
+            _ = requested => true,
+            () = run.sleep(TIMEOUT) => false,
         };
-        if stream.below(HINDERED_ONE_IN) == 0 && is_asked && !run.plan_damages_disks() {
-            refused_connections::hinder(run, leader, behind).await;
+        if stream.below(REFUSED_ONE_IN) == 0 && is_requested && !run.plan_damages_disks() {
+            refused_connections::refuse(run, leader, behind).await;
             run.exempt_since(&[leader, behind], from_ns);
             return attempt.recover(client, vec![behind]).await;
         }
         run.sleep(Duration::from_nanos(stream.below(WITHIN_NS))).await;
         let ends = if stream.below(2) == 0 { behind } else { leader };
-        run.cluster.kill(ends, ENDS);
+        run.cluster.kill(ends, FAULT);
         run.sleep(DOWN).await;
-        run.cluster.release(ends, ENDS);
+        run.cluster.release(ends, FAULT);
         run.exempt_since(&[leader, behind], from_ns);
         attempt.recover(client, vec![behind]).await
     }

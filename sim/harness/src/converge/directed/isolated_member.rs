@@ -1,8 +1,7 @@
-//! A minority alone: everybody else stands still, and it knows that nobody leads.
+//! Directed test: all members but one are frozen. That member must report that it has no leader.
 //!
-//! A client that asked for a leader is told so: its watch and its stream of renewals end, and its read is refused.
-//! And the member says that it does not serve. Faults of
-//! the plan seldom last so long, so a part of the runs does this at the end.
+//! It must end watch and keep-alive streams that have `hasleader`, reject such reads, and report unhealthy. Random
+//! faults rarely isolate a member for long enough to test this.
 
 use std::time::Duration;
 
@@ -25,10 +24,11 @@ const FREEZE: FaultId = FaultId(DirectedTest::IsolatedMember.id());
 
 const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
-/// A leader hears of its lost quorum within an election timeout or two; clients are told after three more.
+/// Election timeouts allowed until the streams end. A leader notices a lost quorum within two, and ends the streams
+/// after three more.
 const ELECTIONS: u64 = 8;
 
-/// See the head of the file.
+/// The member to isolate, and the members to freeze.
 #[derive(Clone, Debug)]
 pub struct Alone {
     member: Member,
@@ -46,21 +46,21 @@ impl Script for IsolatedMember {
         let run = attempt.run;
         let Some(alone) = Alone::among_all(run, stream) else { return Ok(()) };
         let (listens, listened) = oneshot::channel();
-        let told = tokio::spawn({
+        let listener = tokio::spawn({
             let (run, alone, client) = (run.clone(), alone.clone(), client.beside());
             async move {
                 alone.listen(&run, &client, listens).await;
                 client
             }
         });
-        alone.freeze(run, listened, told).await;
+        alone.freeze(run, listened, listener).await;
         run.cluster.raise_all();
         attempt.recover(client, attempt.members()).await
     }
 }
 
 impl Alone {
-    /// Draws the member, if the plan has this test and every member runs.
+    /// Picks the member at random, if the plan includes this test and all members are running.
     pub fn drawn(run: &RunContext) -> Option<Alone> {
         let test = DirectedTest::IsolatedMember;
         let mut stream = crate::converge::script::stream(run, test)?;
@@ -74,38 +74,39 @@ impl Alone {
         (run.cluster.running().len() == run.plan.members as usize).then_some(Alone { member, rest })
     }
 
-    /// How long it may take until a client is told (ns).
-    fn patience_ns(run: &RunContext) -> u64 {
+    /// Returns the time within which the member must end its streams (ns).
+    fn timeout_ns(run: &RunContext) -> u64 {
         ELECTIONS * run.plan.cluster.election_ms * MILLISECOND_NS + 2 * SECOND_NS
     }
 
-    /// Freezes all others once the client listens, and lets them go on when it has been told.
+    /// Freezes the other members once `listens` signals that the watch exists, then waits for the checks in `listener`.
     pub async fn freeze(
         self,
         run: &RunContext,
         listens: oneshot::Receiver<()>,
-        told: JoinHandle<Client>,
+        listener: JoinHandle<Client>,
     ) -> Client {
-        // Without a word the cluster did not serve in time: that is for others to say.
+        // No signal means that the watch was not created in time. Other checks report that.
         let is_frozen = listens.await.is_ok();
         let from_ns = run.environment.now_ns();
         for member in self.rest.iter().filter(|_| is_frozen) {
             run.cluster.set_aside(*member, FREEZE);
         }
-        let client = told.await.expect("the converge phase is not cancelled");
+        let client = listener.await.expect("the converge phase is not cancelled");
         if is_frozen {
             run.exempt_since(&self.rest, from_ns);
         }
         client
     }
 
-    /// Watches at the member until the watch ends, and says when it began.
+    /// Creates a watch at the member, signals `listens`, and checks that the member then reports the loss of its
+    /// leader.
     pub async fn listen(&self, run: &RunContext, client: &Client, listens: oneshot::Sender<()>) {
         let given_up_ns = run.environment.now_ns() + run.plan.converge_ns;
         let mut listens = Some(listens);
         while run.environment.now_ns() < given_up_ns {
             let renewals = client.idle_renewals(self.member, run.plan.traffic.deadline_ns).await;
-            let until_ns = run.environment.now_ns() + Alone::patience_ns(run);
+            let until_ns = run.environment.now_ns() + Alone::timeout_ns(run);
             let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
             let listen = Listen {
                 member: self.member,
@@ -126,42 +127,53 @@ impl Alone {
             });
             let is_over = heard.await.first().is_some_and(|heard| heard.over != WatchOver::Left);
             if listens.is_none() {
-                self.judge(run, client, is_over, until_ns).await;
-                return self.judge_others(run, client, renewals).await;
+                self.check_watch_and_health(run, client, is_over, until_ns).await;
+                return self.check_read_and_keep_alive(run, client, renewals).await;
             }
             run.sleep(Duration::from_millis(100)).await;
         }
     }
 
-    async fn judge(&self, run: &RunContext, client: &Client, is_over: bool, until_ns: u64) {
+    async fn check_watch_and_health(
+        &self,
+        run: &RunContext,
+        client: &Client,
+        is_over: bool,
+        until_ns: u64,
+    ) {
         let member = self.member;
         run.looked(checks::NO_LEADER_REPORTED);
         if !is_over {
             run.broken(
                 checks::NO_LEADER_REPORTED,
-                format!("{member} went on with a watch that asked for a leader"),
+                format!(
+                    "{member} did not end a watch with `hasleader` while all its peers were frozen"
+                ),
             );
         }
-        // The watch may have ended for another reason, before the member could know.
+        // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
         while self.serves(client).await {
             if run.environment.now_ns() >= until_ns {
-                let reason = format!("{member} says that it serves, and all others stand still");
+                let reason =
+                    format!("{member} kept reporting healthy while all its peers were frozen");
                 return run.broken(checks::NO_LEADER_REPORTED, reason);
             }
             run.sleep(Duration::from_millis(100)).await;
         }
-        let told = client.followed_health(member, SECOND_NS).await.ok().flatten();
-        let hides_it = told.is_none_or(|health| health.status == i32::from(ServingStatus::Serving));
-        // A member that has just found damage in its state answers nobody.
-        if hides_it && client.health(member, SECOND_NS).await.is_ok() {
-            let reason =
-                format!("{member} serves nobody, and does not tell whoever follows its health");
+        let streamed = client.followed_health(member, SECOND_NS).await.ok().flatten();
+        let looks_healthy =
+            streamed.is_none_or(|health| health.status == i32::from(ServingStatus::Serving));
+        // A failed call is no violation: a member that has just found corruption rejects all requests.
+        if looks_healthy && client.health(member, SECOND_NS).await.is_ok() {
+            let reason = format!(
+                "{member} has no quorum, but its health Watch stream did not report it as unhealthy"
+            );
             run.broken(checks::NO_LEADER_REPORTED, reason);
         }
     }
 
-    /// Other calls that ask for a leader fare like the watch.
-    async fn judge_others(
+    /// Checks that a read and a keep-alive stream with `hasleader` also fail.
+    async fn check_read_and_keep_alive(
         &self,
         run: &RunContext,
         client: &Client,
@@ -176,19 +188,21 @@ impl Alone {
         if client.reads_with_leader(member, SECOND_NS).await && knows().await {
             run.broken(
                 checks::NO_LEADER_REPORTED,
-                format!("{member} answered a read that asked for a leader"),
+                format!("{member} served a read with `hasleader` although it had no leader"),
             );
         }
         let Some(mut renewals) = renewals else { return };
-        let goes_on = tokio::select! {
+        let stays_open = tokio::select! {
             biased;
             _ = renewals.message() => false,
-            () = run.sleep(Duration::from_nanos(Alone::patience_ns(run))) => true,
+            () = run.sleep(Duration::from_nanos(Alone::timeout_ns(run))) => true,
         };
-        if goes_on && knows().await {
+        if stays_open && knows().await {
             run.broken(
                 checks::NO_LEADER_REPORTED,
-                format!("{member} went on with renewals that asked for a leader"),
+                format!(
+                    "{member} had no leader but did not end a keep-alive stream with `hasleader`"
+                ),
             );
         }
     }

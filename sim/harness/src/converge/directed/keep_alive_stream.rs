@@ -1,4 +1,4 @@
-//! Several renewals on one stream, as etcd's clients send those of all their leases.
+//! Checks keep-alive streams that carry many requests. etcd clients renew all their leases over one stream.
 
 use mettle_scenarios::checks;
 use tonic::Code;
@@ -7,28 +7,29 @@ use crate::client::Client;
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// A stream may have bad luck. A member is wrong when it is wrong so often in a row.
+/// Consecutive failures that count as a violation. A single stream may fail by chance.
 const TRIES: u32 = 3;
 
-/// So many renewals are sent together.
-const MANY: usize = 128;
+/// Number of keep-alives in a batch.
+const BATCH: usize = 128;
 
-/// They may take so many times as long as one renewal.
+/// Maximum duration of a batch, as a multiple of the duration of a single keep-alive.
 const TIMES_AS_LONG: u64 = 16;
 
-/// Where writes go in small segments, so many of those in a row may meet the tail of the latency.
+/// Number of extra tail latencies allowed for a batch if the network splits writes into small segments.
 const TAILS: u64 = 4;
 
-/// A lease that is not there has the time 0, and the stream goes on. `absent` is the id of no lease.
+/// Checks that each keep-alive gets its response, in order. The one for `absent`, the id of a nonexistent lease, must
+/// get TTL 0 and must not end the stream.
 pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: i64, absent: i64) {
-    // A slow network may not carry the many in time, and no answer is no verdict. The few are judged all the same.
-    for again in [1, MANY] {
-        answered(run, client, member, id, absent, again).await;
+    // The large batch may time out on a slow network, which is inconclusive, so a small one is checked as well.
+    for again in [1, BATCH] {
+        check_responses(run, client, member, id, absent, again).await;
     }
 }
 
-/// Renews `id`, then `absent`, and then `id` so many times `again`.
-async fn answered(
+/// Sends keep-alives for `id`, for `absent`, and `again` more times for `id`, and checks the responses.
+async fn check_responses(
     run: &RunContext,
     client: &Client,
     member: Member,
@@ -38,43 +39,51 @@ async fn answered(
 ) {
     let ids = [vec![id, absent], vec![id; again]].concat();
     for number in 1..=TRIES {
-        let told = match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
-            Ok(told) if told.iter().map(|(id, _)| id).eq(&ids) && told[1].1 == 0 => {
+        let responses = match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
+            Ok(responses) if responses.iter().map(|(id, _)| id).eq(&ids) && responses[1].1 == 0 => {
                 return run.looked(checks::KEEP_ALIVE_EACH);
             }
-            Ok(told) => format!("{} answers, first {:x?}", told.len(), &told[..told.len().min(3)]),
+            Ok(responses) => format!(
+                "{} responses, starting with (id, TTL) {:x?}",
+                responses.len(),
+                &responses[..responses.len().min(3)]
+            ),
             Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
             Err(_) => return,
         };
         if number == TRIES {
             run.looked(checks::KEEP_ALIVE_EACH);
-            let asked = format!("{id:x}, {absent:x} and {again} times {id:x}");
-            run.broken(
-                checks::KEEP_ALIVE_EACH,
-                format!("{member} answered renewals of {asked} with {told}"),
+            let reason = format!(
+                "{member} was sent keep-alives for lease {id:x}, missing lease {absent:x} and {again} more \
+                 for {id:x}; expected one response each, in order, with TTL 0 for the missing lease; got {responses}"
             );
+            run.broken(checks::KEEP_ALIVE_EACH, reason);
         }
     }
 }
 
-/// Many renewals take little longer than one. They name no lease, so they change nothing that the history would miss.
+/// Checks that a batch of keep-alives takes little longer than a single one. They are not recorded in the history, so
+/// they use a nonexistent lease and have no effect.
 pub(super) async fn together(run: &RunContext, client: &Client, member: Member, absent: i64) {
     let took_ns = async |count: usize| {
         let (from_ns, ids) = (client.now_ns(), vec![absent; count]);
-        let told = client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await.ok()?;
-        (told.len() == count).then(|| client.now_ns() - from_ns)
+        let responses = client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await.ok()?;
+        (responses.len() == count).then(|| client.now_ns() - from_ns)
     };
     let network = &run.plan.network;
     let tails_ns = if network.segment_bytes > 0 { TAILS * network.latency.tail_ns } else { 0 };
     for number in 1..=TRIES {
-        let (Some(one_ns), Some(many_ns)) = (took_ns(1).await, took_ns(MANY).await) else { return };
+        let (Some(one_ns), Some(many_ns)) = (took_ns(1).await, took_ns(BATCH).await) else {
+            return;
+        };
         if many_ns <= TIMES_AS_LONG * one_ns + tails_ns {
             return run.looked(checks::KEEP_ALIVE_PIPELINED);
         }
         if number == TRIES {
             let (one_us, many_us) = (one_ns / 1000, many_ns / 1000);
             let reason = format!(
-                "{member} took {one_us} µs for one renewal, and {many_us} µs for {MANY} on one stream"
+                "{member} took {many_us} µs for {BATCH} keep-alives on one stream and {one_us} µs for a single \
+                 one; expected at most {TIMES_AS_LONG} times as long"
             );
             run.looked(checks::KEEP_ALIVE_PIPELINED);
             run.broken(checks::KEEP_ALIVE_PIPELINED, reason);

@@ -1,5 +1,7 @@
-//! Keys are attached to a lease while a follower is frozen. The follower gets a `LeaseTimeToLive` request before it can
-//! have applied the puts, and must not respond from its own state.
+//! Directed test: keys are attached to a lease while a follower is frozen. The follower must not list stale keys.
+//!
+//! It gets a `LeaseTimeToLive` request before it can have applied the puts, so it must not respond from its local
+//! state.
 
 use std::time::Duration;
 
@@ -15,14 +17,14 @@ use crate::stream::{FaultId, Stream};
 
 const FREEZE: FaultId = FaultId(DirectedTest::LaggingLeaseReader.id());
 
-/// A member is away so often.
-const TIMES_AWAY: u32 = 5;
+/// Number of times that the follower is frozen.
+const FREEZES: u32 = 5;
 
-/// Puts that a member misses: it takes them up later than it gets the question.
+/// Puts that the follower misses per freeze. It applies them only after it has received the request.
 const MISSED: u32 = 3;
 
-/// By then the question waits at the member that stands still.
-const ASKED_BEFORE: Duration = Duration::from_millis(6);
+/// Time for the request to reach the frozen follower before it resumes.
+const REQUEST_DELAY: Duration = Duration::from_millis(6);
 
 pub(super) struct LaggingLeaseReader;
 
@@ -39,23 +41,24 @@ impl Script for LaggingLeaseReader {
             return Ok(());
         }
         let id = attempt.granted(client, leader).await?;
-        for time in 0..TIMES_AWAY {
+        for time in 0..FREEZES {
             let from_ns = run.environment.now_ns();
             run.cluster.pause(away, FREEZE);
             let last = attempt.put_with(client, leader, id, time).await;
-            let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
-            let goes_on = async {
-                run.sleep(ASKED_BEFORE).await;
+            let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
+            let resumes = async {
+                run.sleep(REQUEST_DELAY).await;
                 run.cluster.resume(away, FREEZE);
             };
-            let (called, ()) = join(client.call(away, asked, attempt.call_ns()), goes_on).await;
+            let (called, ()) = join(client.call(away, query, attempt.call_ns()), resumes).await;
             run.exempt_since(&[away], from_ns);
-            let Some(Response::LeaseTimeToLive(told)) = called.response() else { continue };
-            let Some(key) = last.filter(|_| told.ttl > 0) else { continue };
+            let Some(Response::LeaseTimeToLive(listed)) = called.response() else { continue };
+            let Some(key) = last.filter(|_| listed.ttl > 0) else { continue };
             run.looked(checks::LEASE_KEYS);
-            if !told.keys.contains(&key) {
+            if !listed.keys.contains(&key) {
                 let reason = format!(
-                    "{away} does not say that {key:?} hangs on the lease {id:x}, which was acknowledged before"
+                    "LeaseTimeToLive at {away} omitted {key:?} from lease {id:x}, although its put was \
+                     acknowledged before the request"
                 );
                 run.broken(checks::LEASE_KEYS, reason);
                 return Ok(());
@@ -66,7 +69,7 @@ impl Script for LaggingLeaseReader {
 }
 
 impl Attempt<'_> {
-    /// Puts keys with a lease; answers the last one, if it is certain.
+    /// Puts keys attached to `lease`. Returns the last key if its put was acknowledged.
     async fn put_with(
         &self,
         client: &mut Client,

@@ -1,11 +1,11 @@
-//! Short leases, renewed at their last moment.
+//! Directed test: short leases are renewed just as they expire, under slow fsyncs.
 //!
-//! Leases are asked for less than the least time. Each is renewed a little later than the one before, around the time at
-//! which all run out. Syncs are slow meanwhile, so some renewals come while the end of their lease is in the log. A
-//! revocation follows each renewal: the history shows a lease that was renewed and is gone.
+//! The leases request less than the minimum TTL, and are renewed at staggered times around their expiry. The slow
+//! fsyncs make some renewals arrive while the expiry is already in the log. Each renewal is followed by a revoke, so
+//! the history checker notices if a lease is gone despite a successful renewal.
 //!
-//! One more lease is revoked and granted again under its id, for longer. The time of its first life must not end the
-//! second. That lease is then renewed several times on one stream.
+//! One more lease is revoked and granted again with the same id and a longer TTL. It must not inherit the old deadline.
+//! That lease is then used to test keep-alive streams.
 
 use std::time::Duration;
 
@@ -27,18 +27,18 @@ use crate::traffic::LONGEST_TTL;
 
 const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
-const SLOWS: FaultId = FaultId(DirectedTest::LastMomentRenewal.id());
+const FAULT: FaultId = FaultId(DirectedTest::LastMomentRenewal.id());
 
-/// The id of the lease with two lives. The short leases have the next ids, and nobody has the one before.
-const TWICE: i64 = 0x1a57_0000;
+/// The id of the lease that is granted twice. The short leases use the following ids, and the preceding id is unused.
+const REGRANTED: i64 = 0x1a57_0000;
 
-/// So many short leases: their renewals span the time between two looks of a leader for leases that ran out.
+/// Number of short leases. Their renewals span the interval at which the leader scans for expired leases.
 const LEASES: u32 = 10;
 
-/// Between the renewals of two leases.
+/// Interval between the renewals of consecutive leases.
 const STEP_NS: u64 = 60 * MILLISECOND_NS;
 
-/// So many syncs fit into an election timeout: no disk is taken for one that hangs.
+/// Number of slowed fsyncs that fit into an election timeout. It is high enough that no disk counts as stalled.
 const SYNCS_AN_ELECTION: u64 = 6;
 
 pub(super) struct LastMomentRenewal;
@@ -60,7 +60,7 @@ impl Script for LastMomentRenewal {
         let again_ns = steps.grant_twice().await;
         let mut short = Vec::new();
         for number in 0..LEASES {
-            let id = TWICE + 1 + i64::from(number);
+            let id = REGRANTED + 1 + i64::from(number);
             if steps.grant(id, i64::from(number % 3) - 1).await.is_none() {
                 return Ok(());
             }
@@ -68,12 +68,12 @@ impl Script for LastMomentRenewal {
         }
         steps.renew_late(members, &short).await;
         if let Some(again_ns) = again_ns
-            && steps.lives_on(again_ns).await
+            && steps.survives(again_ns).await
         {
-            keep_alive_stream::each(run, client, member, TWICE, TWICE - 1).await;
+            keep_alive_stream::each(run, client, member, REGRANTED, REGRANTED - 1).await;
         }
-        steps.call(Request::LeaseRevoke(LeaseRequest { id: TWICE })).await;
-        keep_alive_stream::together(run, client, member, TWICE - 1).await;
+        steps.call(Request::LeaseRevoke(LeaseRequest { id: REGRANTED })).await;
+        keep_alive_stream::together(run, client, member, REGRANTED - 1).await;
         Ok(())
     }
 }
@@ -82,7 +82,7 @@ struct Steps<'a> {
     run: &'a RunContext,
     client: &'a Client,
     member: Member,
-    /// The least time of a lease (s).
+    /// The minimum TTL, in seconds.
     least: u64,
 }
 
@@ -95,28 +95,30 @@ impl Steps<'_> {
         self.run.sleep(Duration::from_nanos(at_ns.saturating_sub(self.client.now_ns()))).await;
     }
 
-    /// Nothing unless the lease is granted as it should be.
+    /// Grants a lease and checks its TTL. Returns `None` if the grant fails or the TTL is wrong.
     async fn grant(&self, id: i64, ttl: i64) -> Option<()> {
         let called = self.call(Request::LeaseGrant(LeaseGrantRequest { id, ttl })).await;
         let Response::LeaseGrant(granted) = called.response()? else { return None };
         let (member, given, due) = (self.member, granted.ttl, ttl.max(self.least as i64));
         self.run.looked(checks::LEASE_MIN_TTL);
         if given != due {
-            let reason = format!("{member} was asked for {ttl} s, and gave {given} s, not {due} s");
+            let reason = format!(
+                "{member} granted a TTL of {given} s for a request of {ttl} s, expected {due} s"
+            );
             self.run.broken(checks::LEASE_MIN_TTL, reason);
         }
         (given == due).then_some(())
     }
 
-    /// Answers when the second life was asked for.
+    /// Grants, revokes and again grants lease `REGRANTED`. Returns the time at which the second grant was sent.
     async fn grant_twice(&self) -> Option<u64> {
-        self.grant(TWICE, 1).await?;
-        self.call(Request::LeaseRevoke(LeaseRequest { id: TWICE })).await.response()?;
+        self.grant(REGRANTED, 1).await?;
+        self.call(Request::LeaseRevoke(LeaseRequest { id: REGRANTED })).await.response()?;
         let again_ns = self.client.now_ns();
-        self.grant(TWICE, LONGEST_TTL as i64).await.map(|()| again_ns)
+        self.grant(REGRANTED, LONGEST_TTL as i64).await.map(|()| again_ns)
     }
 
-    /// Renews each lease some steps after its end, and revokes the lease.
+    /// Renews the n-th lease n steps after its expiry time, and then revokes it.
     async fn renew_late(&self, members: &[Member], short: &[(i64, u64)]) {
         let Some(&(_, first_ns)) = short.first() else { return };
         let (run, disks) = (self.run, &self.run.environment.disk);
@@ -124,7 +126,7 @@ impl Steps<'_> {
         let from_ns = run.environment.now_ns();
         let least_ns = run.plan.cluster.election_ms * MILLISECOND_NS / SYNCS_AN_ELECTION;
         for member in members {
-            disks.inject(SLOWS, *member, DiskFault::SyncsAtLeast { least_ns });
+            disks.inject(FAULT, *member, DiskFault::SyncsAtLeast { least_ns });
         }
         join_all(short.iter().zip(0..).map(async |(&(id, end_ns), steps)| {
             self.wait_until(end_ns + steps * STEP_NS).await;
@@ -132,26 +134,28 @@ impl Steps<'_> {
             self.call(Request::LeaseRevoke(LeaseRequest { id })).await;
         }))
         .await;
-        disks.heal(SLOWS);
-        // A sync that has begun stays slow.
-        self.wait_until(disks.effect(SLOWS).slow_until_ns).await;
+        disks.heal(FAULT);
+        // Healing does not speed up an fsync that is already in progress.
+        self.wait_until(disks.effect(FAULT).slow_until_ns).await;
         run.exempt_since(members, from_ns);
     }
 
-    /// Whether the second life is known to last. It has to last well into its time.
-    async fn lives_on(&self, again_ns: u64) -> bool {
-        let asked = LeaseTimeToLiveRequest { id: TWICE, keys: false };
-        let called = self.call(Request::LeaseTimeToLive(asked)).await;
-        let Some(Response::LeaseTimeToLive(told)) = called.response() else { return false };
+    /// Checks that the regranted lease has not expired early. Returns whether more than a second of its TTL remains.
+    async fn survives(&self, again_ns: u64) -> bool {
+        let query = LeaseTimeToLiveRequest { id: REGRANTED, keys: false };
+        let called = self.call(Request::LeaseTimeToLive(query)).await;
+        let Some(Response::LeaseTimeToLive(remaining)) = called.response() else { return false };
         let passed_s = (self.client.now_ns() - again_ns).div_ceil(SECOND_NS);
         let is_due = passed_s + 2 <= LONGEST_TTL;
         if is_due {
             self.run.looked(checks::LEASE_REGRANT);
         }
-        if told.ttl < 0 && is_due {
-            let reason = format!("a lease of {LONGEST_TTL} s is gone within {passed_s} s");
+        if remaining.ttl < 0 && is_due {
+            let reason = format!(
+                "lease {REGRANTED:x} was revoked and granted again for {LONGEST_TTL} s, but expired within {passed_s} s"
+            );
             self.run.broken(checks::LEASE_REGRANT, reason);
         }
-        told.ttl > 1
+        remaining.ttl > 1
     }
 }

@@ -1,7 +1,7 @@
-//! A long lease that nobody renews passes from leader to leader, and its time does not begin anew.
+//! Directed test: leadership moves away and back during a long lease that is not renewed. The TTL must not start over.
 //!
-//! One leader grants the lease. Its heir leads for long enough to note what the lease has left. Then the first one
-//! leads again, and must go by that note. Otherwise a cluster whose leaders change often would never end the lease.
+//! The successor leads for long enough to checkpoint the remaining TTL, and the returning leader must continue from
+//! that checkpoint. Otherwise a cluster with frequent leader changes would never expire the lease.
 
 use std::time::Duration;
 
@@ -18,17 +18,17 @@ use crate::run_context::RunContext;
 use crate::stream::Stream;
 use crate::system::NOTE_AFTER;
 
-/// The time of the lease. What is left at the first note is still worth a note.
+/// The lease's TTL. It is long enough that the remainder is still checkpointed after the first interval.
 const TTL: Duration = NOTE_AFTER.saturating_mul(3);
 
-/// So long after a note is due the log has it.
-const NOTED_WITHIN: Duration = Duration::from_secs(3);
+/// Time allowed for a due checkpoint to be committed.
+const CHECKPOINT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Each of the two new leaders gives an election timeout on top. Longer ones would hide the note.
+/// Maximum election timeout for this test. Each new leader extends the lease by one, which could mask the checkpoint.
 const ELECTION_MS_MAX: u64 = 2_000;
 
-/// At least so much of the time is gone in the end: what passed until the note, less what leaders give on top.
-const GONE: Duration = Duration::from_secs(3);
+/// Minimum decrease of the TTL: the time until the checkpoint, minus the extensions by the two new leaders.
+const MIN_DECREASE: Duration = Duration::from_secs(3);
 
 pub(super) struct LeaseCheckpoint;
 
@@ -39,7 +39,7 @@ impl Script for LeaseCheckpoint {
         _: &mut Stream,
     ) -> Result<(), String> {
         let run = attempt.run;
-        let Some((leader, heir)) = attempt.leader_and_follower() else { return Ok(()) };
+        let Some((leader, successor)) = attempt.leader_and_follower() else { return Ok(()) };
         if run.plan.cluster.election_ms > ELECTION_MS_MAX {
             return Ok(());
         }
@@ -48,50 +48,57 @@ impl Script for LeaseCheckpoint {
         let mut is_over = false;
         if let Some(Response::LeaseGrant(granted)) = called.response() {
             let id = granted.id;
-            pass_on(run, client, id, leader, heir).await;
+            pass_on(run, client, id, leader, successor).await;
             let revoke = Request::LeaseRevoke(LeaseRequest { id });
             is_over = client.call(leader, revoke, attempt.call_ns()).await.error().is_none();
         }
         if !is_over {
-            // The lease may be there, and nobody waits for so long a lease later on.
+            // The lease may still exist, and the later wait for lease expiry is too short for this TTL.
             run.sleep(TTL).await;
         }
         attempt.recover(client, Vec::new()).await
     }
 }
 
-/// Hands over, waits for a note, and hands back. After any other election there is nothing to judge.
-async fn pass_on(run: &RunContext, client: &mut Client, id: i64, leader: Member, heir: Member) {
+/// Transfers leadership, waits for a checkpoint, transfers it back and checks the TTL, unless another election
+/// intervenes.
+async fn pass_on(
+    run: &RunContext,
+    client: &mut Client,
+    id: i64,
+    leader: Member,
+    successor: Member,
+) {
     let before = run.observer.leader_changes();
     let leads = |member: Member, elections: u64| {
         run.observer.leader() == Some(member) && run.observer.leader_changes() == before + elections
     };
-    hand_over(run, client, leader, heir).await;
-    // An answer shows that the heir keeps the time of leases by now.
-    if left(run, client, heir, id).await.is_none() || !leads(heir, 1) {
+    hand_over(run, client, leader, successor).await;
+    // A response shows that the successor's lessor is now tracking lease deadlines.
+    if left(run, client, successor, id).await.is_none() || !leads(successor, 1) {
         return;
     }
-    run.sleep(NOTE_AFTER + NOTED_WITHIN).await;
-    hand_over(run, client, heir, leader).await;
+    run.sleep(NOTE_AFTER + CHECKPOINT_WITHIN).await;
+    hand_over(run, client, successor, leader).await;
     let Some(left_s) = left(run, client, leader, id).await else { return };
     if !leads(leader, 2) {
         return;
     }
     run.looked(checks::LEASE_CHECKPOINT);
-    if left_s > TTL.saturating_sub(GONE).as_secs() as i64 {
-        let (ttl_s, led_s) = (TTL.as_secs(), (NOTE_AFTER + NOTED_WITHIN).as_secs());
+    if left_s > TTL.saturating_sub(MIN_DECREASE).as_secs() as i64 {
+        let (ttl_s, led_s) = (TTL.as_secs(), (NOTE_AFTER + CHECKPOINT_WITHIN).as_secs());
         let reason = format!(
-            "{leader} leads again and says that {left_s} s of {ttl_s} s are left to the lease {id:x}; \
-             {heir} led for {led_s} s meanwhile, and nobody renewed the lease"
+            "after regaining leadership, {leader} reported {left_s} s of {ttl_s} s remaining for lease \
+             {id:x}, although {successor} had led for {led_s} s in between and the lease was never renewed"
         );
         run.broken(checks::LEASE_CHECKPOINT, reason);
     }
 }
 
-/// The seconds that a member says are left to the lease.
+/// Returns the remaining TTL that `member` reports for the lease, in seconds.
 async fn left(run: &RunContext, client: &mut Client, member: Member, id: i64) -> Option<i64> {
-    let asked = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
-    let called = client.call(member, asked, run.plan.traffic.deadline_ns).await;
-    let Response::LeaseTimeToLive(told) = called.response()? else { return None };
-    Some(told.ttl)
+    let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
+    let called = client.call(member, query, run.plan.traffic.deadline_ns).await;
+    let Response::LeaseTimeToLive(remaining) = called.response()? else { return None };
+    Some(remaining.ttl)
 }

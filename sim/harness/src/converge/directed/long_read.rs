@@ -1,7 +1,7 @@
-//! A long read under writes: a range is larger than the window of its stream, and its last keys change all the time.
+//! Directed test: a range larger than the stream's flow-control window is read while its last keys keep changing.
 //!
-//! A member reads the later pieces when the client has taken the first ones. The trial has no rule of its own: the
-//! history shows an answer that is not of one revision.
+//! The member reads the later pages only after the client has consumed the first ones. The test has no check of its
+//! own: the history checker finds a response that mixes revisions.
 
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{Blob, DeleteRangeRequest, RangeRequest, Request};
@@ -11,19 +11,19 @@ use crate::converge::{Attempt, Script, put};
 use crate::member::Member;
 use crate::stream::Stream;
 
-/// Every key of the trial begins so.
+/// The prefix of all keys of this test.
 const PREFIX: &str = "converge.long.";
 
-/// Large values at the begin of the range. Together they fill a client's window twice.
+/// Number of large values at the start of the range. Together they are twice the client's flow-control window.
 const LARGE_VALUES: u32 = 12;
 
-/// The size of a large value. A piece has to be no larger.
+/// Size of a large value. The server's page size (`response_bytes`) must not exceed it.
 const LARGE_BYTES: usize = 12 << 10;
 
-/// The client asks for about half of these reads in pieces.
+/// Number of reads. The client streams about half of them.
 const READS: u32 = 8;
 
-/// The writes of each writer.
+/// Number of writes per writer.
 const WRITES: u32 = 6;
 
 pub(super) struct LongRead;
@@ -66,13 +66,13 @@ impl Script for LongRead {
         join(writes, reads).await;
         let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
         client.call(at, Request::DeleteRange(delete), deadline_ns).await;
-        // So much data may take longer than a call of the traffic is allowed to.
+        // These large requests may exceed the normal latency limit.
         run.exempt_since(members, from_ns);
         Ok(())
     }
 }
 
-/// Changes one key behind the large values, again and again.
+/// Repeatedly overwrites a key that sorts after the large values.
 async fn write(mut client: Client, at: Member, deadline_ns: u64) {
     for number in 0..WRITES {
         let small = put(&format!("{PREFIX}small.{at}"), format!("long.{at}.{number}"));

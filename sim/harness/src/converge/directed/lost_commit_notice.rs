@@ -1,8 +1,7 @@
-//! The last word of a write is lost: a write is answered, and the connections between the leader and the others break
-//! before these hear that the write is committed.
+//! Directed test: the leader's connections are reset just after a write. Followers must still learn of the commit.
 //!
-//! Nobody writes afterwards. The others hear of it all the same, so a read at each of them is answered. Before any
-//! connection breaks, the word has to come at once (`promptly`).
+//! No further write follows, yet a linearizable read at each follower must complete. Before the resets, `prompt_commit`
+//! checks that followers normally learn of a commit immediately.
 
 use std::time::Duration;
 
@@ -20,12 +19,12 @@ use crate::net::Reset;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
-/// So many writes: the word is under way for a moment only.
+/// Number of attempts. Several are needed because the commit notice is in flight only briefly.
 const WRITES: u32 = 8;
 
 const BREAKS: FaultId = FaultId(DirectedTest::LostCommitNotice.id());
 
-/// Connections break within this time after a write was asked for.
+/// Maximum delay from sending a write to resetting the connections.
 const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
 
 pub(super) struct LostCommitNotice;
@@ -41,7 +40,7 @@ impl Script for LostCommitNotice {
             return Ok(());
         }
         let from_ns = run.environment.now_ns();
-        prompt_commit::hear(run, client, members).await;
+        prompt_commit::check(run, client, members).await;
         for number in 0..WRITES {
             let Some(leader) = run.observer.leader() else { break };
             let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
@@ -64,30 +63,32 @@ impl Script for LostCommitNotice {
     }
 }
 
-/// A read is answered by the time at which the cluster has to serve again.
+/// Checks that a linearizable read at `member` completes within the plan's limit for recovery.
 async fn read(run: &RunContext, mut client: Client, member: Member, broke_ns: u64) {
     let (service, election_ns) = (&run.plan.service, run.plan.cluster.election_ms * MILLISECOND_NS);
-    let owed_ns = service.recovery * election_ns + service.pending_ns;
+    let limit_ns = service.recovery * election_ns + service.pending_ns;
     let key = Blob::from("converge.last_word");
     let range = Request::Range(RangeRequest { key, ..RangeRequest::default() });
-    let life = run.cluster.life(member);
-    let called = client.call(member, range, owed_ns).await;
+    let incarnation = run.cluster.life(member);
+    let called = client.call(member, range, limit_ns).await;
     let after_ms = (run.environment.now_ns() - broke_ns) / MILLISECOND_NS;
-    let is_answered = matches!(called.response(), Some(Response::Range(_)));
-    // A member may find old damage at any time, and end for it. Whether it may is judged elsewhere.
-    let has_run = || run.cluster.life(member) == life && run.cluster.running().contains(&member);
-    if !is_answered && has_run() {
-        // Such a member refuses its calls first, and ends once it has left word on its disk.
+    let has_response = matches!(called.response(), Some(Response::Range(_)));
+    // A member can find earlier corruption at any time and exit. Another check decides whether that exit is allowed.
+    let has_run =
+        || run.cluster.life(member) == incarnation && run.cluster.running().contains(&member);
+    if !has_response && has_run() {
+        // Such a member rejects requests at once, but exits only after it has written its corruption marker.
         run.sleep(Duration::from_nanos(election_ns)).await;
     }
     if !has_run() {
         return;
     }
     run.looked(checks::COMMIT_RESENT);
-    if !is_answered {
+    if !has_response {
         let error = called.error().unwrap_or_default();
         let reason = format!(
-            "a read at {member} has no answer {after_ms} ms after its connections broke: {error}"
+            "a linearizable read at {member} had not succeeded {after_ms} ms after its connections to the \
+             leader were reset: {error}"
         );
         run.broken(checks::COMMIT_RESENT, reason);
     }

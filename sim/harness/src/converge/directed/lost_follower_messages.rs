@@ -1,8 +1,8 @@
-//! What a follower says to its leader is lost: acknowledgements, and a write that the follower passes on. Then the
-//! connections between the two break, and the leader stays in office.
+//! Directed test: a follower's acknowledgements and a forwarded write are lost, and its connections are reset.
 //!
-//! The follower has to hand the write out again. The leader has to send entries again that the follower holds already,
-//! in pieces that end before the commit index: the observer sees how far the follower commits.
+//! The leader does not change. The follower must forward the write again. The leader must resend entries that the
+//! follower already has, in appends that end below the commit index, and the observer checks how far the follower
+//! commits.
 
 use std::time::Duration;
 
@@ -23,16 +23,16 @@ const LOSES: FaultId = FaultId(DirectedTest::LostFollowerMessages.id());
 
 const DELAYS: FaultId = FaultId(DirectedTest::LostFollowerMessages.id() + 1);
 
-/// Writes at the leader that every follower gets before any is committed.
+/// Number of writes at the leader that reach every follower before any of them commits.
 const WRITES: u32 = 3;
 
-/// Each of the writes fills an append, where appends are no larger than this.
+/// If the append size limit is at most this, each write is padded to fill one append.
 const FILLED_BYTES: u64 = 16 << 10;
 
-/// Time for a few messages and a sync, and short beside an election timeout.
+/// Long enough for a few messages and an fsync, and much shorter than an election timeout.
 const STEP: Duration = Duration::from_millis(40);
 
-/// Members have connected again after this time. A write before would share the fate of the lost one.
+/// Time for the members to reconnect. A write sent earlier could be lost as well.
 const CONNECTED: Duration = Duration::from_millis(400);
 
 pub(super) struct LostFollowerMessages;
@@ -50,7 +50,7 @@ impl Script for LostFollowerMessages {
         let follower = others[stream.below(others.len() as u64) as usize];
         let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
         let (head, tail) = (Host::Member(leader), Host::Member(follower));
-        // A follower connects for its first proposal.
+        // A follower opens its forwarding connection on its first proposal.
         write(run, client, follower, "first", 0).await;
         run.sleep(STEP).await;
         for other in &others {
@@ -69,7 +69,7 @@ impl Script for LostFollowerMessages {
             run.sleep(STEP).await;
             net.inject(LOSES, head, tail, LinkFault::Cut);
             net.heal(DELAYS);
-            // The follower misses an entry, so the leader will look for the place where their logs agree.
+            // The follower misses this entry, so the leader must probe for the index at which their logs match.
             let missed = write(run, client, leader, "missed", 0);
             let heals = async {
                 run.sleep(STEP).await;
@@ -84,8 +84,8 @@ impl Script for LostFollowerMessages {
             Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
         if let Some(waited_ms) = lost.left_waiting_ms(run, checks::FORWARD_RETRIED, &later) {
             let reason = format!(
-                "the connections of {follower} to {leader} broke under a write; the write has no answer \
-             {waited_ms} ms after {follower} answered a later one"
+                "a write that {follower} forwarded to {leader} before a connection reset still had no \
+                 response {waited_ms} ms after {follower} completed a later write"
             );
             run.broken(checks::FORWARD_RETRIED, reason);
         }
@@ -94,7 +94,7 @@ impl Script for LostFollowerMessages {
     }
 }
 
-/// Puts a value of at least so many bytes, and waits until the cluster has to serve again.
+/// Puts a value of at least `bytes` bytes, with the timeout of [`delayed_write::write`].
 async fn write(run: &RunContext, client: &Client, at: Member, name: &str, bytes: usize) -> Ended {
     let value = format!("lost_answers.{name}{}", ".".repeat(bytes));
     delayed_write::write(run, client, at, "converge.lost_answers", value).await

@@ -1,7 +1,7 @@
 //! The scripts of the directed tests that need the simulated network, disks or clocks.
 //!
-//! Each module has the script of that name, or several variants of one. `prompt_commit`, `delayed_write` and
-//! `keep_alive_stream` are steps that scripts use.
+//! Each module holds one test, or several variants of one. The exceptions are `prompt_commit`, `delayed_write` and
+//! `keep_alive_stream`, which are steps used by other tests.
 
 mod backpressure;
 mod brief_leader_loss;
@@ -36,7 +36,7 @@ use mettle_scenarios::directed::DirectedTest;
 
 use super::script::{Runner, runner};
 
-/// The script of a test, unless it is one that also runs against real processes.
+/// Returns the script of `test`, or `None` for the tests in the parent module, which also run against real processes.
 pub(super) fn script(test: DirectedTest) -> Option<Runner> {
     Some(match test {
         DirectedTest::IsolatedMember => runner::<isolated_member::IsolatedMember>,

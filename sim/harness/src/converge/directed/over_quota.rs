@@ -1,5 +1,6 @@
-//! A member starts with a quota that its store is over. The member refuses a put and raises the alarm NOSPACE. Then
-//! the operator takes the quota away and disarms the alarm, and puts succeed again.
+//! Directed test: a member restarts with a quota that its store exceeds. It must reject a put and raise NOSPACE.
+//!
+//! After the quota is removed and the alarm is disarmed, puts must succeed again.
 
 use std::time::Duration;
 
@@ -17,11 +18,11 @@ use crate::stream::{FaultId, Stream};
 
 const RESTART: FaultId = FaultId(DirectedTest::OverQuota.id());
 
-/// The proposal of an alarm may get lost. A member is wrong when it is wrong so often in a row.
+/// Consecutive failures that count as a violation. A single alarm proposal may be lost.
 const TRIES: u32 = 4;
 
-/// Longer than a member waits for its own proposal.
-const PATIENCE_NS: u64 = 30_000 * MILLISECOND_NS;
+/// Client timeout. It exceeds the server's own proposal timeout.
+const TIMEOUT_NS: u64 = 30_000 * MILLISECOND_NS;
 
 pub(super) struct OverQuota;
 
@@ -36,16 +37,17 @@ impl Script for OverQuota {
             return Ok(());
         }
         let at = members[stream.below(members.len() as u64) as usize];
-        // The judge believes no refusal for want of space, so the last calls of the traffic have to be over.
+        // Wait for the workload's last calls to finish, because the checker would treat a no-space error as a
+        // violation.
         let over_ns = run.plan.duration_ns + attempt.call_ns();
         run.sleep(Duration::from_nanos(over_ns.saturating_sub(run.environment.now_ns()))).await;
-        // The store is not empty after this put.
+        // This put ensures that the store is not empty.
         attempt.recover(client, vec![at]).await?;
         let from_ns = run.environment.now_ns();
         restart(run, at, Some(1));
         let id = attempt.id_once_current(client, at).await?;
         for number in 1..=TRIES {
-            let Some(wrong) = complaint(client, at, id).await else { break };
+            let Some(wrong) = find_violation(client, at, id).await else { break };
             if number == TRIES {
                 run.broken(checks::QUOTA, format!("{at} {wrong}"));
             }
@@ -53,13 +55,13 @@ impl Script for OverQuota {
         restart(run, at, None);
         attempt.restart_deadline();
         let disarm = AlarmAction::Deactivate;
-        while client.alarm(at, disarm, AlarmType::Nospace, id, PATIENCE_NS).await.is_err() {
+        while client.alarm(at, disarm, AlarmType::Nospace, id, TIMEOUT_NS).await.is_err() {
             if attempt.late() {
-                return Err(format!("{at} does not disarm its alarm"));
+                return Err(format!("{at} failed to disarm its NOSPACE alarm"));
             }
             client.pause(RETRY_NS).await;
         }
-        // Whoever has not applied that yet still refuses puts.
+        // A member rejects puts until it has applied the entry that disarms the alarm.
         for member in &members {
             attempt.id_once_current(client, *member).await?;
         }
@@ -69,7 +71,7 @@ impl Script for OverQuota {
 }
 
 impl Attempt<'_> {
-    /// Waits until the member has applied all that is committed. Gives back the member's id.
+    /// Waits until the member has applied all committed entries, and returns its id.
     async fn id_once_current(&self, client: &Client, at: Member) -> Result<u64, String> {
         let until_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
         while self.run.environment.now_ns() < until_ns {
@@ -78,11 +80,11 @@ impl Attempt<'_> {
             }
             client.pause(RETRY_NS).await;
         }
-        Err(format!("{at} does not list the members after a change of quota"))
+        Err(format!("MemberList kept failing at {at} after a restart with a different quota"))
     }
 }
 
-/// Kills a member, and starts the member with this quota.
+/// Kills a member and restarts it with the given quota.
 fn restart(run: &RunContext, member: Member, quota_bytes: Option<u64>) {
     run.cluster.set_quota(member, quota_bytes);
     if run.cluster.kill(member, RESTART) {
@@ -90,18 +92,18 @@ fn restart(run: &RunContext, member: Member, quota_bytes: Option<u64>) {
     }
 }
 
-/// What the member does wrong in one try.
-async fn complaint(client: &Client, at: Member, id: u64) -> Option<&'static str> {
-    match client.put_in_vain(at, PATIENCE_NS).await {
+/// Runs one attempt, and returns what the member did wrong, if anything.
+async fn find_violation(client: &Client, at: Member, id: u64) -> Option<&'static str> {
+    match client.put_in_vain(at, TIMEOUT_NS).await {
         Ok(()) => {
             client.recorder().looked(checks::QUOTA);
-            return Some("took a put over its quota");
+            return Some("accepted a put although it exceeded its quota");
         }
         Err(status) if status.code() == Code::ResourceExhausted => {}
         Err(_) => return None,
     }
-    let listed = client.alarm(at, AlarmAction::Get, AlarmType::Nospace, 0, PATIENCE_NS).await;
+    let listed = client.alarm(at, AlarmAction::Get, AlarmType::Nospace, 0, TIMEOUT_NS).await;
     let is_raised = listed.ok()?.alarms.iter().any(|alarm| alarm.member_id == id);
     client.recorder().looked(checks::QUOTA);
-    (!is_raised).then_some("refused a put over its quota, and lists no alarm of its own")
+    (!is_raised).then_some("rejected a put for exceeding its quota, but raised no NOSPACE alarm")
 }

@@ -1,7 +1,8 @@
-//! A tail that is overwritten: a leader ends with entries that nobody else has, and comes back under another leader.
+//! Directed test: a leader is killed with unreplicated entries, has them overwritten, and restarts again.
 //!
-//! Fewer entries take the place of the tail, and the member starts again before its log has grown. The observer sees
-//! what the member reads then. Under traffic a log soon outgrows its old end, which hides a tail that was not cut.
+//! The new entries are fewer than the old ones, and the second restart comes before the log has grown. The observer
+//! checks what the member then recovers. Under normal traffic a log soon grows past its old end, which hides a missing
+//! truncation.
 
 use std::time::Duration;
 
@@ -18,13 +19,13 @@ use crate::stream::{FaultId, Stream};
 
 const DEPOSES: FaultId = FaultId(DirectedTest::OverwrittenTail.id());
 
-/// Entries of the tail: more than an election, a start and a put add to a log.
+/// Number of unreplicated entries. It exceeds the entries added by an election, a restart and a put.
 const WRITES: u32 = 10;
 
-/// The writes are in the leader's log after this time.
+/// Time for the writes to reach the leader's WAL.
 const WRITTEN: Duration = Duration::from_millis(100);
 
-/// The member starts again after this time.
+/// Downtime before the second restart.
 const DOWN: Duration = Duration::from_millis(300);
 
 pub(super) struct OverwrittenTail;
@@ -45,7 +46,7 @@ impl Script for OverwrittenTail {
             run.sleep(Duration::from_nanos(RETRY_NS)).await;
         }
         run.cluster.release(leader, DEPOSES);
-        // A member answers a put once the entry is in its own log: the tail is overwritten by then.
+        // A member responds to a put only once the entry is in its own log, so the old entries are overwritten by then.
         let mut served = attempt.progress(client, leader).await;
         if served.is_ok() {
             run.cluster.kill(leader, DEPOSES);
@@ -58,7 +59,7 @@ impl Script for OverwrittenTail {
     }
 }
 
-/// Writes at a leader that nobody hears, and kills the leader.
+/// Cuts the leader's outgoing links, sends it writes, and kills it.
 async fn end_with_a_tail(run: &RunContext, client: &Client, leader: Member, members: &[Member]) {
     let (net, head) = (&run.environment.net, Host::Member(leader));
     let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();

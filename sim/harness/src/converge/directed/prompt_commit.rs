@@ -1,7 +1,7 @@
-//! Followers hear of a commit at once, and do not wait for the next append or heartbeat.
+//! Checks that followers learn of a commit immediately, without waiting for the next append or heartbeat.
 //!
-//! Such a wait is shorter than any latency that clients are promised, so the observer is asked what followers know.
-//! One prompt commit ends the trial: a correct server pays with one write.
+//! Such a wait is below every latency limit that clients check, so this reads the followers' commit indexes from the
+//! observer. The first prompt commit ends the check, so a correct server usually needs only one write.
 
 use std::time::Duration;
 
@@ -12,30 +12,30 @@ use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// The rule is broken when no follower hears in time of so many commits in a row.
+/// Consecutive commits that no follower learns of in time that count as a violation.
 const WRITES: u32 = 10;
 
-/// With a greater chance in 1000 of a slow message, so many in a row could be bad luck.
+/// The check is skipped above this rate of slow messages, at which `WRITES` late commits could happen by chance.
 const TAIL_PERMILLE_MAX: u32 = 20;
 
-/// A member may work off so many events before the news.
+/// Number of queued events that a member may process before the commit notice.
 const EVENTS: u64 = 20;
 
-/// Granted beside the time of network and events.
-const SPARED_NS: u64 = 3 * MILLISECOND_NS;
+/// Slack added to the network and event processing time.
+const MARGIN_NS: u64 = 3 * MILLISECOND_NS;
 
-/// Between two looks at what followers know.
-const LOOK: Duration = Duration::from_millis(1);
+/// Interval at which the followers' commit indexes are polled.
+const POLL: Duration = Duration::from_millis(1);
 
-/// Writes at the leader, one write at a time, until a follower hears of a commit in time.
-pub(super) async fn hear(run: &RunContext, client: &Client, members: &[Member]) {
+/// Writes sequentially at the leader until a follower learns of a commit in time.
+pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
     let Some(leader) = run.observer.leader() else { return };
     let latency = &run.plan.network.latency;
     if latency.tail_permille > TAIL_PERMILLE_MAX {
         return;
     }
-    let owed_ns =
-        2 * (latency.base_ns + latency.jitter_ns) + EVENTS * run.plan.disk.event_ns + SPARED_NS;
+    let limit_ns =
+        2 * (latency.base_ns + latency.jitter_ns) + EVENTS * run.plan.disk.event_ns + MARGIN_NS;
     let heartbeat_ns = run.plan.cluster.heartbeat_ms * MILLISECOND_NS;
     let (changes, mut writer) = (run.observer.leader_changes(), client.beside());
     for number in 0..WRITES {
@@ -47,11 +47,12 @@ pub(super) async fn hear(run: &RunContext, client: &Client, members: &[Member]) 
         let (index, answered_ns) = (run.observer.committed_by(leader), run.environment.now_ns());
         let knows = |it: &Member| *it != leader && run.observer.committed_by(*it) >= index;
         let waited_ns = || run.environment.now_ns() - answered_ns;
-        // The next write follows the news at once, so a heartbeat that brought the news is far from the next commit.
-        while !members.iter().any(knows) && waited_ns() <= owed_ns + heartbeat_ns {
-            run.sleep(LOOK).await;
+        // Write again as soon as the notice arrives. If a heartbeat carried it, the next heartbeat is then too far away
+        // to make the next commit look prompt.
+        while !members.iter().any(knows) && waited_ns() <= limit_ns + heartbeat_ns {
+            run.sleep(POLL).await;
         }
-        if waited_ns() <= owed_ns {
+        if waited_ns() <= limit_ns {
             return run.looked(checks::PROMPT_COMMIT);
         }
         if run.observer.leader_changes() != changes {
@@ -60,8 +61,8 @@ pub(super) async fn hear(run: &RunContext, client: &Client, members: &[Member]) 
     }
     run.looked(checks::PROMPT_COMMIT);
     let reason = format!(
-        "{leader} answered {WRITES} writes in a row, and each time no follower knew of the commit {} ms later",
-        owed_ns / MILLISECOND_NS
+        "for {WRITES} consecutive writes, no follower knew of the commit {} ms after {leader} responded",
+        limit_ns / MILLISECOND_NS
     );
     run.broken(checks::PROMPT_COMMIT, reason);
 }

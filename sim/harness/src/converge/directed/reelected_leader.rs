@@ -1,8 +1,8 @@
-//! The same leader again: all others stand still until it has stepped down, and go on.
+//! Directed test: the followers are frozen until the leader steps down. Requests must complete after the election.
 //!
-//! Mostly it wins the next term, too. Writes that the others forward as soon as they go on reach a member that does not
-//! lead yet, so they have to forward them again. A read that began while nobody led is answered soon after the
-//! election.
+//! The old leader usually wins the next term too. Writes that the followers forward on resuming reach it before it is
+//! re-elected, so they must be forwarded again although the leader is the same. A read that started while there was no
+//! leader must complete soon after the election.
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ use crate::stream::{FaultId, Stream};
 
 const FREEZE: FaultId = FaultId(DirectedTest::ReelectedLeader.id());
 
-/// The others stand still for more than so many election timeouts: a leader gives up after one without a quorum.
+/// Minimum length of the freeze, in election timeouts. A leader steps down after one timeout without a quorum.
 const LEAST_ELECTIONS: u64 = 2;
 
-/// They stand still for fewer election timeouts than this.
+/// Maximum length of the freeze, in election timeouts (exclusive).
 const MOST_ELECTIONS: u64 = 10;
 
-/// Clients are ready to wait for longer than they have to.
-const SPARED_NS: u64 = 500 * MILLISECOND_NS;
+/// Margin by which the client's timeout exceeds the limit being checked.
+const MARGIN_NS: u64 = 500 * MILLISECOND_NS;
 
-/// By then the writes wait at members that stand still.
+/// Time for the writes to reach the frozen members before they resume.
 const WRITTEN_BEFORE: Duration = Duration::from_millis(6);
 
 pub(super) struct ReelectedLeader;
@@ -59,17 +59,17 @@ impl Script for ReelectedLeader {
             run.sleep(Duration::from_nanos(at_ns.saturating_sub(run.environment.now_ns())))
         };
         let read = async {
-            // By now it has stepped down.
+            // The leader has stepped down after this wait.
             until(from_ns + LEAST_ELECTIONS * election_ns).await;
             let range =
                 RangeRequest { key: Blob::from("converge.again"), ..RangeRequest::default() };
-            ask(run, client.beside(), leader, Request::Range(range), resumed_ns).await;
+            call_and_check(run, client.beside(), leader, Request::Range(range), resumed_ns).await;
         };
         let writes = async {
             until(resumed_ns - WRITTEN_BEFORE.as_nanos() as u64).await;
             let puts = rest.iter().map(|member| {
                 let put = put("converge.again", format!("again.{member}"));
-                ask(run, client.beside(), *member, put, resumed_ns)
+                call_and_check(run, client.beside(), *member, put, resumed_ns)
             });
             join_all(puts).await;
         };
@@ -85,9 +85,9 @@ impl Script for ReelectedLeader {
     }
 }
 
-/// A call ends by the time at which the cluster has to serve again, whatever comes of it. A read ends soon after the
-/// election, however long nobody led before.
-async fn ask(
+/// Sends a request and checks that it ends, with any result, within the plan's limit for recovery. A read must also end
+/// soon after the election, however long the cluster had no leader.
+async fn call_and_check(
     run: &RunContext,
     mut client: Client,
     member: Member,
@@ -98,19 +98,23 @@ async fn ask(
     let due_ns = resumed_ns + service.recovery * election_ns + service.pending_ns;
     let is_read = matches!(request, Request::Range(_));
     let what = if is_read { "read" } else { "put" };
-    let deadline_ns = due_ns + SPARED_NS - run.environment.now_ns();
+    let deadline_ns = due_ns + MARGIN_NS - run.environment.now_ns();
     client.call(member, request, deadline_ns).await;
     let now_ns = run.environment.now_ns();
     let elected = run.observer.in_office().into_values().map(|(_, since_ns)| since_ns).max();
     let elected_ns = elected.filter(|_| is_read).unwrap_or(u64::MAX).max(resumed_ns);
     run.looked(checks::SAME_LEADER_AGAIN);
     if now_ns >= due_ns {
-        let owed_ms = (due_ns - resumed_ns) / MILLISECOND_NS;
-        let reason = format!("a {what} at {member} is not answered {owed_ms} ms after all went on");
+        let limit_ms = (due_ns - resumed_ns) / MILLISECOND_NS;
+        let reason = format!(
+            "a {what} at {member} was still pending {limit_ms} ms after the followers resumed"
+        );
         run.broken(checks::SAME_LEADER_AGAIN, reason);
     } else if now_ns >= elected_ns.saturating_add(service.pending_ns) {
         let after_ms = (now_ns - elected_ns) / MILLISECOND_NS;
-        let reason = format!("a {what} at {member} is answered {after_ms} ms after an election");
+        let reason = format!(
+            "a {what} at {member} stayed pending for {after_ms} ms after a leader was elected"
+        );
         run.broken(checks::SAME_LEADER_AGAIN, reason);
     }
 }

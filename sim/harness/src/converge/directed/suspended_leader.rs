@@ -1,8 +1,9 @@
-//! A leader is suspended, and wakes up to questions about what has happened meanwhile.
+//! Directed test: a leader is suspended, is replaced, and resumes in isolation. It must not serve stale data.
 //!
-//! The clock of the leader stands still, so the leader cannot tell that it was away. Its heir revokes a lease and writes a
-//! key. Only then is the former leader asked, and it wakes cut off from its peers. The clients of the traffic seldom ask
-//! so: they leave a member that does not answer. The trial has no rule of its own: the history shows a stale answer.
+//! Its clock is suspended too, so it cannot detect the gap. The successor revokes a lease and writes a key. Requests
+//! for both are then queued at the old leader, which resumes partitioned from its peers. The random workload rarely
+//! does this, because its clients move away from an unresponsive member. The test has no check of its own: the history
+//! checker finds a stale response.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use mettle_checker::history::{
 };
 use mettle_scenarios::directed::DirectedTest;
 
-use super::deposed_leader::{ask_all, reads};
+use super::deposed_leader::{call_all, reads};
 use crate::client::Client;
 use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
 use crate::host::Host;
@@ -24,13 +25,13 @@ use crate::traffic::LONGEST_TTL;
 
 const SUSPENDS: FaultId = FaultId(DirectedTest::SuspendedLeader.id());
 
-/// The key that the heir writes.
+/// The key that the successor writes.
 const KEY: &str = "converge.woken";
 
-/// Time for a few messages, and short beside an election timeout.
+/// Long enough for a few messages, and much shorter than an election timeout.
 const STEP: Duration = Duration::from_millis(20);
 
-/// The heir is waited for so many election timeouts.
+/// Maximum wait for a successor, in election timeouts.
 const TIMEOUTS: u64 = 5;
 
 pub(super) struct SuspendedLeader;
@@ -61,19 +62,19 @@ impl Script for SuspendedLeader {
             Request::LeaseKeepAlive(LeaseRequest { id }),
             Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false }),
         ];
-        let asked = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
+        let requests = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
         let wakes = async {
             run.sleep(STEP).await;
             run.cluster.resume(leader, SUSPENDS);
         };
-        join(ask_all(client, asked, election_ns), wakes).await;
+        join(call_all(client, requests, election_ns), wakes).await;
         net.heal(SUSPENDS);
         run.exempt_since(members, from_ns);
         attempt.recover(client, vec![leader]).await
     }
 }
 
-/// A new lease, which the leader has renewed just now.
+/// Grants a lease, renews it at the leader, and returns its id.
 async fn renewed_lease(client: &mut Client, leader: Member, deadline_ns: u64) -> Option<i64> {
     let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 });
     let called = client.call(leader, grant, deadline_ns).await;
@@ -83,17 +84,17 @@ async fn renewed_lease(client: &mut Client, leader: Member, deadline_ns: u64) ->
     Some(id)
 }
 
-/// Waits for an heir, and has the heir revoke the lease and write the key.
+/// Waits for a successor, then revokes the lease and writes the key through it.
 async fn go_on_without(run: &RunContext, client: &mut Client, leader: Member, id: i64) {
     let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
     let until_ns = run.environment.now_ns() + TIMEOUTS * election_ns;
-    let heir = || run.observer.leader().filter(|heir| *heir != leader);
-    while heir().is_none() && run.environment.now_ns() < until_ns {
+    let successor = || run.observer.leader().filter(|successor| *successor != leader);
+    while successor().is_none() && run.environment.now_ns() < until_ns {
         run.sleep(STEP).await;
     }
-    let Some(heir) = heir() else { return };
-    client.call(heir, Request::LeaseRevoke(LeaseRequest { id }), election_ns).await;
-    client.call(heir, put(KEY, "woken.after".to_owned()), election_ns).await;
-    // A call that begins in the very instant of the answer counts as concurrent.
+    let Some(successor) = successor() else { return };
+    client.call(successor, Request::LeaseRevoke(LeaseRequest { id }), election_ns).await;
+    client.call(successor, put(KEY, "woken.after".to_owned()), election_ns).await;
+    // A call that starts at the instant of the write's response would count as concurrent with the write.
     run.sleep(Duration::from_millis(1)).await;
 }

@@ -1,6 +1,6 @@
-//! Nobody ends, and the connections of a snapshot fail for a moment. The sender goes on with the same snapshot.
+//! Variant in which connections are briefly refused during a snapshot transfer. The sender must resume the transfer.
 //!
-//! A sender that has to begin anew never finishes over a link that breaks often.
+//! A sender that starts over after each failure would never finish on a link that fails often.
 
 use std::time::Duration;
 
@@ -8,42 +8,42 @@ use mettle_scenarios::checks;
 use mettle_scenarios::fault::Trigger;
 use tokio::sync::oneshot;
 
-use super::{ENDS, NEEDED, PATIENCE};
+use super::{FAULT, NEEDED, TIMEOUT};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::LinkFault;
 use crate::observe::Happening;
 use crate::run_context::RunContext;
 
-/// The rule is broken by so many snapshots in a row: one snapshot may fail for another reason.
+/// Consecutive failed snapshots that count as a violation. A single one may fail for an unrelated reason.
 const SNAPSHOTS: u64 = 3;
 
-/// New connections are refused for so long: the sender tries several.
+/// How long new connections are refused. This covers several attempts by the sender.
 const REFUSED: Duration = Duration::from_millis(500);
 
-/// The two ends of a sending.
+/// The probes for a completed and a failed snapshot transfer.
 const SENT: &str = "snapshot sent";
 const FAILED: &str = "consensus snapshot failed";
 
-/// Hinders the snapshot that was just asked for, and the next ones while they fail. The last one is left alone, and
-/// shows that nothing else was in the way.
-pub(super) async fn hinder(run: &RunContext, leader: Member, behind: Member) {
+/// Refuses connections during the snapshot that has just started, and during its successors as long as they fail. The
+/// last snapshot is left undisturbed, to show that nothing else caused the failures.
+pub(super) async fn refuse(run: &RunContext, leader: Member, behind: Member) {
     let failures = || run.observer.times_reached(FAILED);
     let cast = || (run.observer.leader_changes(), run.cluster.life(behind));
     let (failures_before, cast_before) = (failures(), cast());
     let (net, mut sent) = (&run.environment.net, reached(run, SENT));
     for number in 0..=SNAPSHOTS {
         if number < SNAPSHOTS {
-            net.inject(ENDS, Host::Member(leader), Host::Member(behind), LinkFault::RefuseConnect);
+            net.inject(FAULT, Host::Member(leader), Host::Member(behind), LinkFault::RefuseConnect);
             run.sleep(REFUSED).await;
-            net.heal(ENDS);
+            net.heal(FAULT);
         }
         let again = reached(run, NEEDED);
         let is_sent = tokio::select! {
             biased;
             _ = &mut sent => true,
             _ = again => false,
-            () = run.sleep(PATIENCE) => return,
+            () = run.sleep(TIMEOUT) => return,
         };
         if !is_sent {
             continue;
@@ -55,8 +55,8 @@ pub(super) async fn hinder(run: &RunContext, leader: Member, behind: Member) {
         if have_failed && cast() == cast_before {
             run.looked(checks::SNAPSHOT_RESUMES);
             let reason = format!(
-                "{SNAPSHOTS} snapshots in a row from {leader} to {behind} failed after connections \
-                 were refused for a moment; the next one was left alone, and arrived"
+                "{SNAPSHOTS} consecutive snapshots from {leader} to {behind} failed instead of resuming \
+                 after connections were briefly refused; the next, undisturbed snapshot succeeded"
             );
             run.broken(checks::SNAPSHOT_RESUMES, reason);
         }
