@@ -1,17 +1,17 @@
-//! Before the first fault of a run nothing is wrong between members, so no member may find anything wrong.
+//! Checks that no member reports a problem with a peer before the first fault of a run.
 //!
-//! Members mend what they find: a stream that was ended is made anew. So clients seldom notice a false finding.
+//! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
 
 #[cfg(madsim)]
 use mettle_scenarios::Plan;
 use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// The probes that only a fault explains.
-const FINDINGS: [&str; 5] = [
+/// Probes that a member can reach only because of a fault.
+const ALARMS: [&str; 5] = [
     "peer stream silent",
     "command damaged between members",
     "message of an earlier life refused",
@@ -21,32 +21,35 @@ const FINDINGS: [&str; 5] = [
 
 /// The time before the first fault.
 #[derive(Debug, Default)]
-pub(super) struct Calm {
-    /// The end of that time (ns). 0 where the network alone may keep a peer silent, and once the rule is broken.
+pub(super) struct FaultFreePeriod {
+    /// The end of that time (ns). 0 if network latency alone can make a peer seem silent, or after a violation.
     until_ns: u64,
-    /// The probes that members have reached in that time.
+    /// The cases: every probe reached in that time.
     pub(super) cases: Cases,
 }
 
-impl Calm {
-    /// For the members of a plan. No fault begins before its time, and trials begin after the traffic.
+impl FaultFreePeriod {
+    /// Derives the fault-free period from a plan. No fault starts early, and directed tests start after the workload.
     #[cfg(madsim)]
-    pub(super) fn of(plan: &Plan) -> Calm {
+    pub(super) fn of(plan: &Plan) -> FaultFreePeriod {
         let latency = plan.network.latency;
-        let way_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
-        let is_fast = 4 * way_ns < plan.cluster.election_ms * 1_000_000;
+        let latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
+        let is_fast = 4 * latency_ns < plan.cluster.election_ms * 1_000_000;
         let first_ns = plan.faults.iter().map(|it| it.at_ns).fold(plan.duration_ns, u64::min);
-        Calm { until_ns: if is_fast { first_ns } else { 0 }, cases: Cases::default() }
+        FaultFreePeriod { until_ns: if is_fast { first_ns } else { 0 }, cases: Cases::default() }
     }
 
-    /// A member has reached a probe.
-    pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) -> Broken {
+    /// Checks a probe that a member has reached.
+    pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) -> MaybeViolation {
         self.cases.add(checks::NO_FALSE_ALARM, now_ns < self.until_ns);
-        if now_ns >= self.until_ns || !FINDINGS.contains(&probe) {
+        if now_ns >= self.until_ns || !ALARMS.contains(&probe) {
             return None;
         }
         self.until_ns = 0;
-        Some((checks::NO_FALSE_ALARM, format!("{member} says \"{probe}\", and no fault has begun")))
+        Some((
+            checks::NO_FALSE_ALARM,
+            format!("{member} reached the probe \"{probe}\" before any fault was injected"),
+        ))
     }
 }
 
@@ -55,17 +58,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_before_the_first_fault_breaks_the_rule_once() {
-        let (m1, mut calm) = (Member::new(1), Calm { until_ns: 10, cases: Cases::default() });
-        assert_eq!(calm.reached(10, m1, FINDINGS[0]), None, "a fault may have begun");
+    fn an_alarm_before_the_first_fault_is_reported_once() {
+        let (m1, mut calm) =
+            (Member::new(1), FaultFreePeriod { until_ns: 10, cases: Cases::default() });
+        assert_eq!(calm.reached(10, m1, ALARMS[0]), None, "a fault may have begun");
         assert_eq!(calm.reached(9, m1, "learner promoted by itself"), None);
-        assert!(calm.reached(9, m1, FINDINGS[0]).is_some());
-        assert_eq!(calm.reached(9, m1, FINDINGS[1]), None);
+        assert!(calm.reached(9, m1, ALARMS[0]).is_some());
+        assert_eq!(calm.reached(9, m1, ALARMS[1]), None);
         assert_eq!(calm.cases.counts().collect::<Vec<_>>(), [(checks::NO_FALSE_ALARM, 2)]);
     }
 
     #[test]
-    fn findings_are_probes_of_the_server() {
-        assert!(FINDINGS.into_iter().all(mettle_server::probe::is_known));
+    fn alarms_are_probes_of_the_server() {
+        assert!(ALARMS.into_iter().all(mettle_server::probe::is_known));
     }
 }

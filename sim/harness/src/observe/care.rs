@@ -1,6 +1,6 @@
-//! A member takes the care with its disk that only a rare power loss or a lost write would ask for.
+//! Checks the disk precautions that matter only after a rare power loss or a lost write.
 //!
-//! The rules look at the act itself: they need no fault that strikes at the right moment.
+//! The checks observe each precaution directly, so they need no precisely timed fault.
 
 use std::collections::BTreeMap;
 
@@ -9,42 +9,42 @@ use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{Fact, Note, Talk, Word};
 
 use super::disk_log::{Media, written};
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// The last file of a log, and the place of the last durable byte there that is not zero.
+/// The id of a WAL's last file, and the offset of its last durable nonzero byte.
 type End = (u32, usize);
 
-/// What members have done since they read their logs; by default nothing is judged.
+/// Each member's disk activity since its WAL recovery. The default value checks nothing.
 #[derive(Debug, Default)]
-pub(super) struct Care {
-    is_judged: bool,
+pub(super) struct DiskPrecautions {
+    is_enabled: bool,
     processes: BTreeMap<Member, Process>,
     pub(super) cases: Cases,
 }
 
 #[derive(Debug)]
 struct Process {
-    /// Where the log ended when the process read the log; nothing once consensus has begun.
+    /// The end of the WAL at recovery. `None` once Raft has started.
     end: Option<End>,
-    /// The latest term that the process has read, or has decided to vote in.
+    /// The latest term that the process has recovered or has decided to vote in.
     term: u64,
-    /// For each vote that is not given yet, by term: the reads back before the decision.
+    /// For each vote that is decided but not yet sent, by term: the number of uncached WAL reads before the decision.
     votes: BTreeMap<u64, u64>,
 }
 
-impl Care {
-    /// Judges only if the system claims to take such care.
-    pub(super) fn new(is_judged: bool) -> Care {
-        Care { is_judged, ..Care::default() }
+impl DiskPrecautions {
+    /// Creates the checks. They are enabled only for a system that claims to take these precautions.
+    pub(super) fn new(is_enabled: bool) -> DiskPrecautions {
+        DiskPrecautions { is_enabled, ..DiskPrecautions::default() }
     }
 
-    /// A member is about to start.
+    /// Clears a member's state before it starts.
     pub(super) fn starts(&mut self, member: Member) {
         self.processes.remove(&member);
     }
 
-    /// Notes the moment at which a member decides on a new vote. The log gets the vote later.
+    /// Records a member's decision to grant a new vote, which precedes the WAL write.
     pub(super) fn talk(&mut self, member: Member, talk: &Talk<'_>, media: &dyn Media) {
         if let Talk::Says(Note { term, word: Word::VoteGranted, .. }) = *talk
             && let Some(process) = self.processes.get_mut(&member)
@@ -55,15 +55,15 @@ impl Care {
         }
     }
 
-    /// Takes in what a member says. `is_damaged` tells whether a fault has damaged the member's log.
+    /// Checks a fact that a member reports. `is_damaged` is whether a fault has damaged the member's WAL.
     pub(super) fn hear(
         &mut self,
         member: Member,
         fact: Fact,
         is_damaged: bool,
         media: &dyn Media,
-    ) -> Broken {
-        if !self.is_judged {
+    ) -> MaybeViolation {
+        if !self.is_enabled {
             return None;
         }
         let (rule, words) = match fact {
@@ -72,20 +72,20 @@ impl Care {
                 self.processes.insert(member, process);
                 None
             }
-            // The first wait for a leader is the beginning of consensus.
+            // The first election timeout is drawn when Raft starts.
             Fact::Waits { .. } => {
                 let read = self.processes.get_mut(&member)?.end.take()?;
                 self.cases.add(checks::STATE_DURABLE, true);
                 if media.builds_on_cache(member) {
                     Some((
                         checks::STATE_DURABLE,
-                        "builds on bytes of its state that only the cache had",
+                        "started from state file contents that were only in the page cache",
                     ))
                 } else {
                     self.cases.add(checks::START_DURABLE, !is_damaged);
                     (!is_damaged && end(member, media) == Some(read)).then_some((
                         checks::START_DURABLE,
-                        "begins, and its disk says nothing of this start",
+                        "started Raft before its new incarnation was durable in the WAL",
                     ))
                 }
             }
@@ -94,7 +94,7 @@ impl Care {
                 self.cases.add(checks::VOTE_READ_BACK, true);
                 (media.reads_back(member) == Some(before)).then_some((
                     checks::VOTE_READ_BACK,
-                    "gives a new vote, and has read nothing back since",
+                    "sent a new vote without first reading it back from disk",
                 ))
             }
             Fact::Acknowledged { .. } => {
@@ -102,18 +102,18 @@ impl Care {
                 self.cases.add(checks::REMOVED_IN_TURN, removals > 0);
                 (removals > 1).then_some((
                     checks::REMOVED_IN_TURN,
-                    "removed a segment before the last removal was durable",
+                    "removed a WAL segment before the previous removal was durable",
                 ))
             }
             _ => None,
         }?;
-        // One finding is enough: a mistake of this kind repeats.
-        self.is_judged = false;
+        // Report only the first violation, since such a bug repeats.
+        self.is_enabled = false;
         Some((rule, format!("{member} {words}")))
     }
 }
 
-/// Where a member's log ends durably.
+/// Returns the durable end of a member's WAL.
 fn end(member: Member, media: &dyn Media) -> Option<End> {
     let mut end = None;
     media.log(member, &mut |segments| {
@@ -170,9 +170,9 @@ mod tests {
         Disk { log: &[1, 0, 0], ..Disk::default() }
     }
 
-    /// A member has read a vote of term 3, and decides on votes in terms 3 and 4. Then the member says `fact`.
+    /// Recovers a vote of term 3, decides on votes in terms 3 and 4, reports `fact`, and returns the check that fails.
     fn broken(fact: Fact, is_damaged: bool, then: Disk) -> Option<&'static str> {
-        let mut care = Care::new(true);
+        let mut care = DiskPrecautions::new(true);
         let read = Fact::Recovered { term: 3, vote: 2, start: 0, last: 0, digest: 0 };
         assert_eq!(care.hear(M1, read, is_damaged, &disk()), None);
         for term in [3, 4] {
@@ -182,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_in_the_log_and_builds_on_the_medium() {
+    fn a_start_is_durable_and_uses_durable_state() {
         let grown = Disk { log: &[1, 1, 0], ..disk() };
         assert_eq!(broken(WAITS, false, grown), None);
         assert_eq!(broken(WAITS, false, disk()), Some(checks::START_DURABLE));
-        assert_eq!(broken(WAITS, true, disk()), None, "the disk may have swallowed the write");
+        assert_eq!(broken(WAITS, true, disk()), None, "the disk may have lost the write");
         let cached = Disk { builds_on_cache: true, ..grown };
         assert_eq!(broken(WAITS, false, cached), Some(checks::STATE_DURABLE));
     }

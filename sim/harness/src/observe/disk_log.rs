@@ -1,5 +1,6 @@
-//! A member's log as its disk holds it durably: read from the medium, batch by batch as it grows,
-//! without the bytes that a power loss could take.
+//! Decodes the durable part of a member's WAL from its disk, incrementally as the WAL grows.
+//!
+//! Bytes that a power loss could still discard are excluded.
 
 use twox_hash::XxHash3_128;
 
@@ -12,31 +13,31 @@ use crate::system::{DurableLog, LogReader};
 
 const PAGE: usize = 4096;
 
-/// A segment of a log on a disk: its number, the number of its file, its durable bytes.
+/// A WAL segment on disk: its segment number, its file id and its bytes.
 pub type Segment<'a> = (u64, u32, &'a [u8]);
 
-/// The bytes of the members' logs.
+/// Read access to the members' WALs on disk.
 pub trait Media {
-    /// A number that is another one whenever a member's log is; never 0.
+    /// Returns a nonzero number that changes whenever a member's durable WAL changes.
     fn log_version(&self, member: Member) -> u64;
 
-    /// Shows the segments of a member's log as they are durable, in order.
+    /// Calls `see` with the durable bytes of a member's WAL segments, in order.
     fn log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>]));
 
-    /// Shows the segments of a member's log as a process reads them, in order.
+    /// Calls `see` with a member's WAL segments as a process would read them, including unsynced bytes, in order.
     fn readable_log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>]));
 
-    /// How often a member has read its log past the cache, if that is known.
+    /// Returns how often a member has read its WAL bypassing the page cache, if known.
     fn reads_back(&self, _member: Member) -> Option<u64> {
         None
     }
 
-    /// How many removals of a member's segments are known to wait for a sync.
+    /// Returns the number of a member's WAL segment removals that are known not to be durable yet.
     fn unsynced_removals(&self, _member: Member) -> usize {
         0
     }
 
-    /// Whether a member's process is known to have opened its state with bytes that only the cache had.
+    /// Returns whether a member is known to have opened its state file using bytes that were only in the page cache.
     fn builds_on_cache(&self, _member: Member) -> bool {
         false
     }
@@ -49,62 +50,61 @@ pub(super) struct EntryId {
     pub(super) crc: u32,
 }
 
-/// A file of a log, as it was at the last look.
+/// A WAL file as it was when last read.
 #[derive(Clone, Copy, Debug)]
 struct File {
-    /// The number of its segment, and its own: a recycled file holds one segment after another.
+    /// The segment number and the file id. Both are needed because a recycled file holds successive segments.
     id: (u64, u32),
-    /// How much of it was [`written`]; how much was read, where old bytes may follow.
+    /// The [`written`] length, or in a recycled file the length decoded, since stale bytes may follow.
     bytes: usize,
-    /// No entry of this file or of those before is later.
+    /// The highest entry index in this file or any earlier one.
     last: u64,
-    /// Old bytes keep a recycled file from looking shorter when it loses its end.
-    ending: Option<Ending>,
+    /// Detects a lost tail in a recycled file, whose stale bytes keep it from appearing shorter.
+    ending: Option<TailHash>,
 }
 
-/// The last bytes that were read of a recycled file.
+/// The end offset and hash of the last bytes decoded from a recycled file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Ending {
+struct TailHash {
     end: usize,
     hash: u128,
 }
 
-impl Ending {
-    /// None if the file is shorter.
-    fn of(bytes: &[u8], end: usize) -> Option<Ending> {
+impl TailHash {
+    /// Hashes the page before `end`. Returns `None` if the file is shorter than `end`.
+    fn of(bytes: &[u8], end: usize) -> Option<TailHash> {
         let last = bytes.get(end.saturating_sub(PAGE)..end)?;
-        Some(Ending { end, hash: XxHash3_128::oneshot(last) })
+        Some(TailHash { end, hash: XxHash3_128::oneshot(last) })
     }
 }
 
 impl File {
-    /// Whether a segment is this file, and still has the last bytes that were read.
+    /// Returns whether `segment` is this file and still contains the bytes that were decoded last.
     fn is_in(&self, segment: &Segment<'_>) -> bool {
         self.id == (segment.0, segment.1)
-            && self.ending.is_none_or(|ending| Ending::of(segment.2, ending.end) == Some(ending))
+            && self.ending.is_none_or(|ending| TailHash::of(segment.2, ending.end) == Some(ending))
     }
 }
 
-/// Follows one member's log.
+/// Tracks one member's WAL.
 #[derive(Debug)]
 pub(super) struct Log {
-    /// What [`Media::log_version`] was at the last look.
+    /// The [`Media::log_version`] at the last read.
     version: u64,
     reader: LogReader,
     pub(super) scan: Box<dyn DurableLog>,
     files: Vec<File>,
-    /// How much was read of files that are no more, and still counts.
+    /// Bytes decoded from files that have since been removed, and whose entries are still in `scan`.
     gone_bytes: usize,
 }
 
 impl Log {
-    /// A reader that has read nothing yet.
+    /// Creates a tracker that has read nothing yet.
     pub(super) fn new(reader: LogReader) -> Log {
         Log { version: 0, reader, scan: reader(), files: Vec::new(), gone_bytes: 0 }
     }
 
-    /// Looks at a member's log if it may have changed since the last look. Answers whether anything but
-    /// new bytes was found.
+    /// Reads a member's WAL if it may have changed. Returns whether it had to be reread from the start.
     pub(super) fn follow(&mut self, media: &dyn Media, member: Member) -> bool {
         let version = media.log_version(member);
         let mut again = false;
@@ -115,19 +115,19 @@ impl Log {
         again
     }
 
-    /// The next look reads the log anew if anything that was read is no more.
+    /// Makes the next read start over if any file that was decoded has since been removed.
     pub(super) fn doubt(&mut self) {
         if self.gone_bytes > 0 {
             *self = Log::new(self.reader);
         }
     }
 
-    /// Reads what is new. Answers whether anything but new bytes was found.
+    /// Decodes the new bytes. Returns whether the WAL had to be reread from the start because it did not just grow.
     pub(super) fn look(&mut self, segments: &[Segment<'_>]) -> bool {
         let is_as_before = |file: &File, segment: &Segment<'_>| {
             file.is_in(segment) && file.bytes == written(segment.2)
         };
-        // Among old bytes only the reader can tell what is new.
+        // In a recycled file, only the decoder can distinguish new bytes from stale ones.
         if self.scan.recycled_end().is_none()
             && self.files.len() == segments.len()
             && self.files.iter().zip(segments).all(|(file, segment)| is_as_before(file, segment))
@@ -147,7 +147,7 @@ impl Log {
             }
             last = last.max(before.get(place).map_or(0, |file| file.last));
             let end = self.scan.recycled_end().filter(|_| self.scan.segment() == Some(*number));
-            let ending = end.and_then(|end| Ending::of(bytes, end));
+            let ending = end.and_then(|end| TailHash::of(bytes, end));
             let ending = ending.or(before.get(place).and_then(|file| file.ending));
             let bytes = end.unwrap_or_else(|| written(bytes));
             self.files.push(File { id: (*number, *id), bytes, last, ending });
@@ -155,9 +155,10 @@ impl Log {
         again
     }
 
-    /// Whether the log is what it was, with new bytes and without its oldest files, which held nothing
-    /// that the durable state does not cover. What was read of them counts until it is more than what is
-    /// left: to read the log anew at each cut would cost the most of all that a run does.
+    /// Returns whether the only changes are appended bytes and the removal of old files that the durable state covers.
+    ///
+    /// Entries from removed files are kept until they outweigh the remaining ones, because rereading the WAL after
+    /// every truncation would dominate the cost of a run.
     fn has_only_grown(&mut self, segments: &[Segment<'_>]) -> bool {
         let first = segments.first().map(|segment| (segment.0, segment.1));
         let Some(gone) = self.files.iter().position(|file| Some(file.id) == first) else {
@@ -179,34 +180,34 @@ impl Log {
         has_only_grown
     }
 
-    /// Where the log ends; the digest, which takes a look at every entry, is left out.
+    /// Returns the hard state and index range. The digest is left at 0, since computing it reads every entry.
     pub(super) fn end(&self) -> LogState {
         let (term, vote) = self.scan.vote();
         let (start, last) = (self.scan.start(), self.scan.last());
         LogState { term, vote, start, last, digest: 0 }
     }
 
-    /// The last file, how much of it was [`written`], and whether the log is sealed there.
+    /// Returns the last file, its [`written`] length, and whether the WAL ends with a seal.
     #[cfg(madsim)]
     pub(super) fn tail(&self) -> Option<Tail> {
         let File { id: (_, id), bytes, .. } = *self.files.last()?;
         Some(Tail { place: (id, bytes), is_sealed: self.scan.is_sealed() })
     }
 
-    /// The last entry, if the log holds one.
+    /// Returns the last entry, unless the log is empty.
     pub(super) fn last_entry(&self) -> Option<LastEntry> {
         let index = self.scan.last();
         self.scan.entry(index).map(|(term, _)| LastEntry { term, index })
     }
 
-    /// Whether the log holds an entry, or the durable state does.
+    /// Returns whether the WAL holds the entry, or the durable state covers its index.
     pub(super) fn holds(&self, index: u64, entry: EntryId) -> bool {
         index <= self.scan.start() || self.scan.entry(index) == Some((entry.term, entry.crc))
     }
 }
 
-/// How much of a file was written, in whole pages. A log may leave zeros behind that for what comes next, so the
-/// length of its file does not tell whether it grew; every write begins on a page of its own, and not with zeros.
+/// Returns the written length of a file, in whole pages. Preallocated zeros may follow, so the file size does not show
+/// growth. Every write starts on a new page, and does not start with zeros.
 pub(super) fn written(bytes: &[u8]) -> usize {
     let is_written = |page: &[u8]| *page != [0; PAGE][..page.len()];
     let pages = bytes.chunks(PAGE).rposition(is_written).map_or(0, |last| last + 1);
@@ -217,12 +218,12 @@ pub(super) fn written(bytes: &[u8]) -> usize {
 mod tests {
     use super::*;
 
-    /// From this number on segments are recycled.
+    /// Segments with this number or higher are in recycled files.
     const RECYCLED: u64 = 7;
-    /// An old byte in such a segment.
+    /// A stale byte in a recycled file.
     const OLD: u8 = 255;
 
-    /// A log whose bytes are entries, or 100 and the entry that the durable state covers.
+    /// A toy WAL format. A byte below 100 is an entry index, and 100 + n means that the durable state covers index n.
     #[derive(Debug, Default)]
     struct Bytes {
         at: Option<(u64, usize)>,
@@ -281,17 +282,17 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_of_what_the_durable_state_covers_is_nothing_new() {
+    fn removing_covered_segments_needs_no_reread() {
         let mut log = log(&[(1, 11, &[1, 2]), (2, 12, &[3, 4, 102])]);
         assert!(!log.look(&[(2, 12, &[3, 4, 102, 5])]));
         assert_eq!(log.scan.last(), 5);
         log.doubt();
         log.look(&[(2, 12, &[3, 4, 102, 5])]);
-        assert_eq!(log.scan.entry(2), None, "the log was not read anew");
+        assert_eq!(log.scan.entry(2), None, "the WAL was not reread");
     }
 
     #[test]
-    fn what_takes_the_place_of_zeros_is_new() {
+    fn trailing_zeros_do_not_count_as_written() {
         let segment = |pages: usize, all: usize| [vec![1; pages * 4096], vec![0; all]].concat();
         assert_eq!(
             [segment(1, 5), segment(2, 0), vec![1, 0, 0]].map(|it| written(&it)),
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_the_place_of_old_bytes_is_new() {
+    fn overwritten_stale_bytes_are_decoded() {
         let mut log = log(&[(RECYCLED, 11, &[1, OLD, OLD])]);
         assert!(!log.look(&[(RECYCLED, 11, &[1, 2, OLD])]));
         assert_eq!(log.scan.last(), 2);
@@ -309,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_is_lost_among_old_bytes_is_noticed() {
+    fn a_lost_tail_in_a_recycled_file_is_detected() {
         for lost in [0, OLD] {
             let mut log = log(&[(RECYCLED, 11, &[1, 2, OLD])]);
             assert!(log.look(&[(RECYCLED, 11, &[1, lost, OLD])]));
@@ -318,14 +319,14 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_of_anything_else_is_noticed() {
+    fn removing_uncovered_segments_forces_a_reread() {
         let mut log = log(&[(1, 11, &[1, 2]), (2, 12, &[3, 4, 101])]);
         assert!(log.look(&[(2, 12, &[3, 4, 101])]));
         assert_eq!(log.scan.entry(2), None);
     }
 
     #[test]
-    fn what_is_gone_counts_until_it_is_more_than_what_is_left() {
+    fn the_wal_is_reread_once_most_of_it_is_removed() {
         let mut log = log(&[(1, 11, &[1, 2, 3]), (2, 12, &[4, 103])]);
         assert!(log.look(&[(2, 12, &[4, 103])]));
         assert_eq!(log.scan.entry(3), None);

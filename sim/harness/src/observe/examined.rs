@@ -1,4 +1,6 @@
-//! The checks for which every fact of a kind is a case. A check with preconditions counts its own cases.
+//! Maps each kind of fact to the checks that it exercises, for coverage counts.
+//!
+//! A case is an occasion on which a check could have failed. A check with preconditions counts its own cases.
 
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
@@ -13,7 +15,7 @@ pub const ALWAYS_EXAMINED: [&str; 6] = [
     checks::LAST_LOOK,
 ];
 
-/// The checks that examine this fact.
+/// Returns the checks for which this fact is a case.
 pub(super) fn checks_of(fact: &Fact) -> &'static [&'static str] {
     match fact {
         Fact::BecameLeader { .. } => {

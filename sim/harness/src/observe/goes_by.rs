@@ -1,23 +1,22 @@
-//! A member goes by the last change of members that the member knows to be committed: also after a start, and after
-//! a snapshot.
+//! Checks that a member uses the last configuration that it knows to be committed, also after a restart or a snapshot.
 //!
-//! With other voters a member counts other quorums. That seldom shows, as long as the quorums happen to share a member.
+//! A member with the wrong voters computes the wrong quorums. Clients rarely notice while those quorums still overlap.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// The checksum of the members after each committed change, by the change's entry.
+/// The checksum of the configuration after each committed membership change, by log index.
 #[derive(Debug, Default)]
-pub(super) struct GoesBy(BTreeMap<u64, u32>);
+pub(super) struct CommittedConfigs(BTreeMap<u64, u32>);
 
-impl GoesBy {
-    /// Takes in what a member says. Before the first change a newcomer knows other members than a founder.
-    pub(super) fn hear(&mut self, member: Member, fact: Fact) -> Broken {
+impl CommittedConfigs {
+    /// Checks a fact. Nothing is checked before the first change, when joining and initial members may disagree.
+    pub(super) fn hear(&mut self, member: Member, fact: Fact) -> MaybeViolation {
         match fact {
             Fact::ChangesMembers { index, members } => {
                 self.0.insert(index, members);
@@ -27,8 +26,8 @@ impl GoesBy {
                 let (index, changed) = self.0.range(..=commit).next_back()?;
                 (*changed != members).then(|| {
                     let reason = format!(
-                        "{member} knows entry {commit} to be committed, and goes by other members than \
-                         entry {index} names"
+                        "{member} has commit index {commit}, but its voters and learners differ from those of \
+                         the membership change at index {index}"
                     );
                     (checks::MEMBERS_COMMITTED, reason)
                 })
@@ -44,7 +43,7 @@ mod tests {
 
     #[test]
     fn the_last_committed_change_counts() {
-        let (mut rule, member) = (GoesBy::default(), Member::new(1));
+        let (mut rule, member) = (CommittedConfigs::default(), Member::new(1));
         for (index, members) in [(5, 50), (9, 90)] {
             assert_eq!(rule.hear(member, Fact::ChangesMembers { index, members }), None);
         }

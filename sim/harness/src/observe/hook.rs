@@ -1,4 +1,4 @@
-//! The hook in the server: finds out which member speaks, and passes on what the member says.
+//! Implements the server's hook: identifies the reporting member and passes its events to the checks.
 
 mod answers;
 
@@ -23,17 +23,17 @@ use crate::sabotage::sabotaged;
 use crate::system::LogReader;
 use crate::trace::Topic;
 
-/// Hears everything that members say; clones are handles to the same one.
+/// Receives the events of all members. Clones share the same state.
 #[derive(Clone)]
 pub struct Observer(Arc<Inner>);
 
 struct Inner {
     environment: Environment,
     plants: Vec<Plant>,
-    /// Whether reading records costs time.
+    /// Whether reading records costs simulated CPU time.
     charges: bool,
-    /// Whether members are asked what they hold.
-    asks: AtomicBool,
+    /// Whether members report their status even in an untraced run, for the leak check.
+    reports_status: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -48,71 +48,72 @@ struct State {
     members: BTreeMap<NodeId, Member>,
     traps: Vec<Trap>,
     waits: Waits,
-    /// When each member read its log (ns), at each of its starts.
+    /// The times at which each member finished WAL recovery (ns).
     read: BTreeMap<Member, Vec<u64>>,
-    /// When each member had a log to go on with (ns), at each of its starts: its own, or a new one.
+    /// The times at which each member recovered a non-empty WAL or started a new one (ns).
     began: BTreeMap<Member, Vec<u64>>,
-    /// All facts, if a test has rules of its own.
-    told: Option<Vec<Told>>,
+    /// All reported facts. Collected only if a test has custom invariants.
+    facts: Option<Vec<Told>>,
 }
 
-/// Waits for a member to reach a probe.
+/// A fault that is triggered when a member reaches a probe.
 pub struct Trap {
     /// The probe's name.
     pub probe: String,
-    /// Whom it waits for.
+    /// The members that can trigger the fault.
     pub whom: Whom,
-    /// Until when (ns).
+    /// The time at which the trap expires (ns).
     pub until_ns: u64,
-    /// Called with the member that reaches the probe; must fence that member at once.
+    /// Called with the member that reached the probe. It must cut that member off from disk and network immediately.
     pub strike: Box<dyn FnOnce(Member) + Send>,
 }
 
-/// Whom a trap waits for.
+/// The members that can trigger a [`Trap`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Whom {
-    /// One of these.
+    /// Any of these members.
     Members(Vec<Member>),
-    /// Whoever leads at that moment.
+    /// The member that is the leader when it reaches the probe.
     Leader,
-    /// Whoever does not lead at that moment.
+    /// Any member that is not the leader when it reaches the probe.
     Follower,
 }
 
 impl Observer {
-    /// Hears the members of this environment. Sets the servers' hook, which is set once in a process.
+    /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, plan: &Plan, reader: Option<LogReader>) -> Observer {
         let state = Mutex::new(State { rules: Rules::of(plan, reader), ..State::default() });
         let (plants, charges) = (plan.plants.clone(), plan.disk.record_ns > 0);
-        let asks = AtomicBool::new(false);
-        let observer = Observer(Arc::new(Inner { environment, plants, charges, asks, state }));
+        let reports_status = AtomicBool::new(false);
+        let observer =
+            Observer(Arc::new(Inner { environment, plants, charges, reports_status, state }));
         probe::set(Box::new(observer.clone()));
         observer
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic in a member must not hide what was heard before it.
+        // Ignore poisoning: a panic in a member must not hide the events recorded before it.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The member on a node, if it is one.
+    /// Returns the member that runs on a simulator node, if any.
     pub fn member_on(&self, node: NodeId) -> Option<Member> {
         self.state().members.get(&node).copied()
     }
 
-    /// The member whose task is being polled, if its process is alive.
-    fn speaker(&self) -> Option<Member> {
+    /// Returns the member whose task is being polled, if its process is alive.
+    fn current_member(&self) -> Option<Member> {
         let member = self.member_on(madsim::plugin::node())?;
         self.0.environment.is_alive(member).then_some(member)
     }
 
-    /// Tells people what a member does; nothing of it reaches the hash.
+    /// Adds a line to the human-readable trace, without affecting the event hash.
     fn tell(&self, member: Member, topic: Topic, words: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
         environment.trace.tell(environment.now_ns(), Some(member), topic, words);
     }
 
-    fn sprung(&self, member: Member, name: &str) -> Option<Trap> {
+    fn triggered_trap(&self, member: Member, name: &str) -> Option<Trap> {
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
         let leads = state.rules.leader_now() == Some(member);
@@ -131,7 +132,7 @@ impl Observer {
 
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
-        let Some(member) = self.speaker() else { return };
+        let Some(member) = self.current_member() else { return };
         self.tell(member, Topic::Probe, format_args!("{name}"));
         let now_ns = self.0.environment.now_ns();
         let due = {
@@ -145,7 +146,7 @@ impl Hook for Observer {
             })
         };
         wait::tell(due);
-        if let Some(trap) = self.sprung(member, name) {
+        if let Some(trap) = self.triggered_trap(member, name) {
             (trap.strike)(member);
         }
     }
@@ -154,12 +155,12 @@ impl Hook for Observer {
         if !self.0.charges {
             return;
         }
-        let Some(member) = self.speaker() else { return };
+        let Some(member) = self.current_member() else { return };
         self.0.environment.disk.work(member, records);
     }
 
     fn fact(&self, fact: Fact) {
-        let Some(member) = self.speaker() else { return };
+        let Some(member) = self.current_member() else { return };
         if sabotaged!("no fact is heard") {
             return;
         }
@@ -170,8 +171,8 @@ impl Hook for Observer {
         }
         let due = {
             let mut state = self.state();
-            if let Some(told) = &mut state.told {
-                told.push(Told { at_ns: now_ns, member, fact });
+            if let Some(facts) = &mut state.facts {
+                facts.push(Told { at_ns: now_ns, member, fact });
             }
             if let Fact::Recovered { .. } = fact {
                 state.read.entry(member).or_default().push(now_ns);
@@ -195,14 +196,14 @@ impl Hook for Observer {
     }
 
     fn talk(&self, talk: &Talk<'_>) {
-        let Some(member) = self.speaker() else { return };
+        let Some(member) = self.current_member() else { return };
         let now_ns = self.0.environment.now_ns();
         self.state().rules.talk(now_ns, member, talk, &self.0.environment.disk);
     }
 
     fn planted(&self, bug: &'static str) -> bool {
-        // A run has one thread. So whoever holds the state is the observer itself, which reads a log with the
-        // server's reader: no bug is planted in that reading.
+        // A run is single-threaded, so a held lock means that the observer itself is decoding a WAL with the server's
+        // reader. Planted bugs must stay disabled for that.
         if self.0.plants.is_empty() || self.0.state.try_lock().is_err() {
             return false;
         }
@@ -218,11 +219,11 @@ impl Hook for Observer {
     }
 
     fn is_asking(&self) -> bool {
-        self.0.asks.load(Ordering::Relaxed) || self.is_watching()
+        self.0.reports_status.load(Ordering::Relaxed) || self.is_watching()
     }
 
     fn said(&self, said: &Said<'_>) {
-        let Some(member) = self.speaker() else { return };
+        let Some(member) = self.current_member() else { return };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
         if let Some(peer) = state.standings.member(said.peer) {
@@ -241,8 +242,8 @@ impl Hook for Observer {
     }
 
     fn stands(&self, standing: Standing) {
-        let Some(member) = self.speaker() else { return };
-        if self.0.asks.load(Ordering::Relaxed) {
+        let Some(member) = self.current_member() else { return };
+        if self.0.reports_status.load(Ordering::Relaxed) {
             self.state().leftovers.stands(member, &standing);
         }
         if !self.is_watching() {

@@ -1,40 +1,41 @@
-//! A log that nobody writes to seals its end: a bit that rots in what it said last must not pass for the torn tail
-//! of a crash, or the member forgets what it had promised, and nobody notices.
+//! Checks that an idle WAL is sealed with a record that proves its last write durable.
+//!
+//! Without a seal, corruption of the last write looks like a torn write, and the member would silently forget a vote or
+//! acknowledged entries.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// Where a log ends on the disk.
+/// The end of a WAL on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tail {
-    /// The last file, and how many bytes of it were written.
+    /// The id of the last file, and its written length in bytes.
     pub(super) place: (u32, usize),
     pub(super) is_sealed: bool,
 }
 
-/// Where the logs ended at the last look.
+/// The end of each member's WAL at the last inspection.
 #[derive(Debug, Default)]
-pub(super) struct Idle(BTreeMap<Member, Tail>);
+pub(super) struct IdleWals(BTreeMap<Member, Tail>);
 
-impl Idle {
-    /// A member's log ends here, more than a second after the last look. Answers whether nobody has written to it
-    /// meanwhile.
+impl IdleWals {
+    /// Records the end of a member's WAL, and returns whether it is unchanged since the last call over a second ago.
     pub(super) fn look(&mut self, member: Member, now: Tail) -> bool {
         let before = self.0.insert(member, now);
         before.is_some_and(|before| before.place == now.place)
     }
 }
 
-/// What is wrong with the end of an idle log.
-pub(super) fn judge(member: Member, tail: Tail) -> Broken {
+/// Checks that an idle WAL is sealed.
+pub(super) fn check_sealed(member: Member, tail: Tail) -> MaybeViolation {
     (!tail.is_sealed).then(|| {
         let reason = format!(
-            "nobody has written to the log of {member} for a second, and nothing in it shows that its last record \
-             had been durable: damage there passes for a torn write"
+            "the WAL of {member} has been idle for a second but is not sealed, so corruption of its last \
+             record would be mistaken for a torn write"
         );
         (checks::IDLE_SEALED, reason)
     })
@@ -45,16 +46,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_is_to_be_sealed_once_it_is_idle() {
-        let (m1, mut idle) = (Member::new(1), Idle::default());
+    fn an_idle_wal_must_be_sealed() {
+        let (m1, mut idle) = (Member::new(1), IdleWals::default());
         let open = |bytes| Tail { place: (7, bytes), is_sealed: false };
-        assert!(!idle.look(m1, open(10)), "nothing is known of the time before");
-        assert!(!idle.look(m1, open(20)), "it was written to");
+        assert!(!idle.look(m1, open(10)), "there is no earlier inspection");
+        assert!(!idle.look(m1, open(20)), "the WAL has grown");
         assert!(!idle.look(Member::new(2), open(20)));
         assert!(idle.look(m1, open(20)));
-        let (rule, reason) = judge(m1, open(20)).expect("it is not sealed");
+        let (rule, reason) = check_sealed(m1, open(20)).expect("an unsealed WAL is a violation");
         assert_eq!(rule, checks::IDLE_SEALED);
-        assert!(reason.contains("the log of m1"));
-        assert_eq!(judge(m1, Tail { is_sealed: true, ..open(20) }), None);
+        assert!(reason.contains("the WAL of m1"));
+        assert_eq!(check_sealed(m1, Tail { is_sealed: true, ..open(20) }), None);
     }
 }

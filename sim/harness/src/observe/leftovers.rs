@@ -1,8 +1,7 @@
-//! What members still hold for work that is long done, by what they say of themselves while nobody asks
-//! anything of them.
+//! Detects resource leaks from the usage that members report while the cluster is idle.
 //!
-//! Whoever forgets to give something back does well for a while: the log takes no more proposals, a peer gets
-//! no more messages, or no snapshot is taken, once all is gone.
+//! A leaked permit does no harm until its budget is exhausted. Then the member accepts no more proposals, sends a peer
+//! no more messages, or receives no more snapshots.
 
 use std::collections::BTreeMap;
 
@@ -10,42 +9,42 @@ use mettle_server::probe::Standing;
 
 use crate::member::Member;
 
-/// What each member has held since the question was put.
+/// Each member's resource usage since sampling began.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leftovers(BTreeMap<Member, Held>);
+pub(crate) struct Leftovers(BTreeMap<Member, Usage>);
 
-/// A heartbeat may be on its way whenever a member speaks: what counts is the least that it held.
+/// The minimum usage over all samples. A single sample may include a heartbeat in flight.
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct Usage {
     outbox_bytes: usize,
     taken_bytes: usize,
     backlog_bytes: usize,
     is_beside_taken: bool,
-    /// Watchers now, and the most at a time.
+    /// The current and the peak number of watchers.
     watchers: (usize, usize),
 }
 
-/// What is known of a member from outside.
+/// What the harness knows about a member's clients and peers, to interpret its reported usage.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Left {
-    /// So many watchers listened here since the question was put, and left.
+pub(crate) struct LeakContext {
+    /// The number of watchers that were created and closed since sampling began.
     pub watchers: usize,
-    /// So many may have come since then.
+    /// The number of watchers that may have been created since those were closed.
     pub newcomers: usize,
-    /// A peer is down for good: messages wait for it now and then.
+    /// Whether a peer is permanently down, so that messages may be queued for it.
     pub lacks_peers: bool,
 }
 
 impl Leftovers {
-    /// A member stands here now.
+    /// Records a sample of a member's status.
     pub(crate) fn stands(&mut self, member: Member, now: &Standing) {
         let Standing {
             outbox_bytes, taken_bytes, backlog_bytes, is_beside_taken, watchers, ..
         } = *now;
         let watchers = (watchers, watchers);
-        let now = Held { outbox_bytes, taken_bytes, backlog_bytes, is_beside_taken, watchers };
+        let now = Usage { outbox_bytes, taken_bytes, backlog_bytes, is_beside_taken, watchers };
         let held = self.0.entry(member).or_insert(now);
-        *held = Held {
+        *held = Usage {
             outbox_bytes: held.outbox_bytes.min(outbox_bytes),
             taken_bytes: held.taken_bytes.min(taken_bytes),
             backlog_bytes: held.backlog_bytes.min(backlog_bytes),
@@ -54,29 +53,29 @@ impl Leftovers {
         };
     }
 
-    /// What a member still holds, in words.
-    pub(crate) fn of(&self, member: Member, left: Left) -> Option<String> {
+    /// Describes a resource that the member has leaked, if any.
+    pub(crate) fn of(&self, member: Member, left: LeakContext) -> Option<String> {
         let held = self.0.get(&member)?;
         let bytes = [
-            (held.taken_bytes, "bytes of proposals count as taken by the log"),
-            (held.backlog_bytes, "bytes of entries count as not written or not applied"),
+            (held.taken_bytes, "bytes of proposals against its admission limit"),
+            (held.backlog_bytes, "bytes of entries as waiting to be written or applied"),
             (
                 if left.lacks_peers { 0 } else { held.outbox_bytes },
-                "bytes count as waiting for peers",
+                "bytes of messages as queued for peers",
             ),
         ];
         if let Some((count, what)) = bytes.into_iter().find(|(count, _)| *count > 0) {
-            return Some(format!("nobody asks anything of {member}, and {count} {what}"));
+            return Some(format!("{member} is idle but still counts {count} {what}"));
         }
         if held.is_beside_taken {
             return Some(format!(
-                "nobody sends {member} a state, and the place for one stays taken"
+                "{member} is receiving no snapshot but still holds the temporary state file for one"
             ));
         }
         let (now, most) = held.watchers;
         (now + left.watchers > most + left.newcomers).then(|| {
             let gone = left.watchers;
-            format!("of {most} watchers at {member} {gone} have left, and it still has {now}")
+            format!("{member} did not free closed watchers: it still has {now} of {most} after {gone} were closed")
         })
     }
 }
@@ -87,50 +86,48 @@ mod tests {
 
     const M1: Member = Member::new(1);
 
-    fn told(said: &[Standing], left: Left) -> Option<String> {
+    fn leak(samples: &[Standing], left: LeakContext) -> Option<String> {
         let mut leftovers = Leftovers::default();
-        for standing in said {
+        for standing in samples {
             leftovers.stands(M1, standing);
         }
         leftovers.of(M1, left)
     }
 
     #[test]
-    fn what_is_held_at_every_moment_is_left_over() {
+    fn usage_in_every_sample_is_a_leak() {
         let busy = Standing { outbox_bytes: 90, taken_bytes: 5, ..Standing::default() };
-        let none = Left::default();
-        assert_eq!(told(&[busy.clone(), Standing::default(), busy.clone()], none), None);
-        let taken = told(&[busy.clone(), Standing { taken_bytes: 3, ..busy.clone() }], none);
-        assert!(taken.unwrap().contains("3 bytes of proposals count as taken"));
+        let none = LeakContext::default();
+        assert_eq!(leak(&[busy.clone(), Standing::default(), busy.clone()], none), None);
+        let taken = leak(&[busy.clone(), Standing { taken_bytes: 3, ..busy.clone() }], none);
+        assert!(taken.unwrap().contains("3 bytes of proposals"));
         let waits = Standing { outbox_bytes: 90, ..Standing::default() };
-        assert!(
-            told(std::slice::from_ref(&waits), none).unwrap().contains("90 bytes count as waiting")
-        );
-        assert_eq!(told(&[waits], Left { lacks_peers: true, ..none }), None);
+        assert!(leak(std::slice::from_ref(&waits), none).unwrap().contains("90 bytes of messages"));
+        assert_eq!(leak(&[waits], LeakContext { lacks_peers: true, ..none }), None);
         let backlog = Standing { backlog_bytes: 7, ..Standing::default() };
-        assert!(told(&[backlog], none).unwrap().contains("7 bytes of entries"));
+        assert!(leak(&[backlog], none).unwrap().contains("7 bytes of entries"));
         let beside = Standing { is_beside_taken: true, ..Standing::default() };
         assert!(
-            told(std::slice::from_ref(&beside), none)
+            leak(std::slice::from_ref(&beside), none)
                 .unwrap()
-                .contains("the place for one stays taken")
+                .contains("still holds the temporary state file")
         );
-        assert_eq!(told(&[beside, Standing::default()], none), None);
-        assert_eq!(told(&[], none), None, "who says nothing of himself");
+        assert_eq!(leak(&[beside, Standing::default()], none), None);
+        assert_eq!(leak(&[], none), None, "the member reported no status");
     }
 
     #[test]
-    fn watchers_that_left_are_gone() {
-        let watchers = |counts: &[usize], left: Left| {
+    fn closed_watchers_must_be_freed() {
+        let watchers = |counts: &[usize], left: LeakContext| {
             let standing = |&watchers: &usize| Standing { watchers, ..Standing::default() };
-            told(&counts.iter().map(standing).collect::<Vec<_>>(), left)
+            leak(&counts.iter().map(standing).collect::<Vec<_>>(), left)
         };
-        let left = Left { watchers: 2, ..Left::default() };
+        let left = LeakContext { watchers: 2, ..LeakContext::default() };
         assert_eq!(watchers(&[3, 5, 3], left), None);
         assert_eq!(
             watchers(&[3, 5, 4], left).unwrap(),
-            "of 5 watchers at m1 2 have left, and it still has 4"
+            "m1 did not free closed watchers: it still has 4 of 5 after 2 were closed"
         );
-        assert_eq!(watchers(&[3, 5, 4], Left { newcomers: 1, ..left }), None);
+        assert_eq!(watchers(&[3, 5, 4], LeakContext { newcomers: 1, ..left }), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The messages of consensus between members, each with the moment at which it arrived.
+//! Records the Raft messages between members for the timeline, with their send and arrival times.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,28 +6,28 @@ use mettle_reports::timeline::Message;
 
 use crate::member::Member;
 
-/// The most messages of a run.
+/// Maximum number of messages recorded per run.
 const MESSAGES_MAX: usize = 400_000;
-/// Of those that have not arrived, so many of each link are waited for; the older ones are lost.
+/// Maximum number of in-flight messages tracked per link. Older ones are assumed lost.
 const AWAITED_MAX: usize = 500;
 
-/// From one member to another.
+/// A directed link between two members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Link {
     pub(super) from: Member,
     pub(super) to: Member,
 }
 
-/// The messages of a run. Only runs that somebody looks at have any.
+/// The messages of a run. They are recorded only in traced runs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Messages {
     all: Vec<Message>,
-    /// The places in `all` of messages under way.
+    /// For each link, the indexes in `all` of its in-flight messages.
     awaited: BTreeMap<Link, VecDeque<usize>>,
 }
 
 impl Messages {
-    /// A member sends a message.
+    /// Records a sent message.
     pub(super) fn sent(&mut self, at_ns: u64, link: Link, words: String) {
         if self.all.len() == MESSAGES_MAX {
             return;
@@ -41,7 +41,7 @@ impl Messages {
         self.all.push(Message { at_ns, arrived_ns: None, from, to, words });
     }
 
-    /// A member gets a message: the latest with the same words, since earlier ones may be lost.
+    /// Records an arrival. It is matched to the latest identical message, since earlier ones may have been lost.
     pub(super) fn arrived(&mut self, at_ns: u64, link: Link, words: &str) {
         let Some(awaited) = self.awaited.get_mut(&link) else { return };
         let all = &mut self.all;
@@ -52,7 +52,7 @@ impl Messages {
         }
     }
 
-    /// Takes the messages so far.
+    /// Takes the messages recorded so far.
     pub(super) fn take(&mut self) -> Vec<Message> {
         self.awaited.clear();
         std::mem::take(&mut self.all)
@@ -66,7 +66,7 @@ mod tests {
     const LINK: Link = Link { from: Member::new(1), to: Member::new(3) };
 
     #[test]
-    fn a_message_is_known_again_where_it_arrives() {
+    fn an_arrival_is_matched_to_its_message() {
         let mut messages = Messages::default();
         for (at_ns, words) in [(1, "t1 Heartbeat"), (2, "t1 Append 4"), (3, "t1 Heartbeat")] {
             messages.sent(at_ns, LINK, words.to_owned());
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn of_lost_messages_only_the_latest_are_waited_for() {
+    fn only_the_latest_in_flight_messages_are_tracked() {
         let mut messages = Messages::default();
         for at_ns in 0..=AWAITED_MAX as u64 {
             messages.sent(at_ns, LINK, format!("t{at_ns} Vote"));

@@ -1,9 +1,10 @@
-//! Listens to the members while time runs, and reads their disks: rules, probes, planted bugs,
-//! and traps at probes.
+//! The observer: checks invariants during a run, from the events that members report and the bytes on their disks.
 //!
-//! The server speaks through its one static hook. The task that is being polled tells which member
-//! speaks. A member that was fenced in the middle of a poll is not heard: nothing that its code
-//! still does reaches disk or network.
+//! It also counts probes, enables planted bugs, and triggers faults that wait for a probe.
+//!
+//! All members report through the server's one static hook, and the task being polled identifies the member. Reports
+//! from a member that was killed in the middle of a poll are ignored, since the rest of that poll can affect neither
+//! disk nor network.
 
 #[cfg(any(madsim, test))]
 mod calm;
@@ -43,7 +44,7 @@ pub use examined::ALWAYS_EXAMINED;
 #[cfg(madsim)]
 pub use hook::{Observer, Trap, Whom};
 #[cfg(madsim)]
-pub(crate) use leftovers::{Left, Leftovers};
+pub(crate) use leftovers::{LeakContext, Leftovers};
 pub use mettle_scenarios::checks::{
     ACKNOWLEDGED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, APPLIED_EQUAL, APPLIED_IN_ORDER,
     COMMITTED_DURABLE, COMMITTED_EQUAL, HASHES_EQUAL, LAST_LOOK, LEADER_COMPLETE, LEADER_WRITES,

@@ -1,61 +1,60 @@
-//! What a member promises is on its disk when it says so, and is still there after a restart.
+//! Checks that a member's votes and acknowledgements are durable when sent, and survive a restart.
 //!
-//! A member promises its term and its vote when it gives the vote, and entries when it tells the
-//! leader that its log matches. Each promise is held against the durable bytes at that moment. A
-//! member that starts again and has read less than it promised is heard of when it takes part again:
-//! a member that notices its loss and refuses has broken nothing. A member may begin a new log, and owes
-//! nothing of the old one, when a fault has damaged the old one.
+//! A vote promises the term and the candidate, and an acknowledgement promises the entries up to its index. Each
+//! promise is checked against the durable bytes at the moment it is made. Recovering less than was promised is a
+//! violation only once the member takes part in Raft again: a member that detects the loss and refuses to run is
+//! correct. If a fault has damaged its WAL, a member may start a new one, which releases it from its earlier promises.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// What a log says, or what a member says that it read from its log.
+/// The hard state and index range of a WAL, either decoded from disk or as reported by a member after recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogState {
     /// The term.
     pub term: u64,
-    /// Who got the member's vote in that term; 0 for nobody.
+    /// The candidate that the member voted for in that term; 0 if none.
     pub vote: u64,
-    /// The log begins after this entry.
+    /// The index just before the first entry.
     pub start: u64,
-    /// The last entry.
+    /// The index of the last entry.
     pub last: u64,
-    /// Over indices, terms and contents of all entries.
+    /// A checksum of the index, term and payload of every entry.
     pub digest: u32,
 }
 
-/// What the log of a member that is about to start can be read as.
+/// What a member that is about to start can recover from its WAL.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Survived {
+pub(super) struct RecoverableLog {
     pub(super) log: LogState,
-    /// Whether more was durable, and a later record still says so.
+    /// Whether a later record proves that more had been durable, so the damage cannot be a torn write.
     pub(super) is_damaged: bool,
 }
 
-/// A vote, as it is given.
+/// A granted vote.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Vote {
     pub(super) term: u64,
     pub(super) candidate: u64,
 }
 
-/// Where a log matches that of the leader of a term.
+/// The index up to which a log matches that of the leader of `term`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEnd {
     pub(super) term: u64,
     pub(super) index: u64,
 }
 
-/// What each member promised, and where it stands.
+/// Each member's votes, acknowledgements and applied index.
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     members: BTreeMap<Member, Promise>,
-    /// The new logs, and the times that a member took part again with promises from before its start.
+    /// The cases of `PROMISES_KEPT`: each new WAL, and each return of a restarted member that had made promises.
     pub(super) cases: Cases,
 }
 
@@ -66,16 +65,16 @@ struct Promise {
     /// The last entry acknowledged in `acknowledged_term`.
     acknowledged: u64,
     acknowledged_term: u64,
-    /// What its log could be read as when it started last.
-    survived: Option<Survived>,
-    /// What it had forgotten when it started last.
+    /// What the WAL held at the member's last start.
+    survived: Option<RecoverableLog>,
+    /// A description of the promise that the last recovery lost, if any.
     forgot: Option<String>,
-    /// Whether the member had promises to keep at its last start, and has not taken part since.
+    /// Whether the member had made promises before its last start, and has not taken part in Raft since.
     is_back: bool,
-    /// The next entry that it may apply, if known.
+    /// The index that the member must apply next, if known.
     next: Option<u64>,
-    /// Whether a fault has damaged its disk, so that the disk shows less than was written.
-    excused: bool,
+    /// Whether the member is exempt because a fault makes its disk lose or corrupt writes.
+    is_exempt: bool,
 }
 
 impl Promises {
@@ -83,8 +82,13 @@ impl Promises {
         self.members.entry(member).or_default()
     }
 
-    /// A member gave its vote; `durable` is what its disk says.
-    pub(super) fn voted(&mut self, member: Member, vote: Vote, durable: LogState) -> Broken {
+    /// Checks a granted vote against `durable`, the state on the member's disk.
+    pub(super) fn voted(
+        &mut self,
+        member: Member,
+        vote: Vote,
+        durable: LogState,
+    ) -> MaybeViolation {
         let Vote { term, candidate } = vote;
         let LogState { term: durable_term, vote: durable_vote, .. } = durable;
         let promise = self.of(member);
@@ -92,23 +96,23 @@ impl Promises {
             (promise.term, promise.vote) = (term, candidate);
         }
         let kept = durable_term > term || durable_term == term && durable_vote == candidate;
-        if kept || promise.excused {
+        if kept || promise.is_exempt {
             return None;
         }
         let reason = format!(
-            "{member} gave its vote in term {term} to {candidate:016x}, and its disk says term \
-             {durable_term} and a vote for {durable_vote:016x}"
+            "{member} voted for {candidate:016x} in term {term} before the vote was durable; its disk has \
+             term {durable_term}, vote {durable_vote:016x}"
         );
         Some((checks::VOTE_DURABLE, reason))
     }
 
-    /// A member told the leader of a term that its log matches up to an entry.
+    /// Checks an acknowledgement against `durable`, the state on the member's disk.
     pub(super) fn acknowledged(
         &mut self,
         member: Member,
         end: LogEnd,
         durable: LogState,
-    ) -> Broken {
+    ) -> MaybeViolation {
         let LogEnd { term, index } = end;
         let promise = self.of(member);
         if term > promise.acknowledged_term {
@@ -117,52 +121,52 @@ impl Promises {
         if term == promise.acknowledged_term {
             promise.acknowledged = promise.acknowledged.max(index);
         }
-        // Within a term no entry is taken back, not even by an append that comes late.
-        let owed = if term == promise.acknowledged_term { promise.acknowledged } else { index };
-        // The leader of a later term may have cut the log by now.
-        let kept = durable.term > term || durable.last.max(durable.start) >= owed;
-        if kept || promise.excused {
+        // Within a term, an acknowledged entry must never be truncated, even by a delayed append.
+        let required = if term == promise.acknowledged_term { promise.acknowledged } else { index };
+        // The leader of a later term may have truncated the log since.
+        let kept = durable.term > term || durable.last.max(durable.start) >= required;
+        if kept || promise.is_exempt {
             return None;
         }
         let reason = format!(
-            "{member} told the leader of term {term} that it has the entries up to {owed}, and its \
-             disk has those up to {}",
+            "{member} acknowledged entries up to {required} to the leader of term {term}, but its log is \
+             durable only up to {}",
             durable.last.max(durable.start)
         );
         Some((checks::ACKNOWLEDGED_DURABLE, reason))
     }
 
-    /// A fault damages a member's disk: from now on the disk says nothing of the member's promises.
-    pub(super) fn excuse(&mut self, member: Member) {
-        self.of(member).excused = true;
+    /// Exempts a member whose disk a fault has made unreliable.
+    pub(super) fn exempt(&mut self, member: Member) {
+        self.of(member).is_exempt = true;
     }
 
-    /// The damage to a member's disk is repaired: the disk must hold the member's promises again.
+    /// Ends the exemption of a member whose disk has been repaired.
     pub(super) fn repaired(&mut self, member: Member) {
-        self.of(member).excused = false;
+        self.of(member).is_exempt = false;
     }
 
-    /// A member is about to start; `survived` is what its log can be read as.
-    pub(super) fn starts(&mut self, member: Member, survived: Survived) {
+    /// Records what a member that is about to start can recover from its WAL.
+    pub(super) fn starts(&mut self, member: Member, survived: RecoverableLog) {
         let promise = self.of(member);
         promise.survived = Some(survived);
         promise.next = None;
     }
 
-    /// A member has read its log.
-    pub(super) fn recovered(&mut self, member: Member, read: LogState) -> Broken {
+    /// Checks what a member recovered against the contents of its WAL, and notes any promise that it lost.
+    pub(super) fn recovered(&mut self, member: Member, read: LogState) -> MaybeViolation {
         let promise = self.of(member);
         let survived = promise.survived.take();
-        // Whoever damaged the log: the member can see that it lacks something that it promised.
+        // No exemption applies here: whatever caused the corruption, the member could have detected it.
         if survived.is_some_and(|survived| survived.is_damaged) {
             let reason = format!(
-                "{member} read the entries up to {} at its start and went on, and a later record of its \
-                 log shows that more had been durable",
+                "{member} started from a corrupt WAL: it recovered entries up to {}, but a later record shows \
+                 that more had been durable",
                 read.last
             );
             return Some((checks::RECOVERY_WHOLE, reason));
         }
-        if promise.excused {
+        if promise.is_exempt {
             return None;
         }
         promise.forgot = promise.forgotten(read);
@@ -171,74 +175,78 @@ impl Promises {
         if survived == read {
             return None;
         }
-        let told = |log: LogState| {
+        let describe = |log: LogState| {
             format!(
-                "term {}, a vote for {:016x}, and entries after {} up to {} ({:08x})",
+                "(term {}, vote {:016x}, start index {}, last index {}, digest {:08x})",
                 log.term, log.vote, log.start, log.last, log.digest
             )
         };
         let reason = format!(
-            "{member} read {} at its start, and its log holds {}",
-            told(read),
-            told(survived)
+            "{member} recovered a log that differs from its WAL: it recovered {}, but the WAL holds {}",
+            describe(read),
+            describe(survived)
         );
         Some((checks::RECOVERY_WHOLE, reason))
     }
 
-    /// A member begins a new log; `is_damaged` says whether a fault has damaged the old one.
-    pub(super) fn begins_new_log(&mut self, member: Member, is_damaged: bool) -> Broken {
+    /// Checks that a member starts a new WAL only if a fault damaged the old one, and clears its promises.
+    pub(super) fn begins_new_log(&mut self, member: Member, is_damaged: bool) -> MaybeViolation {
         self.cases.add(checks::PROMISES_KEPT, true);
         let promise = self.of(member);
-        *promise = Promise { excused: promise.excused, ..Promise::default() };
+        *promise = Promise { is_exempt: promise.is_exempt, ..Promise::default() };
         (!is_damaged).then(|| {
             (
                 checks::PROMISES_KEPT,
-                format!("{member} begins a new log, and no fault has damaged the old one"),
+                format!("{member} discarded its WAL and started a new one, although no fault had damaged it"),
             )
         })
     }
 
-    /// A member takes part: it votes, leads or acknowledges.
-    pub(super) fn takes_part(&mut self, member: Member) -> Broken {
+    /// Checks that a member that votes, leads or acknowledges lost no promise in its last recovery.
+    pub(super) fn takes_part(&mut self, member: Member) -> MaybeViolation {
         let is_back = std::mem::take(&mut self.of(member).is_back);
         self.cases.add(checks::PROMISES_KEPT, is_back);
         let forgot = self.of(member).forgot.take()?;
-        Some((checks::PROMISES_KEPT, format!("{member} takes part again, and {forgot}")))
+        Some((
+            checks::PROMISES_KEPT,
+            format!("{member} rejoined after losing durable state in a restart: {forgot}"),
+        ))
     }
 
-    /// A member's store stands at an entry: it was opened or replaced.
+    /// Records a member's applied index after it opened its store or installed a snapshot.
     pub(super) fn stands(&mut self, member: Member, index: u64) {
         self.of(member).next = Some(index + 1);
     }
 
-    /// A member applied an entry.
-    pub(super) fn applied(&mut self, member: Member, index: u64) -> Broken {
+    /// Checks that a member applies entries in order, without gaps or repeats.
+    pub(super) fn applied(&mut self, member: Member, index: u64) -> MaybeViolation {
         let next = self.of(member).next.replace(index + 1)?;
         (index != next).then(|| {
-            let reason = format!("{member} applied entry {index}, and the next one was {next}");
+            let reason =
+                format!("{member} applied entry {index} out of order, expected entry {next}");
             (checks::APPLIED_IN_ORDER, reason)
         })
     }
 }
 
 impl Promise {
-    /// What is missing from a log that was read.
+    /// Describes a promise that the recovered state `read` no longer covers, if any.
     fn forgotten(&self, read: LogState) -> Option<String> {
         let LogState { term, vote, .. } = read;
         if term < self.term {
-            return Some(format!("it had voted in term {}, and read term {term}", self.term));
+            return Some(format!("it had voted in term {}, but recovered term {term}", self.term));
         }
         if term == self.term && self.vote != 0 && vote != self.vote {
             return Some(format!(
-                "it had voted for {:016x} in term {term}, and read a vote for {vote:016x}",
+                "it had voted for {:016x} in term {term}, but the recovered vote is {vote:016x}",
                 self.vote
             ));
         }
-        // In a later term the log may have been cut by the leader of that term.
+        // The leader of a later term may have truncated the log.
         let last = read.last.max(read.start);
         if term <= self.acknowledged_term && last < self.acknowledged {
             return Some(format!(
-                "it had acknowledged the entries up to {}, and read those up to {last}",
+                "it had acknowledged entries up to {}, but recovered only up to {last}",
                 self.acknowledged
             ));
         }
@@ -256,8 +264,8 @@ mod tests {
         LogState { term, vote, start: 0, last, digest: 7 }
     }
 
-    fn whole(log: LogState) -> Survived {
-        Survived { log, is_damaged: false }
+    fn intact(log: LogState) -> RecoverableLog {
+        RecoverableLog { log, is_damaged: false }
     }
 
     const VOTE: Vote = Vote { term: 3, candidate: 1 };
@@ -266,7 +274,7 @@ mod tests {
         LogEnd { term: 3, index }
     }
 
-    fn rule(broken: &Broken) -> Option<&'static str> {
+    fn rule(broken: &MaybeViolation) -> Option<&'static str> {
         broken.as_ref().map(|(rule, _)| *rule)
     }
 
@@ -274,7 +282,7 @@ mod tests {
     fn a_vote_is_on_the_disk_when_it_is_given() {
         let mut promises = Promises::default();
         assert_eq!(promises.voted(M2, VOTE, log(3, 1, 0)), None);
-        assert_eq!(promises.voted(M2, VOTE, log(4, 0, 0)), None, "a later term came since");
+        assert_eq!(promises.voted(M2, VOTE, log(4, 0, 0)), None, "a later term is durable");
         assert_eq!(rule(&promises.voted(M2, VOTE, log(3, 0, 0))), Some(checks::VOTE_DURABLE));
         assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
     }
@@ -283,7 +291,11 @@ mod tests {
     fn an_entry_is_on_the_disk_when_it_is_acknowledged() {
         let mut promises = Promises::default();
         assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 9)), None);
-        assert_eq!(promises.acknowledged(M2, end(9), log(4, 1, 5)), None, "cut by a later leader");
+        assert_eq!(
+            promises.acknowledged(M2, end(9), log(4, 1, 5)),
+            None,
+            "truncated in a later term"
+        );
         let broken = promises.acknowledged(M2, end(9), log(3, 1, 8));
         assert_eq!(rule(&broken), Some(checks::ACKNOWLEDGED_DURABLE));
         assert_eq!(
@@ -291,11 +303,11 @@ mod tests {
             Some(checks::ACKNOWLEDGED_DURABLE)
         );
         let snapshot = LogState { start: 20, ..log(3, 1, 0) };
-        assert_eq!(promises.acknowledged(M2, end(15), snapshot), None, "the state has it");
+        assert_eq!(promises.acknowledged(M2, end(15), snapshot), None, "covered by the snapshot");
     }
 
     #[test]
-    fn what_was_promised_is_there_after_a_restart() {
+    fn promises_survive_a_restart() {
         let after = |read: LogState| {
             let mut promises = Promises::default();
             assert_eq!(promises.voted(M2, VOTE, log(3, 1, 9)), None);
@@ -304,7 +316,7 @@ mod tests {
             rule(&promises.takes_part(M2))
         };
         assert_eq!(after(log(3, 1, 9)), None);
-        assert_eq!(after(log(4, 0, 5)), None, "a later leader may have cut it");
+        assert_eq!(after(log(4, 0, 5)), None, "a later leader may have truncated the log");
         for less in [log(2, 1, 9), log(3, 2, 9), log(3, 1, 8), log(0, 0, 0)] {
             assert_eq!(after(less), Some(checks::PROMISES_KEPT), "{less:?}");
         }
@@ -313,10 +325,10 @@ mod tests {
     #[test]
     fn recovery_reads_what_its_log_holds() {
         let mut promises = Promises::default();
-        promises.starts(M2, whole(log(3, 1, 9)));
+        promises.starts(M2, intact(log(3, 1, 9)));
         assert_eq!(promises.recovered(M2, log(3, 1, 9)), None);
         for other in [log(3, 1, 8), log(3, 0, 9), LogState { digest: 8, ..log(3, 1, 9) }] {
-            promises.starts(M2, whole(log(3, 1, 9)));
+            promises.starts(M2, intact(log(3, 1, 9)));
             assert_eq!(
                 rule(&promises.recovered(M2, other)),
                 Some(checks::RECOVERY_WHOLE),
@@ -326,19 +338,19 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_shows_its_damage_is_refused_by_whomever_it_was_damaged() {
+    fn detectable_corruption_is_never_exempt() {
         let mut promises = Promises::default();
-        promises.excuse(M2);
-        promises.starts(M2, Survived { log: log(3, 1, 5), is_damaged: true });
+        promises.exempt(M2);
+        promises.starts(M2, RecoverableLog { log: log(3, 1, 5), is_damaged: true });
         assert_eq!(rule(&promises.recovered(M2, log(3, 1, 5))), Some(checks::RECOVERY_WHOLE));
-        promises.starts(M2, whole(log(3, 1, 5)));
+        promises.starts(M2, intact(log(3, 1, 5)));
         assert_eq!(promises.recovered(M2, log(3, 1, 5)), None, "a torn tail looks like this too");
     }
 
     #[test]
-    fn a_damaged_disk_says_nothing_of_promises() {
+    fn an_unreliable_disk_is_exempt() {
         let mut promises = Promises::default();
-        promises.excuse(M2);
+        promises.exempt(M2);
         assert_eq!(promises.voted(M2, VOTE, log(2, 1, 0)), None);
         assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 8)), None);
         assert_eq!(promises.recovered(M2, log(2, 1, 0)), None);
@@ -348,17 +360,17 @@ mod tests {
     #[test]
     fn a_repaired_disk_must_hold_promises_again() {
         let mut promises = Promises::default();
-        promises.excuse(M2);
+        promises.exempt(M2);
         assert_eq!(promises.begins_new_log(M2, true), None);
         promises.repaired(M2);
         assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
     }
 
     #[test]
-    fn a_new_log_owes_nothing_of_a_damaged_one() {
+    fn a_new_wal_clears_the_promises_of_a_damaged_one() {
         let mut promises = Promises::default();
         assert_eq!(promises.voted(M2, VOTE, log(3, 1, 9)), None);
-        promises.starts(M2, Survived { log: log(3, 1, 5), is_damaged: true });
+        promises.starts(M2, RecoverableLog { log: log(3, 1, 5), is_damaged: true });
         assert_eq!(promises.begins_new_log(M2, true), None);
         assert_eq!(promises.recovered(M2, log(1, 2, 9)), None);
         assert_eq!(promises.takes_part(M2), None);
@@ -368,13 +380,13 @@ mod tests {
     #[test]
     fn entries_are_applied_one_by_one() {
         let mut promises = Promises::default();
-        assert_eq!(promises.applied(M2, 40), None, "nobody knows where it stood");
+        assert_eq!(promises.applied(M2, 40), None, "the previous applied index is unknown");
         assert_eq!(promises.applied(M2, 41), None);
         assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "a gap");
-        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "again");
+        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "a repeat");
         promises.stands(M2, 20);
         assert_eq!(promises.applied(M2, 21), None, "after a restart");
-        promises.starts(M2, whole(LogState::default()));
+        promises.starts(M2, intact(LogState::default()));
         assert_eq!(promises.applied(M2, 5), None);
     }
 }

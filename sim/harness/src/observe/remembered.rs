@@ -1,43 +1,43 @@
-//! A leader tells others that a change of members is committed only when its own disk says so.
+//! Checks that a leader announces a membership change as committed only after that commit index is on its own disk.
 //!
-//! A removed member leaves when it hears of the commit. A leader that forgets the commit in a crash goes by the
-//! members from before, and may wait for the removed member for ever.
+//! A removed member exits when it learns of the commit. A leader that lost the commit index in a crash would revert to
+//! the old configuration, and could wait forever for the removed member.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// The changes of members that nobody has told of yet.
+/// Committed membership changes that have not been announced yet.
 #[derive(Debug, Default)]
-pub(super) struct Remembered {
-    /// The last change that each member has committed since its start, until the member's disk was asked about it.
+pub(super) struct UnannouncedChanges {
+    /// The index of the last change that each member has committed since it started. Removed once it has been checked.
     changes: BTreeMap<Member, u64>,
-    /// The changes that were held against a disk.
+    /// The cases: changes that were checked against a disk.
     pub(super) cases: Cases,
 }
 
-impl Remembered {
-    /// A member is about to start.
+impl UnannouncedChanges {
+    /// Clears a member's state before it starts.
     pub(super) fn starts(&mut self, member: Member) {
         self.changes.remove(&member);
     }
 
-    /// A member commits the change of members in this entry.
+    /// Records that a member has committed the membership change at `index`.
     pub(super) fn changes(&mut self, member: Member, index: u64) {
         self.changes.insert(member, index);
     }
 
-    /// A member tells another of a commit index. `durable` gives the commit index on the teller's disk, if known.
+    /// Checks a commit index that a member sends. `durable` returns the commit index on its disk, if known.
     pub(super) fn tells(
         &mut self,
         member: Member,
         commit: u64,
         durable: impl FnOnce() -> Option<u64>,
-    ) -> Broken {
+    ) -> MaybeViolation {
         let change = self.changes.get(&member).copied().filter(|change| *change <= commit)?;
         self.changes.remove(&member);
         let durable = durable()?;
@@ -46,8 +46,8 @@ impl Remembered {
             return None;
         }
         let reason = format!(
-            "{member} tells that the change of members in entry {change} is committed, and its disk \
-             says so of the entries up to {durable}"
+            "{member} announced the membership change at index {change} as committed, but the commit \
+             index on its disk is only {durable}"
         );
         Some((checks::CONFIG_DURABLE, reason))
     }
@@ -58,9 +58,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_on_the_disk_before_it_is_told() {
+    fn a_change_is_durable_before_it_is_announced() {
         let holds = |commit, durable| {
-            let (mut rule, member) = (Remembered::default(), Member::new(1));
+            let (mut rule, member) = (UnannouncedChanges::default(), Member::new(1));
             rule.changes(member, 7);
             rule.tells(member, commit, || durable).is_none()
         };

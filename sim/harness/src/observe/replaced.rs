@@ -1,15 +1,16 @@
-//! Tracks which members have replaced their log or their state, as evidence of a repair.
+//! Tracks which members have replaced their WAL or their state file, as evidence of a repair.
 //!
-//! A replacement is dated by the start of its process: a fault that was active later may have damaged the new files.
+//! A replacement is dated to the start of its process, because any fault active after that may have damaged the new
+//! files.
 
 use std::collections::BTreeMap;
 
 use crate::member::Member;
 
-/// Probes that a starting member reaches once no byte of its old state is left. A defragmentation copies the old state.
+/// Probes that show that a starting member kept nothing of its old state. Defragmentation copies it and does not count.
 const NEW_STATE: [&str; 2] = ["member takes the state of another", "state made anew from the log"];
 
-/// What a member has replaced.
+/// Whether a member has replaced its WAL and its state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replaced {
     pub(crate) log: bool,
@@ -24,30 +25,30 @@ pub(super) struct Replacements(BTreeMap<Member, Starts>);
 #[derive(Clone, Copy, Debug, Default)]
 struct Starts {
     latest: u64,
-    /// Of the last process that began a new log.
+    /// The start of the last process that created a new WAL.
     new_log: Option<u64>,
-    /// Of the last process that replaced the state.
+    /// The start of the last process that replaced the state file.
     new_state: Option<u64>,
 }
 
 impl Replacements {
-    /// A member is about to start.
+    /// Records that a member is about to start.
     pub(super) fn starts(&mut self, member: Member, now_ns: u64) {
         self.0.entry(member).or_default().latest = now_ns;
     }
 
-    /// A fault is about to damage a member's log, so an earlier new log proves nothing.
+    /// Forgets an earlier WAL replacement, because a fault is about to damage the new WAL.
     pub(super) fn log_damaged(&mut self, member: Member) {
         self.0.entry(member).or_default().new_log = None;
     }
 
-    /// A member begins a new log.
+    /// Records that a member has started a new WAL.
     pub(super) fn begins_new_log(&mut self, member: Member) {
         let starts = self.0.entry(member).or_default();
         starts.new_log = Some(starts.latest);
     }
 
-    /// A member has reached a probe.
+    /// Records a state replacement if `probe` indicates one.
     pub(super) fn reached(&mut self, member: Member, probe: &str) {
         if NEW_STATE.contains(&probe) {
             let starts = self.0.entry(member).or_default();
@@ -55,7 +56,7 @@ impl Replacements {
         }
     }
 
-    /// What was replaced by processes that started at `since_ns` or later.
+    /// Returns what was replaced by processes that started at or after `since_ns`.
     pub(super) fn since(&self, member: Member, since_ns: u64) -> Replaced {
         let Starts { new_log, new_state, .. } = self.0.get(&member).copied().unwrap_or_default();
         Replaced { log: new_log >= Some(since_ns), state: new_state >= Some(since_ns) }

@@ -1,4 +1,4 @@
-//! The rules that hold at every instant: facts in, violations out, apart from time and tasks.
+//! The invariant checks: takes the members' events and collects violations. It uses no clock and no tasks.
 
 mod on_disk;
 mod said;
@@ -12,23 +12,23 @@ use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{Fact, Talk};
 
 #[cfg(madsim)]
-use super::calm::Calm;
-use super::care::Care;
+use super::calm::FaultFreePeriod;
+use super::care::DiskPrecautions;
 use super::disk_log::{EntryId, Media};
-use super::durable::{Broken, Damage, Durable};
+use super::durable::{Damage, Durable, MaybeViolation};
 use super::examined::checks_of;
-use super::goes_by::GoesBy;
+use super::goes_by::CommittedConfigs;
 #[cfg(madsim)]
-use super::idle::{self, Idle};
-use super::length::Length;
-use super::office::Office;
+use super::idle::{self, IdleWals};
+use super::length::LogLength;
+use super::office::LeaderDiskLag;
 use super::promises::Promises;
 use super::raft::Raft;
-use super::remembered::Remembered;
-use super::spared::Spared;
-use super::talks::Talks;
+use super::remembered::UnannouncedChanges;
+use super::spared::FollowerRetention;
+use super::talks::ProtocolChecks;
 use super::timeouts::Timeouts;
-use super::vouched::Vouched;
+use super::vouched::CommitLimits;
 use crate::member::Member;
 use crate::outcome::Violation;
 use crate::system::LogReader;
@@ -36,7 +36,7 @@ use crate::system::LogReader;
 /// Name and checksum of each part of a state.
 type StateParts = Vec<(&'static str, u32)>;
 
-/// What members have said so far.
+/// The state of all invariant checks, built from the events that members have reported.
 #[derive(Debug, Default)]
 pub struct Rules {
     leader_of: BTreeMap<u64, Member>,
@@ -44,58 +44,57 @@ pub struct Rules {
     committed: BTreeMap<u64, (u64, u32, Member)>,
     applied: BTreeMap<u64, (i64, Member)>,
     applied_by: BTreeMap<Member, (u64, i64)>,
-    /// Up to where each member has known entries to be committed since it started.
+    /// The last index that each member has reported as committed since it started.
     committed_by: BTreeMap<Member, u64>,
     hashed: BTreeMap<(i64, i64), (u32, Member)>,
     digested: BTreeMap<u64, (u32, Member, StateParts)>,
-    /// The parts of the state whose digest comes next.
+    /// The part checksums that belong to the next reported digest.
     next_parts: StateParts,
     durable: Durable,
     promises: Promises,
-    care: Care,
+    care: DiskPrecautions,
     raft: Raft,
-    office: Office,
-    length: Length,
-    talks: Talks,
+    office: LeaderDiskLag,
+    length: LogLength,
+    talks: ProtocolChecks,
     timeouts: Timeouts,
-    vouched: Vouched,
-    goes_by: GoesBy,
-    remembered: Remembered,
-    spared: Spared,
+    vouched: CommitLimits,
+    goes_by: CommittedConfigs,
+    remembered: UnannouncedChanges,
+    spared: FollowerRetention,
     #[cfg(madsim)]
-    idle: Idle,
+    idle: IdleWals,
     #[cfg(madsim)]
-    calm: Calm,
+    calm: FaultFreePeriod,
     cases: Cases,
     leaders: Vec<Leadership>,
     candidacies: Vec<Candidacy>,
-    /// Who leads, in which term, and since when.
+    /// The current leaders, each with its term and the time of its election (ns).
     in_office: BTreeMap<Member, (u64, u64)>,
     violations: Vec<Violation>,
 }
 
 impl Rules {
-    /// The rules of a cluster of so many members. Without a reader of their logs nothing is asked of
-    /// the disks.
+    /// Creates the checks for a cluster of `members` members. Without a WAL reader, the disk checks are disabled.
     pub fn new(members: u32, reader: Option<LogReader>) -> Rules {
         let durable = reader.map(|reader| Durable::new(members, reader)).unwrap_or_default();
-        let care = Care::new(reader.is_some_and(|reader| reader().is_wary()));
+        let care = DiskPrecautions::new(reader.is_some_and(|reader| reader().is_wary()));
         Rules { durable, care, ..Rules::default() }
     }
 
-    /// The rules of a run, those included that depend on its times and faults.
+    /// Creates the checks for a run, including those that depend on the plan's timing and faults.
     pub fn of(plan: &Plan, reader: Option<LogReader>) -> Rules {
         Rules {
-            office: Office::of(plan),
-            length: Length::of(plan),
-            spared: Spared::of(plan),
+            office: LeaderDiskLag::of(plan),
+            length: LogLength::of(plan),
+            spared: FollowerRetention::of(plan),
             #[cfg(madsim)]
-            calm: Calm::of(plan),
+            calm: FaultFreePeriod::of(plan),
             ..Rules::new(plan.members, reader)
         }
     }
 
-    /// Takes in what `member` says at `now_ns`, and holds it against what lies on the disks.
+    /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.
     pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
         for check in checks_of(&fact) {
             self.cases.add(check, true);
@@ -142,7 +141,7 @@ impl Rules {
         self.note(now_ns, broken);
     }
 
-    /// Takes in what happens in the consensus of `member` at `now_ns`.
+    /// Checks a Raft event that `member` reports at `now_ns`.
     pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
         self.candidacy(now_ns, member, talk);
         self.care.talk(member, talk, media);
@@ -151,20 +150,20 @@ impl Rules {
         self.beats(now_ns, member, talk, media);
     }
 
-    /// Takes in that `member` has reached a probe at `now_ns`.
+    /// Checks a probe that `member` reaches at `now_ns`.
     #[cfg(madsim)]
     pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) {
         let broken = self.calm.reached(now_ns, member, probe);
         self.note(now_ns, broken);
     }
 
-    /// Whether a member's log holds an entry durably, or stands after some.
+    /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
     #[cfg(madsim)]
     pub(super) fn holds_a_log(&mut self, member: Member, media: &dyn Media) -> bool {
         self.durable.log_of(media, member).is_some_and(|log| log.last > 0)
     }
 
-    /// A member is about to start.
+    /// Resets a member's per-incarnation state before it starts, and notes the WAL contents that it must recover.
     pub fn starts(&mut self, member: Member, media: &dyn Media) {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
@@ -177,93 +176,94 @@ impl Rules {
         }
     }
 
-    /// A fault is about to damage a member's disk.
+    /// Records that a fault is about to damage a member's disk.
     pub fn disk_damaged(&mut self, member: Member, damage: Damage, media: &dyn Media) {
-        // A disk that was replaced is the member's to notice.
+        // One-time damage gives no exemption: the member must detect it.
         if damage == Damage::FromNowOn {
-            self.promises.excuse(member);
+            self.promises.exempt(member);
         }
         self.durable.damage(media, member, damage);
     }
 
-    /// The highest committed index so far; 0 for none.
+    /// Returns the highest index committed so far, or 0.
     pub fn last_committed(&self) -> u64 {
         self.durable.last_committed()
     }
 
-    /// Whether a member's present process takes part, knows that `index` is committed, and holds the entry durably.
+    /// Returns whether a member is an active voter, knows that `index` is committed, and holds that entry durably.
     pub fn has_caught_up(&mut self, member: Member, index: u64, media: &dyn Media) -> bool {
         self.committed_by(member) >= index && self.durable.has_caught_up(media, member, index)
     }
 
-    /// All damage to a member's disk is repaired: every rule applies again, and a new log needs new damage.
+    /// Records that a member's disk is fully repaired. All checks apply to it again, and only new damage justifies a
+    /// new WAL.
     pub fn disk_repaired(&mut self, member: Member) {
         self.promises.repaired(member);
         self.durable.repaired(member);
     }
 
-    /// An operator is about to take a member out of the cluster, or has seen that a member votes.
+    /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
     #[cfg(madsim)]
     pub(super) fn has_vote(&mut self, member: Member, has_vote: bool) {
         self.durable.has_vote(member, has_vote);
     }
 
-    /// Looks where a member's log ends, more than a second after the last look.
+    /// Checks that a member's WAL is sealed if it has not grown since the last call. Calls must be over a second apart.
     #[cfg(madsim)]
     pub(super) fn look_at_tail(&mut self, now_ns: u64, member: Member, media: &dyn Media) {
         let Some(tail) = self.durable.tail(media, member) else { return };
         if self.idle.look(member, tail) {
             self.cases.add(checks::IDLE_SEALED, true);
-            self.note(now_ns, idle::judge(member, tail));
+            self.note(now_ns, idle::check_sealed(member, tail));
         }
     }
 
-    /// The run is over, and the disks are what they will be.
+    /// Runs the end-of-run checks on the final contents of the disks.
     pub fn end(&mut self, now_ns: u64, media: &dyn Media) {
         self.cases.add(checks::LAST_LOOK, self.committed.len() as u64);
         let broken = self.durable.at_the_end(media);
         self.note(now_ns, broken);
         let logs = self.durable.logs();
         self.cases
-            .add(checks::LOGS_CUT, if self.length.is_judged() { logs.len() as u64 } else { 0 });
+            .add(checks::LOGS_CUT, if self.length.is_enabled() { logs.len() as u64 } else { 0 });
         for (member, log) in logs {
             let broken = self.length.at_the_end(member, log);
             self.note(now_ns, broken);
         }
     }
 
-    fn note(&mut self, at_ns: u64, broken: Broken) {
+    fn note(&mut self, at_ns: u64, broken: MaybeViolation) {
         if let Some((rule, reason)) = broken {
             self.violations.push(Violation { rule, reason, at_ns });
         }
     }
 
-    /// The member that became leader in the highest term.
+    /// Returns the leader of the highest term so far. It may have stepped down or crashed since.
     pub fn leader_now(&self) -> Option<Member> {
         self.leader_of.last_key_value().map(|(_, member)| *member)
     }
 
-    /// The members that lead, each with its term and the time since which it leads it (ns).
+    /// Returns the members that consider themselves leader, each with its term and the time of its election (ns).
     pub fn in_office(&self) -> &BTreeMap<Member, (u64, u64)> {
         &self.in_office
     }
 
-    /// The last entry that a member has known to be committed since it started; 0 for none.
+    /// Returns the highest index that a member has reported as committed since it last started, or 0.
     pub fn committed_by(&self, member: Member) -> u64 {
         self.committed_by.get(&member).copied().unwrap_or_default()
     }
 
-    /// What a member applied last: index and revision.
+    /// Returns the index of the last entry that a member applied, and the resulting revision.
     pub fn applied_by(&self, member: Member) -> Option<(u64, i64)> {
         self.applied_by.get(&member).copied()
     }
 
-    /// How often a member became leader, up to now.
+    /// Returns the number of elections won so far.
     pub fn leader_changes(&self) -> u64 {
         self.leaders.len() as u64
     }
 
-    /// How much each rule looked at.
+    /// Returns the number of cases, or occasions to fail, that each check has examined.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
         let all = [
             &self.cases,
@@ -279,12 +279,12 @@ impl Rules {
         all.into_iter().flat_map(Cases::counts).collect()
     }
 
-    /// Hands over who began each term.
+    /// Takes the record of which candidate started each term.
     pub fn take_candidacies(&mut self) -> Vec<Candidacy> {
         std::mem::take(&mut self.candidacies)
     }
 
-    /// Hands over what was collected.
+    /// Takes the elections and the violations recorded so far.
     pub fn take(&mut self) -> (Vec<Leadership>, Vec<Violation>) {
         (std::mem::take(&mut self.leaders), std::mem::take(&mut self.violations))
     }

@@ -1,12 +1,12 @@
-//! The rules read the members' logs off the simulated disks.
+//! Gives the checks access to the members' WALs on the simulated disks.
 
 use super::{Media, Segment};
 use crate::disk::{DiskHandle, FileId, Volume};
 use crate::member::Member;
 
-/// Where a member keeps its log.
-const LOG_FOLDER: &str = "wal";
-/// Where a member keeps its state.
+/// The WAL directory, relative to a member's data directory.
+const WAL_DIR: &str = "wal";
+/// The state file, relative to a member's data directory.
 const STATE_FILE: &str = "state.redb";
 
 impl Media for DiskHandle {
@@ -16,13 +16,13 @@ impl Media for DiskHandle {
 
     fn log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>])) {
         self.with(member, |volume, now_ns| {
-            see(&segments(volume.durable_files(now_ns, LOG_FOLDER)));
+            see(&segments(volume.durable_files(now_ns, WAL_DIR)));
         });
     }
 
     fn readable_log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>])) {
         self.with(member, |volume, now_ns| {
-            see(&segments(volume.readable_files(now_ns, LOG_FOLDER)));
+            see(&segments(volume.readable_files(now_ns, WAL_DIR)));
         });
     }
 
@@ -39,7 +39,7 @@ impl Media for DiskHandle {
     }
 }
 
-/// The files of a log that are its segments.
+/// Selects the WAL segments among `files`, and parses their numbers.
 fn segments<'a>(files: Vec<(&'a str, FileId, &'a [u8])>) -> Vec<Segment<'a>> {
     let segment = |(name, id, bytes): (&str, FileId, &'a [u8])| {
         let number = name.strip_suffix(".wal")?;

@@ -1,7 +1,7 @@
-//! A leader spares the entries that a follower still lacks, as long as the leader hears that follower.
+//! Checks that a leader does not truncate entries that a responsive follower still needs.
 //!
-//! A follower behind the cut needs a snapshot, and can no longer answer the writes that the snapshot holds. Clients
-//! seldom see that outside a fault, so the cut itself is judged.
+//! Such a follower would need a snapshot, and could not respond to its pending writes that the snapshot covers. Clients
+//! rarely notice this outside a fault, so the truncation itself is checked.
 
 use std::collections::BTreeMap;
 
@@ -9,47 +9,47 @@ use mettle_scenarios::checks::Cases;
 use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{Note, Own, Talk, Word};
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// A follower that was heard within this time is not absent. Members of a run wait four times as long.
-const HEARD_NS: u64 = 500_000_000;
+/// A follower that responded within this time counts as responsive. Simulated members allow four times as long.
+const RESPONSIVE_NS: u64 = 500_000_000;
 
-/// So many entries fit into the 128 MiB that a leader keeps for followers, however large the entries are.
+/// Maximum follower lag that is checked. This many entries of any size fit into the 128 MiB that a leader retains.
 const ENTRIES: u64 = 64;
 
-/// What leaders know of their followers.
+/// Each leader's view of its followers.
 #[derive(Debug, Default)]
-pub(super) struct Spared {
-    /// Cuts are judged until this time (ns): later, members are frozen on purpose.
+pub(super) struct FollowerRetention {
+    /// The end of the checked period (ns). After it, directed tests freeze members on purpose.
     until_ns: u64,
     leaders: BTreeMap<Member, Leader>,
-    /// The cuts at which a follower had to be spared.
+    /// The cases: truncations while a responsive follower was lagging.
     pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
 struct Leader {
     term: u64,
-    /// Where the log began at the last look.
+    /// The leader's first log index at its previous event.
     first: u64,
-    /// The highest entry that each follower has accepted, and when the follower was heard last (ns). A follower has no
-    /// such time from a rejection to its next acceptance.
+    /// Each follower's match index and the time of its last message (ns). The time is `None` from a rejected append
+    /// until the next accepted one.
     followers: BTreeMap<u64, (u64, Option<u64>)>,
 }
 
-impl Spared {
-    /// Judges nothing where a fault may make a member's time another than the observer's.
-    pub(super) fn of(plan: &Plan) -> Spared {
+impl FollowerRetention {
+    /// Creates the check. It is disabled if a fault can make a member's clock differ from the observer's.
+    pub(super) fn of(plan: &Plan) -> FollowerRetention {
         let until_ns = if plan.holds_up_members() { 0 } else { plan.duration_ns };
-        Spared { until_ns, ..Spared::default() }
+        FollowerRetention { until_ns, ..FollowerRetention::default() }
     }
 
-    /// Takes in what happens in a member.
-    pub(super) fn hear(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) -> Broken {
-        let (own, heard) = match talk {
+    /// Checks one Raft event of a member.
+    pub(super) fn hear(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>) -> MaybeViolation {
+        let (own, incoming) = match talk {
             Talk::Tick(own) => (own, None),
-            Talk::Hears(own, heard) => (own, Some(*heard)),
+            Talk::Hears(own, incoming) => (own, Some(*incoming)),
             _ => return None,
         };
         if now_ns >= self.until_ns || own.leader != own.id {
@@ -66,12 +66,13 @@ impl Spared {
         );
         let left_behind = leader.served(now_ns, own).find(|last| last + 1 < own.first);
         leader.first = own.first;
-        if let Some(heard) = heard.filter(|heard| heard.term == own.term) {
-            leader.hears(now_ns, heard);
+        if let Some(incoming) = incoming.filter(|incoming| incoming.term == own.term) {
+            leader.hears(now_ns, incoming);
         }
         let (accepted, first) = (left_behind?, own.first);
         let reason = format!(
-            "{member} cuts its log at entry {first}; a follower that answers has accepted up to {accepted}"
+            "{member} truncated its log at index {first}, although a responsive follower had acknowledged only \
+             up to {accepted}"
         );
         Some((checks::FOLLOWER_ENTRIES_KEPT, reason))
     }
@@ -79,20 +80,23 @@ impl Spared {
 
 impl Leader {
     fn hears(&mut self, now_ns: u64, Note { peer, word, .. }: Note) {
-        let (accepted, heard_ns) = self.followers.entry(peer).or_default();
+        let (accepted, last_seen_ns) = self.followers.entry(peer).or_default();
         match word {
-            // An answer to an old append names less than the follower has.
-            Word::Accepted(index) => (*accepted, *heard_ns) = (index.max(*accepted), Some(now_ns)),
+            // A response to an old append can carry an index below the match index.
+            Word::Accepted(index) => {
+                (*accepted, *last_seen_ns) = (index.max(*accepted), Some(now_ns));
+            }
             // The follower may have lost its log.
-            Word::Rejected(_) => *heard_ns = None,
-            _ => *heard_ns = heard_ns.and(Some(now_ns)),
+            Word::Rejected(_) => *last_seen_ns = None,
+            _ => *last_seen_ns = last_seen_ns.and(Some(now_ns)),
         }
     }
 
-    /// The last entry of each voter that is near, and that the log could serve at the last look.
+    /// Returns the match indexes of the responsive, barely lagging voters that needed no snapshot at the previous
+    /// event.
     fn served(&self, now_ns: u64, own: &Own<'_>) -> impl Iterator<Item = u64> {
-        self.followers.iter().filter_map(move |(id, &(accepted, heard_ns))| {
-            let is_near = own.last <= accepted + ENTRIES && now_ns <= heard_ns? + HEARD_NS;
+        self.followers.iter().filter_map(move |(id, &(accepted, last_seen_ns))| {
+            let is_near = own.last <= accepted + ENTRIES && now_ns <= last_seen_ns? + RESPONSIVE_NS;
             (accepted >= self.first && is_near && own.voters.contains(id)).then_some(accepted)
         })
     }
@@ -119,9 +123,9 @@ mod tests {
     };
 
     #[test]
-    fn a_cut_behind_a_follower_that_answers_is_found() {
+    fn truncation_past_a_responsive_follower_is_reported() {
         let is_found = |words: &[Word], at_ns, own| {
-            let mut rule = Spared { until_ns: u64::MAX, ..Spared::default() };
+            let mut rule = FollowerRetention { until_ns: u64::MAX, ..FollowerRetention::default() };
             for &word in words {
                 rule.hear(0, Member::new(1), &Talk::Hears(LEADS, Note { peer: 2, term: 5, word }));
             }
@@ -129,12 +133,12 @@ mod tests {
         };
         let (lags, cut) = ([Word::Accepted(10)], Own { first: 20, ..LEADS });
         assert!(is_found(&lags, 0, cut));
-        assert!(!is_found(&[Word::Accepted(19)], 0, cut), "the follower has all that is cut");
-        assert!(!is_found(&lags, HEARD_NS + 1, cut), "the follower is silent");
+        assert!(!is_found(&[Word::Accepted(19)], 0, cut), "the follower has the truncated entries");
+        assert!(!is_found(&lags, RESPONSIVE_NS + 1, cut), "the follower is silent");
         assert!(!is_found(&lags, 0, Own { last: 100, ..cut }), "the log may be too large");
         assert!(!is_found(&[lags[0], Word::Rejected(0)], 0, cut), "the follower has lost its log");
         assert!(is_found(&[Word::Rejected(0), lags[0]], 0, cut));
         let late = [Word::Accepted(19), Word::Rejected(19), lags[0]];
-        assert!(!is_found(&late, 0, cut), "an answer to an old append takes nothing back");
+        assert!(!is_found(&late, 0, cut), "a stale response does not lower the match index");
     }
 }

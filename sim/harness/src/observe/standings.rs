@@ -1,4 +1,4 @@
-//! Where each member says that it stands, and what is new since the last time.
+//! Tracks each member's reported status, and turns changes into trace lines and timeline records.
 
 use std::collections::BTreeMap;
 
@@ -7,66 +7,66 @@ use mettle_server::probe::{Said, Standing};
 
 use crate::member::Member;
 
-/// Steps of a member's log that are closer together are one (ns).
+/// Changes of a member's commit or durable index within this interval are merged into one timeline record (ns).
 const STEP_NS: u64 = 50_000_000;
 
-/// What members said of themselves. Only runs that somebody looks at have any of it.
+/// The members' ids and reported statuses. Statuses are recorded only in traced runs.
 #[derive(Clone, Debug, Default)]
 pub struct Standings {
     names: BTreeMap<u64, Member>,
     latest: BTreeMap<Member, Standing>,
     /// How often each member has started.
-    lives: BTreeMap<Member, u32>,
+    boots: BTreeMap<Member, u32>,
     roles: Vec<RoleChange>,
     progress: Vec<Progress>,
-    /// The place of each member's last step in `progress`.
+    /// The index of each member's last record in `progress`.
     steps: BTreeMap<Member, usize>,
 }
 
 impl Standings {
-    /// Learns the id under which a member is known in the cluster.
+    /// Registers a member's Raft id.
     pub fn name(&mut self, id: u64, member: Member) {
         self.names.insert(id, member);
     }
 
-    /// The member that has an id.
+    /// Returns the member with this Raft id.
     pub fn member(&self, id: u64) -> Option<Member> {
         self.names.get(&id).copied()
     }
 
-    /// A member by its id: `m2`, or the id itself.
+    /// Returns a display name for a Raft id: `m2` for a known member, `none` for 0, and otherwise the id in hex.
     pub fn called(&self, id: u64) -> String {
         match self.names.get(&id) {
             Some(member) => member.to_string(),
-            None if id == 0 => "nobody".to_owned(),
+            None if id == 0 => "none".to_owned(),
             None => format!("{id:x}"),
         }
     }
 
-    /// Where a member stood last.
+    /// Returns the last status that a member reported since it started.
     pub fn of(&self, member: Member) -> Option<&Standing> {
         self.latest.get(&member)
     }
 
-    /// A member starts: it is nothing yet.
+    /// Records that a member is starting, and clears its status.
     pub fn starts(&mut self, member: Member) {
         self.latest.remove(&member);
-        *self.lives.entry(member).or_default() += 1;
+        *self.boots.entry(member).or_default() += 1;
     }
 
-    /// Takes the changes of roles so far.
+    /// Takes the role changes recorded so far.
     pub fn take_roles(&mut self) -> Vec<RoleChange> {
         std::mem::take(&mut self.roles)
     }
 
-    /// Takes the steps of the members' logs so far.
+    /// Takes the changes of commit and durable index recorded so far.
     pub fn take_progress(&mut self) -> Vec<Progress> {
         self.steps.clear();
         std::mem::take(&mut self.progress)
     }
 
-    /// A sentence with the members' names in place of their ids. An id is a word of 16 hex digits, so a system whose
-    /// ids are 1, 2 and 3 keeps its terms and counts.
+    /// Replaces the member ids in `sentence` with member names. Only tokens of 16 hex digits are replaced, so that
+    /// terms and counts are not mistaken for ids in a system whose ids are 1, 2 and 3.
     pub fn named(&self, sentence: &str) -> String {
         let is_separator = |c: char| !c.is_ascii_alphanumeric();
         let name = |piece: &str| {
@@ -81,14 +81,14 @@ impl Standings {
         sentence.split_inclusive(is_separator).map(name).collect()
     }
 
-    /// A message in words: `m1→m3 t7 Append 41@7..+3 commit 40`, or `m3←m1 …` where it arrives.
+    /// Formats a message for the trace: `m1→m3 t7 Append 41@7..+3 commit 40` when sent, `m3←m1 …` when received.
     pub fn message(&self, member: Member, said: &Said<'_>) -> String {
         let Said { peer, is_sent, term, words } = said;
         let arrow = if *is_sent { '→' } else { '←' };
         format!("{member}{arrow}{} t{term} {words}", self.called(*peer))
     }
 
-    /// A member stands here now; answers what is new, in words.
+    /// Records a member's current status, and returns a trace line for each change.
     pub fn stands(&mut self, now_ns: u64, member: Member, now: Standing) -> Vec<String> {
         let before = self.latest.get(&member).cloned().unwrap_or_default();
         let mut news = Vec::new();
@@ -99,7 +99,7 @@ impl Standings {
                 role: now.role,
                 term: now.term,
                 leader: self.names.get(&now.leader).map_or(0, |leader| u32::from(*leader)),
-                life: self.lives.get(&member).copied(),
+                life: self.boots.get(&member).copied(),
             });
             news.push(self.role(&now));
         }
@@ -117,7 +117,7 @@ impl Standings {
         news
     }
 
-    /// A member's log has come further, or was cut.
+    /// Records a change of a member's commit or durable index.
     fn step(&mut self, at_ns: u64, member: Member, now: &Standing) {
         let Standing { commit, durable, .. } = *now;
         let last = self.steps.get(&member).map(|place| &mut self.progress[*place]);
@@ -129,7 +129,7 @@ impl Standings {
         self.progress.push(Progress { at_ns, member: member.into(), commit, durable });
     }
 
-    /// `follower in term 7 of m1`.
+    /// Formats a member's role, such as `follower in term 7 of m1`.
     fn role(&self, now: &Standing) -> String {
         let Standing { role, term, leader, .. } = now;
         match (*role, *leader) {
@@ -140,7 +140,7 @@ impl Standings {
     }
 }
 
-/// The entries after one up to another: `42`, `42..44`.
+/// Formats the indexes after `before` up to `last`, such as `42` or `42..44`.
 fn range(before: u64, last: u64) -> String {
     if last == before + 1 { last.to_string() } else { format!("{}..{last}", before + 1) }
 }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_is_said_once() {
+    fn each_change_is_reported_once() {
         let mut standings = named();
         let follows = Standing { role: "follower", term: 7, leader: 0xa1, ..Standing::default() };
         assert_eq!(standings.stands(5, M2, follows.clone()), ["follower in term 7 of m1"]);
@@ -180,18 +180,18 @@ mod tests {
     }
 
     #[test]
-    fn a_role_names_the_start_that_it_belongs_to() {
+    fn a_role_change_names_its_incarnation() {
         let mut standings = named();
         let follows = Standing { role: "follower", term: 7, ..Standing::default() };
         standings.starts(M2);
         standings.stands(1, M2, follows.clone());
-        // The second life ends before it says anything.
+        // The second incarnation exits before it reports a status.
         standings.starts(M2);
         standings.starts(M2);
         standings.stands(2, M2, follows.clone());
         standings.stands(3, M1, follows);
-        let lives: Vec<_> = standings.take_roles().iter().map(|role| role.life).collect();
-        assert_eq!(lives, [Some(1), Some(3), None]);
+        let boots: Vec<_> = standings.take_roles().iter().map(|role| role.life).collect();
+        assert_eq!(boots, [Some(1), Some(3), None]);
     }
 
     #[test]
@@ -216,10 +216,10 @@ mod tests {
     }
 
     #[test]
-    fn a_message_reads_from_the_member_that_tells_of_it() {
+    fn a_message_starts_with_the_reporting_member() {
         let said = |is_sent| Said { peer: 0xa1, is_sent, term: 7, words: &"TimeoutNow" };
         assert_eq!(named().message(M2, &said(true)), "m2→m1 t7 TimeoutNow");
         assert_eq!(named().message(M2, &said(false)), "m2←m1 t7 TimeoutNow");
-        assert_eq!((named().called(0), named().called(0xbb)), ("nobody".into(), "bb".into()));
+        assert_eq!((named().called(0), named().called(0xbb)), ("none".into(), "bb".into()));
     }
 }

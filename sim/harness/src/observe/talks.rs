@@ -1,7 +1,7 @@
-//! The protocol, message by message: what a member says is held against what that member has heard.
+//! Checks the Raft protocol message by message: what a member sends must follow from what it has received.
 //!
-//! Raft heals much: a needless election or a slow search in a log costs clients only a moment. These rules see the
-//! mistake itself. They count a member's own ticks and compare no two members, so no fault excuses anything.
+//! Raft masks many bugs: a needless election or slow log probing only delays clients briefly. These checks detect the
+//! bug directly. They use each member's own ticks and never compare two members, so they need no exemptions for faults.
 
 mod leading;
 mod serving;
@@ -15,48 +15,48 @@ use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{Note, Own, Talk, Word};
 
-use self::leading::Leading;
-use self::serving::Serving;
-use self::voting::Voting;
-use super::durable::Broken;
+use self::leading::LeaderChecks;
+use self::serving::ServingChecks;
+use self::voting::VoteChecks;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// What members have heard and said since they started.
+/// The protocol checks' state for each member's current incarnation.
 #[derive(Debug, Default)]
-pub(super) struct Talks {
-    members: BTreeMap<Member, Talker>,
-    /// One finding is enough: a mistake of this kind repeats with every message.
+pub(super) struct ProtocolChecks {
+    members: BTreeMap<Member, MemberChecks>,
+    /// Whether a violation was reported. Only the first is, since such a bug repeats with every message.
     has_found: bool,
     pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
-struct Talker {
+struct MemberChecks {
     step: Option<Step>,
-    /// What the member has said in that step.
-    said: Vec<Note>,
-    voting: Voting,
-    leading: Leading,
-    serving: Serving,
+    /// The messages that the member has sent during the current step.
+    outgoing: Vec<Note>,
+    voting: VoteChecks,
+    leading: LeaderChecks,
+    serving: ServingChecks,
 }
 
-/// A message that a member acts on, and where the member stood before.
+/// A received message that is being handled, and the member's state before it.
 #[derive(Clone, Copy, Debug)]
 struct Step {
-    heard: Note,
-    /// Without the voters.
+    incoming: Note,
+    /// The member's state, with the voter list left empty.
     own: Own<'static>,
     is_from_voter: bool,
 }
 
-impl Talks {
-    /// A member is about to start.
+impl ProtocolChecks {
+    /// Clears a member's state before it starts.
     pub(super) fn starts(&mut self, member: Member) {
         self.members.remove(&member);
     }
 
-    /// Takes in what happens in a member.
-    pub(super) fn hear(&mut self, member: Member, talk: &Talk<'_>) -> Broken {
+    /// Checks one Raft event of a member.
+    pub(super) fn hear(&mut self, member: Member, talk: &Talk<'_>) -> MaybeViolation {
         if self.has_found {
             return None;
         }
@@ -66,33 +66,33 @@ impl Talks {
     }
 }
 
-impl Talker {
-    fn hear(&mut self, talk: &Talk<'_>, cases: &mut Cases) -> Broken {
+impl MemberChecks {
+    fn hear(&mut self, talk: &Talk<'_>, cases: &mut Cases) -> MaybeViolation {
         match *talk {
             Talk::Tick(own) => {
                 self.voting.tick(&own);
                 self.leading.tick(&own, cases).or(self.serving.tick(&own, cases))
             }
-            Talk::Hears(own, heard) => {
-                self.voting.hears(&own, heard);
-                self.leading.hears(&own, heard);
-                let is_from_voter = own.voters.contains(&heard.peer);
-                self.step = Some(Step { heard, own: without_voters(&own), is_from_voter });
-                self.said.clear();
+            Talk::Hears(own, incoming) => {
+                self.voting.hears(&own, incoming);
+                self.leading.hears(&own, incoming);
+                let is_from_voter = own.voters.contains(&incoming.peer);
+                self.step = Some(Step { incoming, own: without_voters(&own), is_from_voter });
+                self.outgoing.clear();
                 None
             }
             Talk::Says(note) => {
                 if self.step.is_some() {
-                    self.said.push(note);
+                    self.outgoing.push(note);
                 }
                 self.voting.says(self.step.as_ref(), note, cases).or(self.leading.says(note, cases))
             }
             Talk::Acted(term) => {
-                let (step, said) = (self.step.take()?, &self.said[..]);
-                (self.voting.acted(&step, said, term, cases))
-                    .or_else(|| terms(&step, said, term, cases))
-                    .or_else(|| answers(&step, said, cases))
-                    .or_else(|| self.leading.acted(&step, said, cases))
+                let (step, outgoing) = (self.step.take()?, &self.outgoing[..]);
+                (self.voting.acted(&step, outgoing, term, cases))
+                    .or_else(|| check_terms(&step, outgoing, term, cases))
+                    .or_else(|| check_response(&step, outgoing, cases))
+                    .or_else(|| self.leading.acted(&step, outgoing, cases))
             }
             Talk::Asked(own, (by, name)) => {
                 self.leading.asked(&own, by, name);
@@ -110,7 +110,7 @@ impl Talker {
                 None
             }
             Talk::Finds(name) => self.serving.finds(name, cases),
-            Talk::Chooses(own, heir) => self.leading.chooses(&own, heir, cases),
+            Talk::Chooses(own, transferee) => self.leading.chooses(&own, transferee, cases),
         }
     }
 }
@@ -133,15 +133,15 @@ fn without_voters(own: &Own<'_>) -> Own<'static> {
     }
 }
 
-/// Whether only a leader says this, and says so again and again.
+/// Returns whether this is one of the messages that a leader sends continually, and that no other member sends.
 fn is_of_a_leader(word: Word) -> bool {
     matches!(word, Word::Append { .. } | Word::Committed(_) | Word::Heartbeat { .. })
 }
 
-/// What is wrong with a step, given the term of the message and the term `after` the step.
-fn terms(step: &Step, said: &[Note], after: u64, cases: &mut Cases) -> Broken {
-    let (Note { peer, term, word }, before) = (step.heard, step.own.term);
-    // What a snapshot holds is committed, in whatever term.
+/// Checks that a step rejects a message of a lower term and adopts a higher term. `after` is the term after the step.
+fn check_terms(step: &Step, outgoing: &[Note], after: u64, cases: &mut Cases) -> MaybeViolation {
+    let (Note { peer, term, word }, before) = (step.incoming, step.own.term);
+    // A snapshot holds only committed entries, so it is valid in any term.
     let is_old = term < before && word != Word::Snapshot;
     let is_news = |note: &Note| {
         (note.peer, note.term) == (peer, before)
@@ -153,38 +153,42 @@ fn terms(step: &Step, said: &[Note], after: u64, cases: &mut Cases) -> Broken {
         Word::PreVote(_) | Word::PreVoteGranted | Word::Vote { transfer: false, .. }
     );
     cases.add(checks::TERMS_KEPT, is_old || term > before && !may_stay);
-    let wrong = if is_old && (after != before || !said.iter().all(is_news)) {
-        "acts on the message"
-    } else if is_old && asks && said.is_empty() {
-        "does not tell the sender of the later term"
+    let wrong = if is_old && (after != before || !outgoing.iter().all(is_news)) {
+        "acted on the stale message"
+    } else if is_old && asks && outgoing.is_empty() {
+        "did not respond with its higher term"
     } else if after < term && !may_stay {
-        "stays in the earlier term"
+        "did not adopt the higher term"
     } else {
         return None;
     };
     Some((
         checks::TERMS_KEPT,
-        format!("hears {word:?} of term {term} in term {before}, and {wrong}"),
+        format!("received {word:?} of term {term} while in term {before}, and {wrong}"),
     ))
 }
 
-/// What is wrong with the answer to a leader.
-fn answers(step: &Step, said: &[Note], cases: &mut Cases) -> Broken {
-    let Step { heard, own, .. } = step;
-    let fits = |note: &Note| match (heard.word, note.word) {
+/// Checks that a follower sends a valid response to an append or a heartbeat.
+fn check_response(step: &Step, outgoing: &[Note], cases: &mut Cases) -> MaybeViolation {
+    let Step { incoming, own, .. } = step;
+    let fits = |note: &Note| match (incoming.word, note.word) {
         (Word::Heartbeat { round, .. }, Word::HeartbeatAnswer(answered)) => round == answered,
         (Word::Append { last, .. }, Word::Accepted(index)) => index == last || index == own.commit,
         (Word::Append { prev, .. }, Word::Rejected(hint)) => hint <= prev.min(own.last),
         _ => false,
     };
-    let is_due = matches!(heard.word, Word::Append { .. } | Word::Heartbeat { .. })
-        && heard.term >= own.term;
+    let is_due = matches!(incoming.word, Word::Append { .. } | Word::Heartbeat { .. })
+        && incoming.term >= own.term;
     cases.add(checks::LEADER_ANSWERED, is_due);
-    (is_due && !said.iter().any(fits)).then(|| {
-        let (word, last) = (heard.word, own.last);
+    (is_due && !outgoing.iter().any(fits)).then(|| {
+        let (word, term, last) = (incoming.word, incoming.term, own.last);
+        let sent: Vec<Word> = outgoing.iter().map(|note| note.word).collect();
         (
             checks::LEADER_ANSWERED,
-            format!("hears {word:?} with a log up to {last}, and says {said:?}"),
+            format!(
+                "sent no valid response to its leader: it received {word:?} in term {term} with \
+                 last index {last}, and sent {sent:?}"
+            ),
         )
     })
 }

@@ -1,44 +1,50 @@
-//! Election timeouts are drawn by chance (Raft, section 5.2): members that wait equally long split their votes.
+//! Checks that election timeouts are randomized (Raft paper, section 5.2), since equal timeouts cause split votes.
 //!
-//! Other defences hide equal timeouts from clients, so the draws themselves are judged.
+//! Other mechanisms hide equal timeouts from clients, so the drawn values themselves are checked.
 
 use mettle_scenarios::checks;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// Fair draws break the rule in one of so many runs at most. Only the first draws of a run count, so a long
-/// run has no more chances than a short one.
+/// A correct server fails the check in at most one of this many runs. Only the first draws of a run count, so the rate
+/// does not grow with the length of the run.
 const ODDS: u64 = 10_000_000_000;
 
-/// What is known of the draws of a run.
+/// The state of the check over the timeouts drawn so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Timeouts {
-    /// Nobody has drawn.
+    /// No timeout has been drawn.
     #[default]
-    Unheard,
-    /// All draws came to `ticks`. Fair draws do so in one of `odds` runs.
+    NoDraws,
+    /// All draws equalled `ticks`. Uniform draws would do so in one of `odds` runs.
     Equal { ticks: u32, draws: u32, odds: u64 },
-    /// Two draws differed, or the rule is broken already.
-    Judged,
+    /// The check is decided: two draws differed, or a violation was reported.
+    Decided,
 }
 
 impl Timeouts {
-    /// A member drew `ticks`, one of `timeout_ticks` equally likely values.
-    pub(super) fn drawn(&mut self, member: Member, ticks: u32, timeout_ticks: u32) -> Broken {
+    /// Checks a drawn timeout `ticks`, which must be uniform in `timeout_ticks..2 * timeout_ticks`.
+    pub(super) fn drawn(
+        &mut self,
+        member: Member,
+        ticks: u32,
+        timeout_ticks: u32,
+    ) -> MaybeViolation {
         if ticks < timeout_ticks || ticks - timeout_ticks >= timeout_ticks {
             let reason = format!(
-                "{member} waits {ticks} ticks for a leader, and the election timeout is {timeout_ticks}"
+                "{member} drew an election timeout of {ticks} ticks, expected at least {timeout_ticks} and less \
+                 than twice that"
             );
             return Some((checks::TIMEOUTS_IN_RANGE, reason));
         }
         let (draws, odds) = match *self {
-            Timeouts::Unheard => (1, 1),
+            Timeouts::NoDraws => (1, 1),
             Timeouts::Equal { ticks: first, draws, odds } if first == ticks => {
                 (draws + 1, odds.saturating_mul(u64::from(timeout_ticks)))
             }
-            Timeouts::Equal { .. } | Timeouts::Judged => {
-                *self = Timeouts::Judged;
+            Timeouts::Equal { .. } | Timeouts::Decided => {
+                *self = Timeouts::Decided;
                 return None;
             }
         };
@@ -46,10 +52,12 @@ impl Timeouts {
             *self = Timeouts::Equal { ticks, draws, odds };
             return None;
         }
-        *self = Timeouts::Judged;
+        *self = Timeouts::Decided;
         Some((
             checks::TIMEOUTS_DIFFER,
-            format!("members drew {draws} timeouts, each of {ticks} ticks"),
+            format!(
+                "election timeouts are not randomized: the first {draws} were all {ticks} ticks"
+            ),
         ))
     }
 }
@@ -68,7 +76,7 @@ mod tests {
     fn equal_draws_are_found_once_chance_cannot_explain_them() {
         assert!(broken(&[12; 10], 10).is_empty());
         assert_eq!(broken(&[12; 11], 10), [checks::TIMEOUTS_DIFFER]);
-        assert_eq!(broken(&[12; 99], 10), [checks::TIMEOUTS_DIFFER], "the rule is broken once");
+        assert_eq!(broken(&[12; 99], 10), [checks::TIMEOUTS_DIFFER], "reported only once");
         assert!(broken(&[5; 15], 5).is_empty(), "fewer values need more draws");
         assert_eq!(broken(&[5; 16], 5), [checks::TIMEOUTS_DIFFER]);
     }

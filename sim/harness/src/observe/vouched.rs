@@ -1,32 +1,32 @@
-//! A follower commits no further than the message at hand vouches for (Raft, figure 2): the lesser of the sender's
-//! commit index and the last entry that the message compares.
+//! Checks that a follower commits no further than the current message allows (Raft paper, figure 2).
 //!
-//! Entries beyond are nearly always the leader's too, so a comparison of committed entries seldom shows the mistake.
+//! The limit is the lesser of the sender's commit index and the last index that the message proves to match. Later
+//! entries nearly always match the leader's too, so comparing committed entries rarely reveals this bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
-use super::durable::Broken;
+use super::durable::MaybeViolation;
 use crate::member::Member;
 
-/// How far each member may commit. A leader has no bound, nor has a member before its first message.
+/// Each member's commit limit. Leaders have none, nor does a member before its first message.
 #[derive(Debug, Default)]
-pub(super) struct Vouched {
+pub(super) struct CommitLimits {
     bounds: BTreeMap<Member, u64>,
     leaders: BTreeSet<Member>,
 }
 
-impl Vouched {
-    /// A member is about to start.
+impl CommitLimits {
+    /// Clears a member's state before it starts.
     pub(super) fn starts(&mut self, member: Member) {
         self.bounds.remove(&member);
         self.leaders.remove(&member);
     }
 
-    /// Takes in what a member says.
-    pub(super) fn hear(&mut self, member: Member, fact: Fact) -> Broken {
+    /// Checks a fact that a member reports.
+    pub(super) fn hear(&mut self, member: Member, fact: Fact) -> MaybeViolation {
         match fact {
             Fact::Vouched { index } => {
                 self.bounds.insert(member, index);
@@ -39,11 +39,11 @@ impl Vouched {
             }
             Fact::Committed { index, .. } if !self.leaders.contains(&member) => {
                 let bound = self.bounds.get(&member).copied().filter(|bound| index > *bound)?;
-                // One finding for a step, however many entries the step commits.
+                // Report once per message, however many entries it commits.
                 self.bounds.remove(&member);
                 let reason = format!(
-                    "{member} does not lead and commits entry {index}; the last message vouched for entries \
-                     up to {bound}"
+                    "follower {member} committed entry {index}, but the leader's last message allowed \
+                     commits only up to {bound}"
                 );
                 return Some((checks::COMMITS_COMPARED, reason));
             }
@@ -64,7 +64,7 @@ mod tests {
     }
 
     fn findings(facts: &[Fact]) -> usize {
-        let mut vouched = Vouched::default();
+        let mut vouched = CommitLimits::default();
         facts.iter().filter_map(|fact| vouched.hear(M1, *fact)).count()
     }
 
@@ -84,8 +84,8 @@ mod tests {
     }
 
     #[test]
-    fn a_start_forgets_the_bound() {
-        let mut vouched = Vouched::default();
+    fn a_restart_clears_the_limit() {
+        let mut vouched = CommitLimits::default();
         assert_eq!(vouched.hear(M1, Fact::Vouched { index: 5 }), None);
         vouched.starts(M1);
         assert_eq!(vouched.hear(M1, committed(6)), None);

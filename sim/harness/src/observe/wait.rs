@@ -1,34 +1,34 @@
-//! Waits until something happens: a leader, a probe, a revision, a fault.
+//! Lets tasks wait for an event of the run: an election, a probe, a revision, or the start or end of a fault.
 
 use mettle_scenarios::fault::Trigger;
 #[cfg(madsim)]
 use mettle_server::probe::Fact;
 use tokio::sync::oneshot;
 
-/// Something that happens once and that somebody waits for.
+/// An event that a task can wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Happening {
-    /// What a scenario can name.
+    /// A trigger that a scenario can specify.
     Trigger(Trigger),
-    /// The fault of this id begins.
+    /// The fault with this id starts.
     Began(u32),
-    /// The fault of this id is over.
+    /// The fault with this id ends.
     Ended(u32),
 }
 
-/// Who waits for what.
+/// The pending waiters, each with its event.
 #[derive(Debug, Default)]
 pub(crate) struct Waits(Vec<(Happening, oneshot::Sender<()>)>);
 
 impl Waits {
-    /// Told when it happens the next time.
+    /// Returns a receiver that completes at the next occurrence of the event.
     pub(crate) fn add(&mut self, happening: Happening) -> oneshot::Receiver<()> {
-        let (tell, told) = oneshot::channel();
+        let (tell, receiver) = oneshot::channel();
         self.0.push((happening, tell));
-        told
+        receiver
     }
 
-    /// Takes out those who wait for this; the caller tells them without holding anything.
+    /// Removes and returns the waiters whose event matches. The caller wakes them after releasing its locks.
     pub(crate) fn due(&mut self, happens: impl Fn(&Happening) -> bool) -> Vec<oneshot::Sender<()>> {
         let (due, left): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.0).into_iter().partition(|(waited, _)| happens(waited));
@@ -37,7 +37,7 @@ impl Waits {
     }
 }
 
-/// Whether a fact is what somebody waits for.
+/// Returns whether `fact` is an occurrence of the awaited event.
 #[cfg(madsim)]
 pub(super) fn is_fact(waited: &Happening, fact: &Fact) -> bool {
     match (waited, fact) {
@@ -49,7 +49,7 @@ pub(super) fn is_fact(waited: &Happening, fact: &Fact) -> bool {
     }
 }
 
-/// Tells all of them; whoever stopped waiting is not told.
+/// Wakes the waiters, ignoring those that have stopped waiting.
 pub(crate) fn tell(due: Vec<oneshot::Sender<()>>) {
     for tell in due {
         let _ = tell.send(());

@@ -1,4 +1,4 @@
-//! Logs written by the real log, shown to the rules as far as each story says they are durable.
+//! Tests of the durability oracle on WALs written by the real server code. Each test sets how much of them is durable.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,14 +14,14 @@ use mettle_server::wal::{Options, Scan, Wal};
 use super::*;
 use crate::observe::disk_log::Segment;
 
-/// Bytes of a log after each entry: one a batch, one a sync, and entry 3 written twice.
+/// Returns a WAL's bytes after each of five synced single-entry batches. Entry 3 is written twice, in different terms.
 fn log(member: u64) -> Vec<Vec<u8>> {
     let name = format!("mettle-durable-{}-{member}", std::process::id());
-    let folder: PathBuf = std::env::temp_dir().join(name);
-    fs::create_dir_all(&folder).unwrap();
+    let dir: PathBuf = std::env::temp_dir().join(name);
+    fs::create_dir_all(&dir).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let bytes = runtime.block_on(async {
-        let disk = platform(&folder).unwrap().disk;
+        let disk = platform(&dir).unwrap().disk;
         let identity = Identity { cluster_id: 7, member_id: member };
         let (mut wal, _) = Wal::open(disk, "wal", identity, Options::default()).await.unwrap();
         let mut states = Vec::new();
@@ -31,11 +31,11 @@ fn log(member: u64) -> Vec<Vec<u8>> {
             let batch = AppendBatch { token, hard_state: None, entries, snapshot: None };
             wal.append(&batch).await.unwrap();
             wal.sync().await.unwrap();
-            states.push(fs::read(folder.join("wal/0000000000000001.wal")).unwrap());
+            states.push(fs::read(dir.join("wal/0000000000000001.wal")).unwrap());
         }
         states
     });
-    fs::remove_dir_all(folder).unwrap();
+    fs::remove_dir_all(dir).unwrap();
     bytes
 }
 
@@ -47,10 +47,10 @@ fn entry(index: u64, term: u64) -> EntryId {
     EntryId { term, crc: payload(index).crc() }
 }
 
-/// Written once, for all tests.
+/// The WALs of three members, written once and shared by all tests.
 static LOGS: LazyLock<Vec<Vec<Vec<u8>>>> = LazyLock::new(|| (1..=3).map(log).collect());
 
-/// What is durable of each member's log: the number of its file, and how many batches.
+/// The durable part of each member's WAL: its file id and the number of batches.
 struct Disks {
     durable: Vec<(u32, usize)>,
 }
@@ -78,12 +78,12 @@ impl Media for Disks {
     }
 }
 
-/// Follows three logs.
+/// Returns an oracle for three members.
 fn three() -> Durable {
     Durable::new(3, || Box::new(Scan::default()))
 }
 
-fn rule(broken: &Broken) -> Option<&'static str> {
+fn rule(broken: &MaybeViolation) -> Option<&'static str> {
     broken.as_ref().map(|(rule, _)| *rule)
 }
 
@@ -97,7 +97,7 @@ fn a_commit_needs_the_disks_of_a_quorum() {
     assert_eq!(broken.0, checks::COMMITTED_DURABLE);
     assert_eq!(
         broken.1,
-        "entry 2 of term 1 is committed, and durable on the disk of m1 alone; a quorum is 2"
+        "entry 2 of term 1 is committed, but is durable only on the disk of m1; a quorum is 2"
     );
 }
 
@@ -110,9 +110,9 @@ fn a_quorum_is_one_of_the_members_that_vote() {
     let mut durable = three();
     durable.has_vote(Member::new(2), false);
     durable.has_vote(Member::new(3), false);
-    assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None, "m1 is alone");
+    assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None, "m1 is the only voter");
     durable.has_vote(Member::new(3), true);
-    assert_eq!(durable.at_the_end(&disks), None, "one disk was enough then");
+    assert_eq!(durable.at_the_end(&disks), None, "the quorum was 1 at the commit");
     assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
 }
 
@@ -135,11 +135,11 @@ fn a_member_applies_what_its_own_disk_holds() {
 }
 
 #[test]
-fn what_was_committed_stays() {
+fn committed_entries_must_stay_durable() {
     let (mut durable, mut disks) = (three(), Disks::new());
     disks.durable = vec![(1, 2), (1, 2), (1, 0)];
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
-    // A log that was replaced at boot by an equal copy has lost nothing.
+    // Replacing a WAL with an identical copy at startup loses nothing.
     disks.durable = vec![(8, 2), (1, 2), (1, 0)];
     assert_eq!(durable.at_the_end(&disks), None);
     disks.durable = vec![(9, 1), (1, 2), (1, 0)];
@@ -153,20 +153,20 @@ fn a_disk_that_a_fault_replaced_counts_for_what_it_held() {
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
     durable.damage(&disks, Member::new(2), Damage::Once);
     disks.durable = vec![(1, 4), (2, 0), (1, 0)];
-    assert_eq!(durable.recall(), None, "the fault took it, not the server");
+    assert_eq!(durable.recheck(), None, "the fault lost the entry, not the server");
     let broken = durable.committed(&disks, 3, entry(3, 2));
-    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "it never held this one");
+    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "m2 never held entry 3");
 }
 
 #[test]
-fn a_disk_that_lies_counts_for_everything_and_the_others_for_what_they_hold() {
+fn only_an_unreliable_disk_counts_as_holding_everything() {
     let (mut durable, mut disks) = (three(), Disks::new());
     durable.damage(&disks, Member::new(2), Damage::FromNowOn);
     disks.durable = vec![(1, 1), (1, 0), (1, 0)];
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
     assert_eq!(durable.applied(&disks, Member::new(2), 1), None);
     let broken = durable.committed(&disks, 2, entry(2, 1));
-    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "no whole copy holds it");
+    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "no intact disk holds entry 2");
 }
 
 #[test]
@@ -178,12 +178,12 @@ fn a_lost_log_counts_until_its_member_takes_part_with_another() {
         assert_eq!(durable.committed(disks, 2, entry(2, 1)), None);
         durable.damage(disks, m2, Damage::Once);
         disks.durable[1] = (2, 0);
-        assert_eq!(durable.takes_part(disks, m2), None, "it has not begun a new log");
+        assert_eq!(durable.takes_part(disks, m2), None, "m2 has not started a new WAL");
         durable.begins_new_log(m2);
         disks.durable[1] = (2, batches);
         durable
     };
-    assert_eq!(begun_anew(&mut disks, 1).at_the_end(&disks), None, "it takes no part");
+    assert_eq!(begun_anew(&mut disks, 1).at_the_end(&disks), None, "m2 has not rejoined");
     let broken = begun_anew(&mut disks, 1).takes_part(&disks, m2);
     assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "the new log lacks entry 2");
     assert_eq!(begun_anew(&mut disks, 2).takes_part(&disks, m2), None);
@@ -196,10 +196,10 @@ fn a_repaired_disk_counts_for_what_it_holds_again() {
     disks.durable = vec![(1, 1), (1, 0), (1, 0)];
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
     assert_eq!(durable.last_committed(), 1);
-    assert!(!durable.has_caught_up(&disks, m2, 1), "its log is empty");
+    assert!(!durable.has_caught_up(&disks, m2, 1), "the WAL of m2 is empty");
     durable.begins_new_log(m2);
     disks.durable = vec![(1, 2), (2, 1), (1, 0)];
-    assert!(!durable.has_caught_up(&disks, m2, 1), "it has not taken part");
+    assert!(!durable.has_caught_up(&disks, m2, 1), "m2 has not rejoined");
     assert_eq!(durable.takes_part(&disks, m2), None);
     assert!(durable.has_caught_up(&disks, m2, 1));
     durable.repaired(m2);

@@ -1,4 +1,4 @@
-//! Stories of three members whose logs are written as lists of terms.
+//! Tests of the Raft safety checks on three members with toy logs.
 
 use mettle_scenarios::checks;
 
@@ -6,8 +6,7 @@ use super::*;
 use crate::observe::disk_log::{EntryId, Segment};
 use crate::system::DurableLog;
 
-/// Reads a log of two bytes an entry: its term, and what it holds. The first byte of all is the member's
-/// own term.
+/// Decodes a toy log: one byte for the member's current term, then two bytes per entry for its term and payload.
 #[derive(Debug, Default)]
 struct Plain {
     own_term: u64,
@@ -47,7 +46,7 @@ impl DurableLog for Plain {
     }
 }
 
-/// The logs of three members: the member's own term, then term and content of each entry.
+/// The logs of three members, in the format that `Plain` decodes.
 struct Logs([&'static [u8]; 3]);
 
 impl Media for Logs {
@@ -71,11 +70,11 @@ fn durable() -> Durable {
     Durable::new(3, || Box::<Plain>::default())
 }
 
-fn rules(broken: Vec<Broken>) -> Vec<&'static str> {
+fn rules(broken: Vec<MaybeViolation>) -> Vec<&'static str> {
     broken.into_iter().flatten().map(|(rule, _)| rule).collect()
 }
 
-/// m1 is elected in term 4, with the votes of itself and m2.
+/// Elects m1 in term 4 with its own vote and m2's, and returns the checks that fail.
 fn elected(logs: &Logs, committed: &[(u64, EntryId)]) -> Vec<&'static str> {
     let (mut durable, mut raft) = (durable(), Raft::default());
     for (index, entry) in committed {
@@ -94,7 +93,7 @@ fn the_log_of_the_elected_is_as_up_to_date_as_those_of_its_voters() {
     let shorter = Logs([&[4, 1, 7], &[4, 1, 7, 1, 7], &[4]]);
     assert_eq!(elected(&shorter, &[]), [checks::LOG_UP_TO_DATE]);
     let older = Logs([&[4, 1, 7, 1, 7, 1, 7], &[4, 1, 7, 2, 7], &[4]]);
-    assert_eq!(elected(&older, &[]), [checks::LOG_UP_TO_DATE], "longer, and of an earlier term");
+    assert_eq!(elected(&older, &[]), [checks::LOG_UP_TO_DATE], "longer, but of an earlier term");
 }
 
 #[test]
@@ -121,13 +120,13 @@ fn a_follower_acknowledges_what_its_leader_has() {
         "entry 3 is equal, entry 2 is not"
     );
     let later = Logs([&[4, 1, 7, 3, 7], &[5, 1, 7, 5, 7], &[]]);
-    assert_eq!(acknowledged(&later, 2), None, "the leader of term 5 cut it");
+    assert_eq!(acknowledged(&later, 2), None, "the leader of term 5 overwrote entry 2");
     let on_its_way = Logs([&[4, 1, 7], &[4, 1, 7, 4, 7], &[]]);
     assert_eq!(acknowledged(&on_its_way, 2), None, "the leader is still writing entry 2");
 }
 
 #[test]
-fn an_entry_of_an_earlier_term_is_sealed_by_one_of_the_leaders() {
+fn an_earlier_terms_entry_commits_through_a_current_one() {
     let committed = |logs: Logs| {
         let mut durable = durable();
         durable.look(&logs);

@@ -1,4 +1,4 @@
-//! What a member says must agree with what lies on the members' disks.
+//! Checks the members' events against the durable contents of their disks.
 
 use mettle_scenarios::checks;
 use mettle_server::probe::{Fact, Note, Talk, Word};
@@ -10,7 +10,7 @@ use crate::observe::promises::{LogEnd, LogState, Vote};
 use crate::observe::raft::{LastEntry, Raft};
 
 impl Rules {
-    /// Holds elections, acknowledgements and commits against Raft's safety properties.
+    /// Checks Raft's safety properties at each election, acknowledgement and commit.
     pub(super) fn safety(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
         let broken = match fact {
             Fact::Voted { term, candidate } => {
@@ -40,7 +40,7 @@ impl Rules {
         }
     }
 
-    /// Holds what is committed against the disk of whoever leads.
+    /// Tracks the leaders, and checks that committed entries reach the leader's own disk.
     pub(super) fn lead(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
         match fact {
             Fact::BecameLeader { term } => {
@@ -61,7 +61,7 @@ impl Rules {
         }
     }
 
-    /// The term on a member's disk, unless a fault has damaged that disk.
+    /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
     #[cfg(madsim)]
     pub(in crate::observe) fn durable_term(
         &mut self,
@@ -72,11 +72,12 @@ impl Rules {
         if log.last == 0 {
             return (!self.durable.is_damaged(member)).then_some(log.term);
         }
-        // A start also takes the term of the state. Only an entry behind the state shows how late that term can be.
+        // Recovery also takes the term from the state file. Only an entry in the log gives an upper limit for that
+        // term.
         self.durable.last_entry(media, member).map(|last| last.term.max(log.term))
     }
 
-    /// Holds what a heartbeat calls committed against the disk of its sender.
+    /// Checks the commit index in a heartbeat against the sender's disk.
     pub(super) fn beats(
         &mut self,
         now_ns: u64,
@@ -90,7 +91,7 @@ impl Rules {
         self.note(now_ns, broken);
     }
 
-    /// Holds what a member promises, or has read of its promises, against its disk.
+    /// Checks a member's votes, acknowledgements and recovered state against its disk.
     pub(super) fn promise(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
         if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
             let broken = self.promises.takes_part(member);
@@ -114,7 +115,8 @@ impl Rules {
                 self.promises.recovered(member, read)
             }
             Fact::BeginsNewLog => {
-                // Nobody who counts the new life's votes counts the old life's.
+                // The member rejoins as a new incarnation, and no candidate counts votes from both the old and the new
+                // one.
                 self.vote_of.retain(|(voter, _), _| *voter != member);
                 self.durable.begins_new_log(member);
                 self.promises.begins_new_log(member, self.durable.is_damaged(member))

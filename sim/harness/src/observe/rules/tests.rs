@@ -1,11 +1,11 @@
-//! Each rule holds on a lawful story and breaks on the smallest unlawful one.
+//! Tests that each check accepts a legal sequence of facts and rejects a minimal illegal one.
 
 use mettle_scenarios::checks;
 
 use super::*;
 use crate::observe::Segment;
 
-/// No disks: the rules are told of no members, and look at none.
+/// A stub without disks. The checks under test have no WAL reader, so they never read one.
 struct Nowhere;
 
 impl Media for Nowhere {
@@ -27,7 +27,7 @@ fn broken(facts: &[(u32, Fact)]) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_lawful_story_breaks_nothing() {
+fn a_legal_sequence_has_no_violation() {
     let facts = [
         (1, Fact::Voted { term: 1, candidate: 1 }),
         (2, Fact::Voted { term: 1, candidate: 1 }),
@@ -78,7 +78,7 @@ fn a_follower_commits_too_far_or_waits_too_briefly() {
 }
 
 #[test]
-fn applied_ahead_or_apart() {
+fn applied_too_early_or_with_different_revisions() {
     let facts = [
         (1, Fact::Applied { index: 1, revision: 2 }),
         (1, Fact::Committed { index: 2, term: 1, crc: 7 }),
@@ -89,7 +89,7 @@ fn applied_ahead_or_apart() {
 }
 
 #[test]
-fn a_state_is_another_after_a_restart() {
+fn a_state_differs_after_a_restart() {
     let facts = [
         (1, Fact::Digested { index: 7, digest: 1 }),
         (2, Fact::Digested { index: 7, digest: 1 }),
@@ -111,7 +111,7 @@ fn states_that_differ_name_the_part() {
 }
 
 #[test]
-fn members_hold_something_else() {
+fn hashes_differ() {
     let facts = [
         (1, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),
         (2, Fact::Hashed { revision: 64, compact_revision: 9, hash: 2 }),
@@ -122,7 +122,7 @@ fn members_hold_something_else() {
 }
 
 #[test]
-fn a_rule_without_a_case_has_no_count() {
+fn a_check_without_a_case_has_no_count() {
     let mut rules = Rules::default();
     assert_eq!(rules.examined(), BTreeMap::new());
     rules.hear(0, Member::new(1), Fact::BeginsNewLog, &Nowhere);

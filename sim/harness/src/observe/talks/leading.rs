@@ -1,70 +1,74 @@
-//! What a leader owes, given what followers have told that leader in the term.
+//! Checks a leader's messages against the responses that it has received from its followers in the term.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 use mettle_server::probe::{Note, Own, Word};
 
-use super::{Broken, Cases, Step};
+use super::{Cases, MaybeViolation, Step};
 
-/// What a member has heard and said in one term.
+/// What a member has sent and received as leader in one term.
 #[derive(Debug, Default)]
-pub(super) struct Leading {
+pub(super) struct LeaderChecks {
     term: u64,
     followers: BTreeMap<u64, Follower>,
-    /// The highest entry that was sent to anybody.
+    /// The highest index sent to any follower.
     sent: u64,
-    /// The latest round of reads that a heartbeat has carried.
+    /// The latest `ReadIndex` round sent in a heartbeat.
     round: u64,
     /// Ticks since the last heartbeat.
     silent_ticks: u32,
     /// Ticks in the term.
     ticks: u64,
-    /// Ticks in a row at which the leader had not heard a quorum within the election timeout.
+    /// Consecutive ticks at which no quorum had responded within the election timeout.
     lonely_ticks: u32,
-    /// The questions without an answer, by asker and name.
-    questions: BTreeMap<(u64, Vec<u8>), Question>,
+    /// Pending `ReadIndex` requests, by requester id and request context.
+    requests: BTreeMap<(u64, Vec<u8>), ReadIndexRequest>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Follower {
-    /// The highest entry that the follower has accepted.
+    /// The follower's match index.
     accepted: u64,
-    /// The latest round that the follower has answered.
+    /// The latest `ReadIndex` round that the follower has acknowledged.
     round: u64,
-    /// Where the last append to the follower ended.
+    /// The last index of the latest append sent to the follower.
     sent: u64,
-    /// Whether the message heard last accepts just that, and no message before has accepted more.
+    /// Whether the follower's last acknowledgement was for exactly `sent` and was not stale, so nothing is in flight.
     is_idle: bool,
-    /// After how many ticks of the term the follower was heard last.
-    heard_at: Option<u64>,
+    /// The tick of this term at which the follower's last message arrived.
+    last_seen_tick: Option<u64>,
 }
 
-/// Where the leader stood when a question first came.
+/// The leader's `ReadIndex` round and commit index when a request first arrived.
 #[derive(Clone, Copy, Debug)]
-struct Question {
+struct ReadIndexRequest {
     round: u64,
     commit: u64,
-    /// The network may deliver a question twice.
+    /// Pending copies of the request, since the network may duplicate it.
     copies: u32,
 }
 
-impl Leading {
+impl LeaderChecks {
     fn enter(&mut self, term: u64) {
         if term != self.term {
-            *self = Leading { term, ..Leading::default() };
+            *self = LeaderChecks { term, ..LeaderChecks::default() };
         }
     }
 
-    pub(super) fn tick(&mut self, own: &Own<'_>, cases: &mut Cases) -> Broken {
+    pub(super) fn tick(&mut self, own: &Own<'_>, cases: &mut Cases) -> MaybeViolation {
         self.enter(own.term);
         self.ticks += 1;
-        let heard = own.voters.iter().filter(|id| **id == own.id || self.answers(own, **id));
-        let is_lonely = own.leader == own.id && 2 * heard.count() <= own.voters.len();
+        let responsive =
+            own.voters.iter().filter(|id| **id == own.id || self.is_responsive(own, **id));
+        let is_lonely = own.leader == own.id && 2 * responsive.count() <= own.voters.len();
         self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
         cases.add(checks::CHECK_QUORUM, is_lonely && self.ticks > u64::from(own.election_ticks));
         if self.lonely_ticks > own.election_ticks {
-            let reason = "leads, and has heard no quorum for two election timeouts".to_owned();
+            let reason = format!(
+                "is still leader of term {} after two election timeouts without responses from a quorum",
+                own.term
+            );
             return Some((checks::CHECK_QUORUM, reason));
         }
         let is_due = own.leader == own.id && own.voters.iter().any(|id| *id != own.id);
@@ -73,19 +77,22 @@ impl Leading {
         (self.silent_ticks > own.heartbeat_ticks).then(|| {
             (
                 checks::HEARTBEATS,
-                format!("leads, and has sent no heartbeat for {} ticks", own.heartbeat_ticks),
+                format!(
+                    "is leader of term {} but sent no heartbeat within its interval of {} ticks",
+                    own.term, own.heartbeat_ticks
+                ),
             )
         })
     }
 
-    pub(super) fn hears(&mut self, own: &Own<'_>, heard: Note) {
+    pub(super) fn hears(&mut self, own: &Own<'_>, incoming: Note) {
         self.enter(own.term);
-        if heard.term != own.term || own.leader != own.id {
+        if incoming.term != own.term || own.leader != own.id {
             return;
         }
-        let follower = self.followers.entry(heard.peer).or_default();
-        follower.heard_at = Some(self.ticks);
-        match heard.word {
+        let follower = self.followers.entry(incoming.peer).or_default();
+        follower.last_seen_tick = Some(self.ticks);
+        match incoming.word {
             Word::Accepted(index) => {
                 follower.is_idle = index == follower.sent && index >= follower.accepted;
                 follower.accepted = follower.accepted.max(index);
@@ -95,7 +102,11 @@ impl Leading {
         }
     }
 
-    pub(super) fn says(&mut self, Note { peer, term, word }: Note, cases: &mut Cases) -> Broken {
+    pub(super) fn says(
+        &mut self,
+        Note { peer, term, word }: Note,
+        cases: &mut Cases,
+    ) -> MaybeViolation {
         let needed = match word {
             Word::Append { last, .. } | Word::Committed(last) => {
                 self.enter(term);
@@ -115,35 +126,49 @@ impl Leading {
         cases.add(checks::MATCH_INDEX, needed > 0);
         (accepted < needed).then(|| {
             let reason = format!(
-                "says {word:?} to a member that has accepted {accepted} of {needed} entries"
+                "sent {word:?} to {peer:016x} in term {term}, which requires match index {needed}, but the \
+                 follower has acknowledged only {accepted}"
             );
             (checks::MATCH_INDEX, reason)
         })
     }
 
-    /// The member has said this in a step.
-    pub(super) fn acted(&self, step: &Step, said: &[Note], cases: &mut Cases) -> Broken {
-        let Step { heard, own, is_from_voter } = *step;
-        if heard.term != own.term || own.leader != own.id {
+    /// Checks the appends that a leader sent in reaction to a follower's response.
+    pub(super) fn acted(
+        &self,
+        step: &Step,
+        outgoing: &[Note],
+        cases: &mut Cases,
+    ) -> MaybeViolation {
+        let Step { incoming, own, is_from_voter } = *step;
+        if incoming.term != own.term || own.leader != own.id {
             return None;
         }
-        let follower = self.follower(heard.peer);
-        let next = said.iter().find_map(|note| match note.word {
-            Word::Append { prev, .. } if note.peer == heard.peer => Some(prev),
+        let follower = self.follower(incoming.peer);
+        let next = outgoing.iter().find_map(|note| match note.word {
+            Word::Append { prev, .. } if note.peer == incoming.peer => Some(prev),
             _ => None,
         });
-        let reason = match (heard.word, next) {
+        let reason = match (incoming.word, next) {
             (Word::Rejected(hint), Some(prev)) => (prev > hint.max(follower.accepted)).then(|| {
-                format!("hears that a log matches up to {hint} at best, and tries entry {prev}")
+                format!(
+                    "ignored a rejection hint: {:016x} reported a match up to index {hint} at most, but the \
+                     next append follows index {prev}",
+                    incoming.peer
+                )
             }),
-            // Entries that are cut off come as a snapshot, and entries that are not durable may be held back.
+            // Truncated entries are sent as a snapshot, and entries that are not yet durable may be held back.
             (Word::Accepted(index), _)
                 if follower.is_idle
                     && is_from_voter
                     && (own.first..own.durable).contains(&index) =>
             {
                 next.is_none().then(|| {
-                    format!("hears that all up to {index} has come, and sends none of the rest")
+                    format!(
+                        "sent no further entries after {:016x} acknowledged index {index}, although its own \
+                         log is durable up to {}",
+                        incoming.peer, own.durable
+                    )
                 })
             }
             _ => return None,
@@ -155,8 +180,8 @@ impl Leading {
     pub(super) fn asked(&mut self, own: &Own<'_>, by: u64, name: &[u8]) {
         self.enter(own.term);
         if own.leader == own.id {
-            let first = Question { round: self.round, commit: own.commit, copies: 0 };
-            self.questions.entry((by, name.to_vec())).or_insert(first).copies += 1;
+            let first = ReadIndexRequest { round: self.round, commit: own.commit, copies: 0 };
+            self.requests.entry((by, name.to_vec())).or_insert(first).copies += 1;
         }
     }
 
@@ -167,42 +192,50 @@ impl Leading {
         name: &[u8],
         index: u64,
         cases: &mut Cases,
-    ) -> Broken {
+    ) -> MaybeViolation {
         let key = (by, name.to_vec());
-        let question = self.questions.remove(&key)?;
-        if question.copies > 1 {
-            self.questions.insert(key, Question { copies: question.copies - 1, ..question });
+        let request = self.requests.remove(&key)?;
+        if request.copies > 1 {
+            self.requests.insert(key, ReadIndexRequest { copies: request.copies - 1, ..request });
         }
-        // The question itself shows that the asker knew no later leader.
+        // The requester counts too: its request shows that it knew of no later leader.
         let is_witness =
-            |id: u64| id == own.id || id == by || self.follower(id).round > question.round;
+            |id: u64| id == own.id || id == by || self.follower(id).round > request.round;
         let witnesses = own.voters.iter().filter(|id| is_witness(**id)).count();
-        let (voters, commit) = (own.voters.len(), question.commit);
+        let (voters, commit) = (own.voters.len(), request.commit);
         cases.add(checks::READS_CONFIRMED, true);
         (2 * witnesses <= voters || index < commit).then(|| {
             let reason = format!(
-                "answers a read with index {index}; {commit} was committed at the question, and {witnesses} of \
-                 {voters} voters have known the leader since"
+                "returned read index {index} in term {}; expected at least {commit} (the commit index at the \
+                 request) and a quorum of confirmations since the request, got {witnesses} of {voters}",
+                own.term
             );
             (checks::READS_CONFIRMED, reason)
         })
     }
 
-    pub(super) fn chooses(&mut self, own: &Own<'_>, heir: u64, cases: &mut Cases) -> Broken {
+    pub(super) fn chooses(
+        &mut self,
+        own: &Own<'_>,
+        transferee: u64,
+        cases: &mut Cases,
+    ) -> MaybeViolation {
         self.enter(own.term);
-        let is_fit = own.voters.contains(&heir) && self.answers(own, heir);
+        let is_fit = own.voters.contains(&transferee) && self.is_responsive(own, transferee);
         cases.add(checks::TRANSFEREE_ALIVE, true);
         (!is_fit).then(|| {
-            let reason =
-                format!("chooses {heir:016x}: no voter, or silent for an election timeout");
+            let reason = format!(
+                "chose {transferee:016x} as its successor, which is not a voter or has not responded within an \
+                 election timeout"
+            );
             (checks::TRANSFEREE_ALIVE, reason)
         })
     }
 
-    /// Whether a follower was heard within the election timeout.
-    fn answers(&self, own: &Own<'_>, id: u64) -> bool {
-        let heard_at = self.follower(id).heard_at;
-        heard_at.is_some_and(|at| self.ticks - at <= u64::from(own.election_ticks))
+    /// Returns whether a message from follower `id` arrived within the last election timeout.
+    fn is_responsive(&self, own: &Own<'_>, id: u64) -> bool {
+        let last_seen_tick = self.follower(id).last_seen_tick;
+        last_seen_tick.is_some_and(|at| self.ticks - at <= u64::from(own.election_ticks))
     }
 
     fn follower(&self, id: u64) -> Follower {

@@ -1,38 +1,42 @@
-//! What a member makes of its reads and of its state machine, whoever leads.
+//! Checks how any member, leader or not, batches linearizable reads and detects a stalled state machine.
 
 use mettle_scenarios::checks;
 use mettle_server::probe::Own;
 
-use super::{Broken, Cases};
+use super::{Cases, MaybeViolation};
 
-/// What one member has asked and applied.
+/// One member's `ReadIndex` requests and apply progress.
 #[derive(Debug, Default)]
-pub(super) struct Serving {
-    /// The questions since the round of reads began.
-    questions: Vec<Vec<u8>>,
-    /// The log was applied up to here at the last tick.
+pub(super) struct ServingChecks {
+    /// The contexts of the `ReadIndex` requests sent for the current batch of reads.
+    requests: Vec<Vec<u8>>,
+    /// The applied index at the last tick.
     applied: u64,
-    /// Ticks in a row at which no more was applied.
+    /// Consecutive ticks at which the applied index did not advance.
     still_ticks: u32,
 }
 
-impl Serving {
+impl ServingChecks {
     pub(super) fn begins_reads(&mut self) {
-        self.questions.clear();
+        self.requests.clear();
     }
 
     pub(super) fn seeks(&mut self, name: &[u8]) {
-        self.questions.push(name.to_vec());
+        self.requests.push(name.to_vec());
     }
 
-    pub(super) fn finds(&self, name: &[u8], cases: &mut Cases) -> Broken {
-        let is_fresh = self.questions.iter().any(|asked| asked == name);
+    pub(super) fn finds(&self, name: &[u8], cases: &mut Cases) -> MaybeViolation {
+        let is_fresh = self.requests.iter().any(|asked| asked == name);
         cases.add(checks::READS_FRESH, true);
-        (!is_fresh)
-            .then(|| (checks::READS_FRESH, "serves reads by an answer to earlier reads".to_owned()))
+        (!is_fresh).then(|| {
+            (
+                checks::READS_FRESH,
+                "served reads with a read index that was requested before they arrived".to_owned(),
+            )
+        })
     }
 
-    pub(super) fn tick(&mut self, own: &Own<'_>, cases: &mut Cases) -> Broken {
+    pub(super) fn tick(&mut self, own: &Own<'_>, cases: &mut Cases) -> MaybeViolation {
         let (still, idle) = (self.still_ticks, own.idle_ticks);
         self.still_ticks = if own.applied == self.applied { still + 1 } else { 0 };
         self.applied = own.applied;
@@ -40,7 +44,10 @@ impl Serving {
         (idle > still).then(|| {
             (
                 checks::PROGRESS_SEEN,
-                format!("counts {idle} ticks of standstill, and stood still for {still}"),
+                format!(
+                    "counted its state machine as stalled for {idle} ticks, but it \
+                     applied an entry {still} ticks ago"
+                ),
             )
         })
     }

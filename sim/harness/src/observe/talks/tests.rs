@@ -1,4 +1,4 @@
-//! Each rule with a talk that keeps the rule and a talk that breaks it.
+//! Tests each protocol check with a legal and an illegal sequence of Raft events.
 
 use mettle_scenarios::checks;
 
@@ -32,13 +32,13 @@ fn says(peer: u64, term: u64, word: Word) -> Part {
     vec![Talk::Says(Note { peer, term, word })]
 }
 
-/// A step that changes no term.
-fn step(own: Own<'static>, heard: Note, said: Part) -> Part {
-    [vec![Talk::Hears(own, heard)], said, vec![Talk::Acted(own.term)]].concat()
+/// Returns the events of a step that handles `incoming`, sends `outgoing`, and keeps the term.
+fn step(own: Own<'static>, incoming: Note, outgoing: Part) -> Part {
+    [vec![Talk::Hears(own, incoming)], outgoing, vec![Talk::Acted(own.term)]].concat()
 }
 
 fn broken(parts: &[Part]) -> Option<&'static str> {
-    let mut talks = Talks::default();
+    let mut talks = ProtocolChecks::default();
     parts.iter().flatten().find_map(|talk| talks.hear(Member::new(1), talk)).map(|(rule, _)| rule)
 }
 
@@ -58,7 +58,7 @@ fn a_leader_is_kept_for_an_election_timeout() {
 }
 
 #[test]
-fn leaders_are_answered_in_any_term() {
+fn leaders_get_a_response_in_any_term() {
     let answer = says(3, 5, Word::HeartbeatAnswer(0));
     assert_eq!(broken(&[step(FOLLOWS, note(3, 4, BEAT), answer)]), None);
     assert_eq!(broken(&[step(FOLLOWS, note(3, 4, BEAT), vec![])]), Some(checks::TERMS_KEPT));
@@ -70,31 +70,34 @@ fn leaders_are_answered_in_any_term() {
 }
 
 #[test]
-fn only_an_heir_names_the_leader() {
+fn only_a_transferee_sets_the_transfer_flag() {
     let asks = |transfer| says(3, 6, Word::Vote { log: (5, 9), transfer });
-    let told = |said| step(FOLLOWS, note(2, 5, Word::TimeoutNow), said);
+    let told = |outgoing| step(FOLLOWS, note(2, 5, Word::TimeoutNow), outgoing);
     assert_eq!(broken(&[told(asks(true)), asks(true)]), None);
     assert_eq!(broken(&[told(asks(false))]), Some(checks::TRANSFER_VOTE));
     assert_eq!(broken(&[asks(true)]), Some(checks::TRANSFER_VOTE));
 }
 
 #[test]
-fn a_leader_goes_by_its_followers() {
+fn a_leader_uses_its_followers_responses() {
     let append = |prev, last| says(2, 5, Word::Append { prev, last });
-    let heard = |word, said| step(LEADS, note(2, 5, word), said);
-    assert_eq!(broken(&[heard(Word::Rejected(4), append(4, 6))]), None);
-    assert_eq!(broken(&[heard(Word::Rejected(4), append(7, 9))]), Some(checks::CATCHES_UP));
-    assert_eq!(broken(&[append(4, 6), heard(Word::Accepted(6), append(6, 9))]), None);
-    assert_eq!(broken(&[append(4, 6), heard(Word::Accepted(6), vec![])]), Some(checks::CATCHES_UP));
+    let incoming = |word, outgoing| step(LEADS, note(2, 5, word), outgoing);
+    assert_eq!(broken(&[incoming(Word::Rejected(4), append(4, 6))]), None);
+    assert_eq!(broken(&[incoming(Word::Rejected(4), append(7, 9))]), Some(checks::CATCHES_UP));
+    assert_eq!(broken(&[append(4, 6), incoming(Word::Accepted(6), append(6, 9))]), None);
+    assert_eq!(
+        broken(&[append(4, 6), incoming(Word::Accepted(6), vec![])]),
+        Some(checks::CATCHES_UP)
+    );
     assert_eq!(broken(&[append(4, 9), says(2, 5, Word::TimeoutNow)]), Some(checks::MATCH_INDEX));
     assert_eq!(broken(&[vec![Talk::Tick(LEADS); 2]]), Some(checks::HEARTBEATS));
 }
 
 #[test]
 fn a_read_needs_a_round_that_began_later() {
-    let question = (2, &b"a"[..]);
-    let asked = || vec![Talk::Asked(LEADS, question)];
-    let confirms = |index| vec![Talk::Confirms(LEADS, question, index)];
+    let request = (2, &b"a"[..]);
+    let asked = || vec![Talk::Asked(LEADS, request)];
+    let confirms = |index| vec![Talk::Confirms(LEADS, request, index)];
     let round = || says(3, 5, Word::Heartbeat { commit: 0, round: 1 });
     let answer = || step(LEADS, note(3, 5, Word::HeartbeatAnswer(1)), vec![]);
     assert_eq!(broken(&[asked(), round(), answer(), confirms(3)]), None);
@@ -110,7 +113,7 @@ fn a_term_is_promised_once() {
 }
 
 #[test]
-fn a_leader_knows_who_answers() {
+fn a_leader_tracks_responsive_followers() {
     let answer = || step(LEADS, note(3, 5, Word::HeartbeatAnswer(0)), vec![]);
     let ticks = |count| [Talk::Tick(LEADS), says(3, 5, BEAT)[0]].repeat(count);
     let chooses = || vec![Talk::Chooses(LEADS, 3)];
@@ -120,7 +123,7 @@ fn a_leader_knows_who_answers() {
 }
 
 #[test]
-fn a_round_of_reads_takes_only_its_own_answers() {
+fn a_read_batch_uses_only_its_own_read_index() {
     let round = |name: &'static [u8]| vec![Talk::BeginsReads, Talk::Seeks(name)];
     assert_eq!(broken(&[round(b"a"), vec![Talk::Seeks(b"b"), Talk::Finds(b"a")]]), None);
     assert_eq!(
@@ -130,15 +133,15 @@ fn a_round_of_reads_takes_only_its_own_answers() {
 }
 
 #[test]
-fn only_a_standstill_is_counted() {
+fn only_a_real_stall_is_counted() {
     let tick = |applied, idle_ticks| vec![Talk::Tick(Own { applied, idle_ticks, ..FOLLOWS })];
     assert_eq!(broken(&[tick(1, 0), tick(1, 0), tick(2, 1)]), None);
     assert_eq!(broken(&[tick(1, 0), tick(2, 0), tick(2, 1)]), Some(checks::PROGRESS_SEEN));
 }
 
 #[test]
-fn cases_are_counted_behind_the_guards_and_over_restarts() {
-    let (m1, mut talks) = (Member::new(1), Talks::default());
+fn cases_need_their_preconditions_and_survive_restarts() {
+    let (m1, mut talks) = (Member::new(1), ProtocolChecks::default());
     let beat = step(FOLLOWS, note(2, 5, BEAT), says(2, 5, Word::HeartbeatAnswer(0)));
     let refuses = step(FOLLOWS, note(3, 5, Word::Vote { log: (5, 9), transfer: false }), vec![]);
     let life = [says(2, 5, Word::VoteGranted), beat, vec![Talk::Tick(FOLLOWS)], refuses].concat();
