@@ -1,10 +1,10 @@
-//! `mettled` beside a real etcd: processor time, latency and throughput of the same calls, as ratios.
+//! Benchmarks `mettled` against etcd: CPU time, latency and throughput under the same workloads.
 //!
-//! `cargo ci compare --peer PATH_TO_ETCD` runs this, and writes `server/BENCHMARKS.md`.
+//! `cargo ci compare --peer PATH_TO_ETCD` runs it and writes `docs/reference/benchmarks.md`.
 
-#![allow(clippy::unwrap_used, reason = "what is not expected ends the comparison")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
-#![allow(clippy::disallowed_methods, reason = "real processes take real time")]
+#![allow(clippy::unwrap_used, reason = "an unexpected error aborts the benchmark")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
+#![allow(clippy::disallowed_methods, reason = "real processes need the real clock")]
 
 #[cfg(not(madsim))]
 #[path = "../members/mod.rs"]
@@ -13,7 +13,7 @@ mod members;
 mod real;
 
 fn main() {
-    // In a simulated world there is no etcd.
+    // The simulator build cannot run real processes.
     #[cfg(not(madsim))]
     real::compare_all();
 }

@@ -1,4 +1,4 @@
-//! Single calls to a member, none of which waits for ever.
+//! Single RPCs with timeouts.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use mettle_server::transport::Channel;
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
-/// How long a call may take.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
-/// No lease runs out while it is measured (s).
+/// Default RPC timeout.
+pub(crate) const RPC_TIMEOUT: Duration = Duration::from_mins(1);
+/// Lease TTL in seconds, long enough that no lease expires during a benchmark.
 pub(crate) const TTL: i64 = 3600;
 
-/// The answer to a call, or why none came in time.
+/// Returns the response to `call`, or an error message if it fails or takes longer than `limit`.
 pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
@@ -23,33 +23,33 @@ pub(crate) async fn within<T>(
     match timeout(limit, Box::pin(call)).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(format!("{:?}: {}", status.code(), status.message())),
-        Err(_) => Err(format!("no answer within {} s", limit.as_secs())),
+        Err(_) => Err(format!("no response within {} s", limit.as_secs())),
     }
 }
 
-/// The answer to a call that must not fail.
-pub(crate) async fn answer<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> T {
-    within(PATIENCE, Box::pin(call)).await.unwrap_or_else(|why| panic!("{why}"))
+/// Returns the response to `call`. Panics if it fails or times out.
+pub(crate) async fn expect_ok<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> T {
+    within(RPC_TIMEOUT, Box::pin(call)).await.unwrap_or_else(|why| panic!("{why}"))
 }
 
 pub(crate) async fn status(channel: Channel) -> Result<pb::StatusResponse, String> {
     let mut maintenance = MaintenanceClient::new(channel);
-    within(PATIENCE, maintenance.status(pb::StatusRequest {})).await
+    within(RPC_TIMEOUT, maintenance.status(pb::StatusRequest {})).await
 }
 
-/// Asks for a lease, which nobody gives back; answers its id.
+/// Grants a lease and returns its id. The lease is never revoked.
 pub(crate) async fn grant(client: &mut LeaseClient<Channel>) -> i64 {
-    let lease = answer(client.lease_grant(pb::LeaseGrantRequest { ttl: TTL, id: 0 })).await;
-    assert_eq!((lease.ttl, lease.error.as_str()), (TTL, ""), "a lease as it was asked for");
+    let lease = expect_ok(client.lease_grant(pb::LeaseGrantRequest { ttl: TTL, id: 0 })).await;
+    assert_eq!((lease.ttl, lease.error.as_str()), (TTL, ""), "unexpected lease grant response");
     lease.id
 }
 
-/// The revision that a member has applied.
+/// Returns the member's current revision.
 pub(crate) async fn revision(channel: Channel) -> Result<i64, String> {
     Ok(status(channel).await?.header.unwrap().revision)
 }
 
-/// Compacts at the current revision. A physical compaction is answered when the old records are removed.
+/// Compacts at the current revision. A physical compaction returns only after the old records are removed.
 pub(crate) async fn compact(
     channel: Channel,
     physical: bool,

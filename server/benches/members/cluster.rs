@@ -1,4 +1,4 @@
-//! Members on loopback, whose processes and data go with their cluster.
+//! A cluster of real processes on loopback. Dropping it kills the members and deletes their data.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -14,20 +14,20 @@ use mettle_server::transport::{Channel, Settings};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
-use super::calls::{self, answer, within};
+use super::calls::{self, expect_ok, within};
 use super::data;
 use super::ports::free_addr;
 use super::process::Process;
 
-/// How long a member may take to serve, to end, or to catch up.
-const PATIENCE: Duration = Duration::from_mins(10);
-/// What was written is in the state's file after so long.
-const AT_REST_AFTER: Duration = Duration::from_secs(5);
+/// Timeout for a member to start serving, to exit, or to catch up.
+const MEMBER_TIMEOUT: Duration = Duration::from_mins(10);
+/// Time for a member to flush recent writes to its state file.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
-/// How members are started.
+/// The binary, extra flags and working directory for a cluster's members.
 #[derive(Clone)]
 pub(crate) struct Setup {
-    /// The program `mettled`, or `etcd`.
+    /// Path of the `mettled` or `etcd` binary.
     pub(crate) server: PathBuf,
     pub(crate) flags: Vec<String>,
     pub(crate) dir: PathBuf,
@@ -36,12 +36,12 @@ pub(crate) struct Setup {
 pub(crate) struct Cluster {
     setup: Setup,
     name: String,
-    /// Holds the data directories.
+    /// Parent of the members' data directories.
     dir: PathBuf,
     platform: Platform,
     members: Vec<Member>,
-    /// Members from this number on came to a cluster that ran already.
-    founders: usize,
+    /// Number of initial members. Members from this index on join an existing cluster.
+    initial_size: usize,
 }
 
 struct Member {
@@ -58,7 +58,8 @@ impl Cluster {
         std::fs::create_dir_all(&dir).unwrap();
         let platform = real::platform(&dir.join("client")).unwrap();
         let (setup, name) = (setup.clone(), name.to_owned());
-        let mut cluster = Cluster { setup, name, dir, platform, members: vec![], founders: size };
+        let mut cluster =
+            Cluster { setup, name, dir, platform, members: vec![], initial_size: size };
         cluster.declare(size);
         for n in 0..size {
             cluster.start_member(n);
@@ -69,7 +70,7 @@ impl Cluster {
         cluster
     }
 
-    /// Gives more members their addresses and an empty log.
+    /// Allocates addresses and an empty log file for `count` more members.
     fn declare(&mut self, count: usize) {
         for _ in 0..count {
             let (client, peer) = (free_addr(), free_addr());
@@ -79,18 +80,22 @@ impl Cluster {
         }
     }
 
-    /// Tells the first member of a learner, which does not run yet; answers the number of the learner.
+    /// Adds a learner through the first member, without starting it. Returns the learner's index.
     pub(crate) async fn add_learner(&mut self) -> usize {
         let n = self.members.len();
         self.declare(1);
         let peer_urls = vec![format!("http://{}", self.members[n].peer)];
         let mut client = ClusterClient::new(self.channel(0));
         let request = pb::MemberAddRequest { peer_urls, is_learner: true };
-        assert_eq!(answer(client.member_add(request)).await.members.len(), n + 1, "members");
+        assert_eq!(
+            expect_ok(client.member_add(request)).await.members.len(),
+            n + 1,
+            "member count"
+        );
         n
     }
 
-    /// The flags that say who a member is.
+    /// Returns the flags that identify member `n`, for both startup and restore.
     pub(crate) fn identity(&self, n: usize) -> [String; 4] {
         let all = self.members.iter().enumerate();
         let initial: Vec<String> = all.map(|(n, m)| format!("m{n}=http://{}", m.peer)).collect();
@@ -102,11 +107,11 @@ impl Cluster {
         ]
     }
 
-    /// Starts a member that does not run.
+    /// Starts member `n`, which must not be running.
     pub(crate) fn start_member(&mut self, n: usize) {
         let Member { client, peer, log, .. } = &self.members[n];
         let log = File::options().append(true).open(log).unwrap();
-        let state = if n < self.founders { "new" } else { "existing" };
+        let state = if n < self.initial_size { "new" } else { "existing" };
         let child = Command::new(&self.setup.server)
             .env_clear()
             .args(self.identity(n))
@@ -119,7 +124,7 @@ impl Cluster {
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn()
-            .expect("the server can be started");
+            .expect("cannot start the server binary");
         self.members[n].child = Some(child);
     }
 
@@ -127,17 +132,17 @@ impl Cluster {
         kill_process(Pid::from_child(self.child(n)), signal).unwrap();
     }
 
-    /// Ends a member by a signal, and waits until it is gone.
+    /// Sends `signal` to member `n` and waits until it has exited.
     pub(crate) async fn end(&mut self, n: usize, signal: Signal) {
         self.signal(n, signal);
         let began = Instant::now();
         while self.is_running(n) {
-            assert!(began.elapsed() < PATIENCE, "m{n} does not end");
+            assert!(began.elapsed() < MEMBER_TIMEOUT, "timed out waiting for m{n} to exit");
             sleep(Duration::from_millis(10)).await;
         }
     }
 
-    /// Ends a member and starts it again; answers the time from its start to the first linearizable read.
+    /// Restarts member `n`. Returns the time from process start to the first successful linearizable read.
     pub(crate) async fn restart(&mut self, n: usize, signal: Signal) -> Duration {
         self.end(n, signal).await;
         let began = Instant::now();
@@ -152,13 +157,13 @@ impl Cluster {
         let read = pb::RangeRequest { key: data::key(0), ..Default::default() };
         while let Err(why) = within(Duration::from_secs(1), kv.range(read.clone())).await {
             self.must_run(n);
-            assert!(began.elapsed() < PATIENCE, "m{n} does not serve: {why}");
+            assert!(began.elapsed() < MEMBER_TIMEOUT, "timed out waiting for m{n} to serve: {why}");
             sleep(Duration::from_millis(5)).await;
         }
     }
 
-    /// Waits until a member has applied all but `slack` of the entries that the leader has applied. Answers how
-    /// long that took, or nothing after ten minutes.
+    /// Waits until the applied index of member `n` is within `slack` entries of the leader's. Returns the time taken,
+    /// or `None` after ten minutes.
     pub(crate) async fn catch_up(
         &mut self,
         n: usize,
@@ -167,7 +172,7 @@ impl Cluster {
     ) -> Option<Duration> {
         let began = Instant::now();
         let (behind, ahead) = (self.channel(n), self.channel(leader));
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < MEMBER_TIMEOUT {
             self.must_run(n);
             self.must_run(leader);
             if let Ok(own) = calls::status(behind.clone()).await
@@ -188,24 +193,24 @@ impl Cluster {
                 return n;
             }
         }
-        panic!("nobody leads");
+        panic!("the cluster has no leader");
     }
 
-    /// How many snapshots the members have sent, whole or in part, by their logs.
+    /// Counts the snapshot transfers in the members' logs, including failed ones.
     pub(crate) async fn snapshots_sent(&self) -> usize {
-        // The sender writes its line after the receiver has answered.
+        // The sender logs a transfer only after the receiver has responded.
         sleep(Duration::from_secs(1)).await;
         let logs = self.members.iter().map(|m| std::fs::read_to_string(&m.log).unwrap());
         logs.map(|log| log.matches("snapshot sent").count()).sum()
     }
 
-    /// The memory of the first member, after it was left alone for a while.
-    pub(crate) async fn memory_at_rest(&self) -> u64 {
-        sleep(AT_REST_AFTER).await;
+    /// Returns the first member's resident memory in bytes, after an idle period.
+    pub(crate) async fn idle_memory(&self) -> u64 {
+        sleep(SETTLE_TIME).await;
         self.process(0).memory()
     }
 
-    /// A connection of its own, which belongs to the thread that uses it first.
+    /// Returns a new connection to member `n`. It runs on the runtime that uses it first.
     pub(crate) fn channel(&self, n: usize) -> Channel {
         let (net, clock) = (self.platform.net.clone(), self.platform.clock.clone());
         Channel::new(net, clock, self.members[n].client, Settings::client_api())
@@ -215,7 +220,7 @@ impl Cluster {
         self.members[n].client
     }
 
-    /// Processor time of all members together.
+    /// Returns the CPU time of all members combined.
     pub(crate) fn cpu(&self) -> Duration {
         (0..self.members.len()).map(|n| self.process(n).cpu()).sum()
     }
@@ -229,14 +234,14 @@ impl Cluster {
     }
 
     fn child(&self, n: usize) -> &Child {
-        self.members[n].child.as_ref().expect("the member runs")
+        self.members[n].child.as_ref().expect("the member is not running")
     }
 
     fn must_run(&mut self, n: usize) {
-        assert!(self.is_running(n), "m{n} has ended: see its log");
+        assert!(self.is_running(n), "m{n} exited unexpectedly: see its log file");
     }
 
-    /// Forgets a process that has ended, since another may be given its number.
+    /// Also drops the handle of an exited process, because its pid may be reused.
     fn is_running(&mut self, n: usize) -> bool {
         let child = &mut self.members[n].child;
         let _ended = child.take_if(|child| child.try_wait().unwrap().is_some());

@@ -1,4 +1,4 @@
-//! Three figures that stand for many latencies.
+//! The median, p99 and maximum of a set of latencies.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ pub(crate) struct Latencies {
 
 impl Latencies {
     pub(crate) fn of(mut times: Vec<Duration>) -> Latencies {
-        assert!(!times.is_empty(), "nothing was timed");
+        assert!(!times.is_empty(), "no latencies were recorded");
         times.sort_unstable();
         let count = times.len();
         Latencies {

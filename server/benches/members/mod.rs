@@ -1,6 +1,6 @@
-//! Real members and their clients, for the benchmarks `compare` and `scale`.
+//! Cluster and client helpers shared by the `compare` and `scale` benchmarks.
 
-#![allow(dead_code, reason = "each of the two benchmarks needs a part")]
+#![allow(dead_code, reason = "each benchmark uses only some of the helpers")]
 
 pub(crate) mod calls;
 pub(crate) mod cluster;

@@ -1,4 +1,4 @@
-//! A watch stream whose watchers are created.
+//! Opens a watch stream and creates watchers on it.
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_client::WatchClient;
@@ -9,18 +9,21 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
-use super::calls::{PATIENCE, answer};
+use super::calls::{RPC_TIMEOUT, expect_ok};
 
-pub(crate) struct Watching {
-    pub(crate) answers: Streaming<pb::WatchResponse>,
-    /// The stream and its connection stay open as long as these two are held.
+pub(crate) struct WatchStream {
+    pub(crate) responses: Streaming<pb::WatchResponse>,
+    /// Held, like `_client`, only to keep the stream and its connection open.
     _requests: mpsc::UnboundedSender<pb::WatchRequest>,
     _client: WatchClient<Channel>,
 }
 
-impl Watching {
+impl WatchStream {
     /// Waits until all watchers are created.
-    pub(crate) async fn open(channel: Channel, watchers: Vec<pb::WatchCreateRequest>) -> Watching {
+    pub(crate) async fn open(
+        channel: Channel,
+        watchers: Vec<pb::WatchCreateRequest>,
+    ) -> WatchStream {
         let count = watchers.len();
         let (requests, sent) = mpsc::unbounded_channel();
         for watcher in watchers {
@@ -28,12 +31,17 @@ impl Watching {
             requests.send(pb::WatchRequest { request_union }).unwrap();
         }
         let mut client = WatchClient::new(channel);
-        let mut answers = answer(client.watch(UnboundedReceiverStream::new(sent))).await;
+        let mut responses = expect_ok(client.watch(UnboundedReceiverStream::new(sent))).await;
         for _ in 0..count {
-            let said = timeout(PATIENCE, answers.message()).await.expect("a watcher is created");
-            let said = said.unwrap().expect("the stream goes on");
-            assert!(said.created && !said.canceled, "no watcher: {}", said.cancel_reason);
+            let reply =
+                timeout(RPC_TIMEOUT, responses.message()).await.expect("watch creation timed out");
+            let reply = reply.unwrap().expect("the watch stream ended early");
+            assert!(
+                reply.created && !reply.canceled,
+                "watch creation failed: {}",
+                reply.cancel_reason
+            );
         }
-        Watching { answers, _requests: requests, _client: client }
+        WatchStream { responses, _requests: requests, _client: client }
     }
 }

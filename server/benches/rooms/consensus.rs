@@ -1,4 +1,4 @@
-//! Proposals and reads of three members, from the question to the answer.
+//! Benchmarks proposals and `ReadIndex` requests on three in-memory Raft cores.
 
 use std::collections::VecDeque;
 
@@ -22,9 +22,9 @@ pub(crate) fn consensus(criterion: &mut Criterion) {
         });
     }
     group.throughput(Throughput::Elements(1));
-    for (name, asked) in [("read at the leader", 0), ("read at a follower", 1)] {
+    for (name, member) in [("read at the leader", 0), ("read at a follower", 1)] {
         let mut cluster = Cluster::new();
-        group.bench_function(name, |bencher| bencher.iter(|| cluster.read(asked)));
+        group.bench_function(name, |bencher| bencher.iter(|| cluster.read(member)));
     }
     group.finish();
 }
@@ -32,13 +32,13 @@ pub(crate) fn consensus(criterion: &mut Criterion) {
 struct Cluster {
     cores: Vec<Core>,
     wire: VecDeque<Message>,
-    /// Entries that all members together have applied, and reads that were confirmed.
+    /// Entries applied, summed over all members.
     applied: u64,
     reads: u64,
 }
 
 impl Cluster {
-    /// The first member leads.
+    /// Creates a cluster in which the first member is the leader.
     fn new() -> Cluster {
         let core = |id| {
             let config = Config {
@@ -72,20 +72,20 @@ impl Cluster {
         assert_eq!(self.applied - before, 3 * proposals);
     }
 
-    fn read(&mut self, asked: usize) {
+    fn read(&mut self, member: usize) {
         let before = self.reads;
-        self.cores[asked].read_index(before.to_le_bytes().to_vec().into());
+        self.cores[member].read_index(before.to_le_bytes().to_vec().into());
         self.settle();
         assert_eq!(self.reads - before, 1);
     }
 
-    /// Until nobody has anything to do.
+    /// Processes `Ready` batches and delivers messages until the cluster is idle.
     fn settle(&mut self) {
         loop {
             for number in 0..self.cores.len() {
                 while self.cores[number].has_ready() {
                     let ready = self.cores[number].ready();
-                    self.obey(number, ready);
+                    self.handle_ready(number, ready);
                 }
             }
             let Some(message) = self.wire.pop_front() else { return };
@@ -93,7 +93,7 @@ impl Cluster {
         }
     }
 
-    fn obey(&mut self, number: usize, ready: Ready) {
+    fn handle_ready(&mut self, number: usize, ready: Ready) {
         let core = &mut self.cores[number];
         if let Some(batch) = ready.append {
             core.persisted(batch.token);

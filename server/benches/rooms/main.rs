@@ -1,9 +1,9 @@
-//! What single rooms take, without network and log: `cargo bench -p mettle-server --bench rooms`.
+//! Microbenchmarks of the store and Raft, without network or WAL: `cargo bench -p mettle-server --bench rooms`.
 //!
-//! The store holds 100,000 keys of 256 bytes, in both backends. Consensus runs with three members that hand
-//! messages to each other, and disks that take no time.
+//! The store holds 100,000 keys with 256-byte values, and is measured with both backends. Raft runs with three members
+//! that exchange messages in memory and persist instantly.
 
-#![allow(clippy::unwrap_used, reason = "what is not expected ends the benchmark")]
+#![allow(clippy::unwrap_used, reason = "an unexpected error aborts the benchmark")]
 
 #[cfg(not(madsim))]
 mod consensus;
@@ -11,13 +11,13 @@ mod consensus;
 mod store;
 
 #[cfg(not(madsim))]
-criterion::criterion_group!(rooms, store::store, consensus::consensus);
+criterion::criterion_group!(benches, store::store, consensus::consensus);
 
 fn main() {
-    // In a simulated world no time passes.
+    // The simulator build uses virtual time, so there is nothing to measure.
     #[cfg(not(madsim))]
     {
-        rooms();
+        benches();
         criterion::Criterion::default().configure_from_args().final_summary();
     }
 }

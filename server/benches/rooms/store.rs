@@ -1,4 +1,4 @@
-//! Changes applied, and keys read, by a store with 100,000 keys.
+//! Benchmarks puts and range reads on a store with 100,000 keys.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use mettle_server::platform::real;
 
 const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 256;
-/// Kubernetes reads pages of so many keys.
+/// The page size of a Kubernetes list, in keys.
 const PAGE: i64 = 500;
 
 pub(crate) fn store(criterion: &mut Criterion) {
@@ -53,7 +53,7 @@ pub(crate) fn store(criterion: &mut Criterion) {
     }
 }
 
-/// A store with all its keys, in a directory that goes with it.
+/// A populated store in a temporary directory, which is deleted on drop.
 struct Filled {
     store: Store,
     dir: PathBuf,
@@ -75,7 +75,7 @@ impl Filled {
         filled
     }
 
-    /// Any key, each time another.
+    /// Returns the next pseudorandom key number.
     fn draw(&mut self) -> u64 {
         self.drawn = self.drawn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.drawn >> 33) % KEYS

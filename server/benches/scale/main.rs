@@ -1,10 +1,10 @@
-//! How far real `mettled` processes can be taken: many keys, large stores, watchers, long values, leases, connections.
+//! Scale tests of real `mettled` processes: many keys, watchers, leases and connections, and large stores and values.
 //!
-//! `cargo ci scale` runs this, and writes `server/SCALE.md`.
+//! `cargo ci scale` runs them and writes `docs/reference/scale.md`.
 
-#![allow(clippy::unwrap_used, reason = "what is not expected ends a step, and its row says so")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
-#![allow(clippy::disallowed_methods, reason = "real processes take real time")]
+#![allow(clippy::unwrap_used, reason = "a panic fails one step and is reported in its row")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
+#![allow(clippy::disallowed_methods, reason = "real processes need the real clock")]
 
 #[cfg(not(madsim))]
 #[path = "../members/mod.rs"]
@@ -13,7 +13,7 @@ mod members;
 mod real;
 
 fn main() {
-    // In a simulated world there are no processes.
+    // The simulator build cannot run real processes.
     #[cfg(not(madsim))]
     real::measure_all();
 }

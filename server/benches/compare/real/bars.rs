@@ -1,9 +1,9 @@
-//! The bars that `mettled` is to meet beside etcd, and the rows that miss them.
+//! The performance targets of `mettled` relative to etcd, and the rows that miss them.
 
 use super::load::{Load, Work};
 use super::table::Row;
 
-/// One line in Markdown for each bar.
+/// Returns one Markdown list item per target.
 pub(crate) fn lines(rows: &[Row]) -> String {
     let is_busy = |load: Load| {
         matches!(load.work, Work::Put | Work::Swap | Work::Range)
@@ -14,26 +14,29 @@ pub(crate) fn lines(rows: &[Row]) -> String {
     let single: Vec<&Row> = rows.iter().filter(|row| is_single_put(row.load)).collect();
     let cpu_of = |what: &str, works: &[Work]| {
         let rows: Vec<&Row> = rows.iter().filter(|row| works.contains(&row.load.work)).collect();
-        let bar = format!("CPU of {what} at most 0.6 of etcd's");
-        line(&bar, &rows, Row::cpu_ratio, |ratio| ratio <= 0.6)
+        let target = format!("CPU per {what} at most 0.6 times etcd's");
+        line(&target, &rows, Row::cpu_ratio, |ratio| ratio <= 0.6)
     };
     [
-        line("CPU at most 0.6 of etcd's", &busy, Row::cpu_ratio, |ratio| ratio <= 0.6),
-        line("Calls at least 1.3 times etcd's", &busy, Row::calls_ratio, |ratio| ratio >= 1.3),
-        line("p99 at most etcd's", &busy, Row::p99_ratio, |ratio| ratio <= 1.0),
-        line("Median of one client's put at most etcd's", &single, Row::median_ratio, |ratio| {
-            ratio <= 1.0
-        }),
-        cpu_of("leases", &[Work::Grant, Work::KeepAlive]),
-        cpu_of("a snapshot", &[Work::Snapshot]),
-        cpu_of("a restore", &[Work::Restore]),
+        line("CPU at most 0.6 times etcd's", &busy, Row::cpu_ratio, |ratio| ratio <= 0.6),
+        line("Throughput at least 1.3 times etcd's", &busy, Row::calls_ratio, |ratio| ratio >= 1.3),
+        line("p99 latency at most etcd's", &busy, Row::p99_ratio, |ratio| ratio <= 1.0),
+        line(
+            "Single-client median put latency at most etcd's",
+            &single,
+            Row::median_ratio,
+            |ratio| ratio <= 1.0,
+        ),
+        cpu_of("lease request", &[Work::Grant, Work::KeepAlive]),
+        cpu_of("snapshot", &[Work::Snapshot]),
+        cpu_of("restore", &[Work::Restore]),
     ]
     .concat()
 }
 
-fn line(bar: &str, rows: &[&Row], ratio: fn(&Row) -> f64, is_met: fn(f64) -> bool) -> String {
+fn line(target: &str, rows: &[&Row], ratio: fn(&Row) -> f64, is_met: fn(f64) -> bool) -> String {
     if rows.is_empty() {
-        return format!("- **{bar}**: not measured.\n");
+        return format!("- **{target}**: not measured.\n");
     }
     let mut missed = Vec::new();
     for &row in rows {
@@ -45,5 +48,5 @@ fn line(bar: &str, rows: &[&Row], ratio: fn(&Row) -> f64, is_met: fn(f64) -> boo
     let (met, all) = (rows.len() - missed.len(), rows.len());
     let misses =
         if missed.is_empty() { String::new() } else { format!(" Missed: {}.", missed.join(", ")) };
-    format!("- **{bar}**: met in {met} of {all} rows.{misses}\n")
+    format!("- **{target}**: met in {met} of {all} rows.{misses}\n")
 }

@@ -9,32 +9,32 @@ use tonic::Streaming;
 
 use crate::members::calls::{TTL, grant};
 
-/// A lease, and the stream on which its owner keeps it alive.
-pub(crate) struct Owned {
+/// A lease and its keep-alive stream.
+pub(crate) struct KeptLease {
     id: i64,
     renewals: mpsc::UnboundedSender<pb::LeaseKeepAliveRequest>,
-    answers: Streaming<pb::LeaseKeepAliveResponse>,
+    responses: Streaming<pb::LeaseKeepAliveResponse>,
 }
 
-impl Owned {
-    pub(crate) async fn begin(client: &mut LeaseClient<Channel>) -> Owned {
+impl KeptLease {
+    pub(crate) async fn begin(client: &mut LeaseClient<Channel>) -> KeptLease {
         let id = grant(client).await;
         let (renewals, sent) = mpsc::unbounded_channel();
-        // etcd answers nothing at all before the first renewal.
+        // etcd sends no response headers until it has received the first keep-alive request.
         renewals.send(pb::LeaseKeepAliveRequest { id }).unwrap();
-        let answers = client.lease_keep_alive(UnboundedReceiverStream::new(sent)).await;
-        let mut owned = Owned { id, renewals, answers: answers.unwrap().into_inner() };
-        owned.answered().await;
+        let responses = client.lease_keep_alive(UnboundedReceiverStream::new(sent)).await;
+        let mut owned = KeptLease { id, renewals, responses: responses.unwrap().into_inner() };
+        owned.read_response().await;
         owned
     }
 
     pub(crate) async fn renew(&mut self) {
         self.renewals.send(pb::LeaseKeepAliveRequest { id: self.id }).unwrap();
-        self.answered().await;
+        self.read_response().await;
     }
 
-    async fn answered(&mut self) {
-        let answer = self.answers.message().await.unwrap().unwrap();
-        assert_eq!((answer.id, answer.ttl), (self.id, TTL));
+    async fn read_response(&mut self) {
+        let response = self.responses.message().await.unwrap().unwrap();
+        assert_eq!((response.id, response.ttl), (self.id, TTL));
     }
 }

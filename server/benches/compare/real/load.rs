@@ -1,4 +1,4 @@
-//! Clients that ask, wait for the answer, look at it and ask again.
+//! Closed-loop clients: each sends a request, checks the response, and sends the next.
 
 use std::time::{Duration, Instant};
 
@@ -16,33 +16,33 @@ use tokio::time::timeout;
 
 use super::watch::Watchers;
 use super::{lease, snapshot};
-use crate::members::calls::{self, PATIENCE};
+use crate::members::calls::{self, RPC_TIMEOUT};
 use crate::members::cluster::Cluster;
 use crate::members::data;
 
-/// Values are as long as a small object of Kubernetes.
+/// Value size, about that of a small Kubernetes object.
 const VALUE_BYTES: usize = 256;
-/// Connections that the clients share.
+/// Number of connections that the clients share.
 const CONNECTIONS: usize = 4;
 
-/// What is asked.
+/// The type of workload.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Work {
-    /// A value is written.
+    /// Put a value.
     Put,
-    /// A value is written if nobody changed it since, as Kubernetes does.
+    /// Put a value if the key's revision is unchanged, as Kubernetes does.
     Swap,
-    /// A key is read, linearizably.
+    /// Read one key with a linearizable range request.
     Range,
-    /// A lease is granted.
+    /// Grant a lease.
     Grant,
-    /// A lease is renewed, on a stream of its owner.
+    /// Renew a lease on the client's keep-alive stream.
     KeepAlive,
-    /// A value is written, and 1,000 watchers of its key are told.
+    /// Put a key that has 1,000 watchers.
     Watch,
-    /// The whole store is sent, as for `etcdctl snapshot save`.
+    /// Stream a snapshot of the store, as `etcdctl snapshot save` does.
     Snapshot,
-    /// A data directory is made of that snapshot, as by `etcdctl snapshot restore`.
+    /// Restore that snapshot into a data directory, as `etcdctl snapshot restore` does.
     Restore,
 }
 
@@ -69,7 +69,7 @@ impl Work {
     }
 }
 
-/// What a row asks of each server.
+/// The parameters of one table row.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) members: usize,
@@ -78,9 +78,9 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// The clients, each with its key in the store and one answer.
+    /// Creates the clients. Each writes its key and sends one unmeasured warm-up request.
     pub(crate) async fn connect(self, cluster: &Cluster, leader: usize) -> Vec<Client> {
-        // Who leads is chance, so the count begins at the leader.
+        // Any member may be the leader. Starting at the leader gives every cluster the same distribution.
         let connections: Vec<Channel> =
             (0..CONNECTIONS).map(|n| cluster.channel((leader + n) % self.members)).collect();
         let mut clients = Vec::new();
@@ -100,29 +100,29 @@ impl Load {
                 client.watchers = Some(Watchers::open(cluster, leader, client.key.clone()).await);
             }
             let mut uncounted = Vec::new();
-            let first = Box::pin(client.ask(self.work, &mut uncounted));
-            timeout(PATIENCE, first).await.expect("the first call is answered");
+            let first = Box::pin(client.send_one(self.work, &mut uncounted));
+            timeout(RPC_TIMEOUT, first).await.expect("the warm-up request timed out");
             clients.push(client);
         }
         clients
     }
 
-    /// Lets the clients ask for so long; answers how long each call took.
+    /// Runs the clients for `duration` and returns the latency of each request.
     pub(crate) async fn run(self, clients: &mut Vec<Client>, duration: Duration) -> Vec<Duration> {
         let (work, end) = (self.work, Instant::now() + duration);
-        let mut asking = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for mut client in clients.drain(..) {
-            asking.spawn(async move {
+            tasks.spawn(async move {
                 let mut latencies = Vec::new();
                 while Instant::now() < end {
-                    client.ask(work, &mut latencies).await;
+                    client.send_one(work, &mut latencies).await;
                 }
                 (client, latencies)
             });
         }
-        let ended = timeout(duration + PATIENCE, asking.join_all()).await;
+        let ended = timeout(duration + RPC_TIMEOUT, tasks.join_all()).await;
         let mut all = Vec::new();
-        for (client, latencies) in ended.expect("every call is answered") {
+        for (client, latencies) in ended.expect("a request timed out") {
             clients.push(client);
             all.extend(latencies);
         }
@@ -130,23 +130,23 @@ impl Load {
     }
 }
 
-/// A client with a key of its own.
+/// A client that works on its own key.
 pub(crate) struct Client {
     kv: KvClient<Channel>,
     leases: LeaseClient<Channel>,
     maintenance: MaintenanceClient<Channel>,
     key: Bytes,
-    /// In which the key was written last.
+    /// The revision of the last write to `key`.
     revision: i64,
-    /// The lease that is kept alive.
-    lease: Option<lease::Owned>,
-    /// Those who watch the key.
+    /// The lease of the keep-alive workload.
+    lease: Option<lease::KeptLease>,
+    /// The watchers of `key` in the watch workload.
     watchers: Option<Watchers>,
 }
 
 impl Client {
-    /// Asks once, and notes how long the answer took. With watchers, each event counts as an answer.
-    async fn ask(&mut self, work: Work, latencies: &mut Vec<Duration>) {
+    /// Sends one request and records its latency. The watch workload records one latency per event.
+    async fn send_one(&mut self, work: Work, latencies: &mut Vec<Duration>) {
         let began = Instant::now();
         match work {
             Work::Put => self.put().await,
@@ -155,16 +155,16 @@ impl Client {
             Work::Grant => drop(calls::grant(&mut self.leases).await),
             Work::KeepAlive => match &mut self.lease {
                 Some(lease) => lease.renew().await,
-                None => self.lease = Some(lease::Owned::begin(&mut self.leases).await),
+                None => self.lease = Some(lease::KeptLease::begin(&mut self.leases).await),
             },
             Work::Watch => {
                 let put = self.request();
-                let watchers = self.watchers.as_mut().expect("they came with the client");
+                let watchers = self.watchers.as_mut().expect("`connect` opens the watchers");
                 latencies.extend(watchers.follow(&mut self.kv, put).await);
                 return;
             }
             Work::Snapshot => snapshot::take(&mut self.maintenance, std::io::sink()).await,
-            Work::Restore => unreachable!("a program restores, and no client asks for it"),
+            Work::Restore => unreachable!("restores run as a command, not as a client request"),
         }
         latencies.push(began.elapsed());
     }
@@ -175,8 +175,8 @@ impl Client {
     }
 
     async fn put(&mut self) {
-        let answer = self.kv.put(self.request()).await.unwrap().into_inner();
-        self.revision = answer.header.unwrap().revision;
+        let response = self.kv.put(self.request()).await.unwrap().into_inner();
+        self.revision = response.header.unwrap().revision;
     }
 
     async fn swap(&mut self) {
@@ -194,15 +194,15 @@ impl Client {
             success: op(Request::RequestPut(self.request())),
             failure: op(Request::RequestRange(read)),
         };
-        let answer = self.kv.txn(txn).await.unwrap().into_inner();
-        assert!(answer.succeeded, "nobody else writes the key");
-        self.revision = answer.header.unwrap().revision;
+        let response = self.kv.txn(txn).await.unwrap().into_inner();
+        assert!(response.succeeded, "compare and swap failed, but only this client writes the key");
+        self.revision = response.header.unwrap().revision;
     }
 
     async fn range(&mut self) {
         let read = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
-        let answer = self.kv.range(read).await.unwrap().into_inner();
-        assert_eq!(answer.kvs[0].mod_revision, self.revision);
-        assert_eq!(answer.kvs[0].value.len(), VALUE_BYTES);
+        let response = self.kv.range(read).await.unwrap().into_inner();
+        assert_eq!(response.kvs[0].mod_revision, self.revision);
+        assert_eq!(response.kvs[0].value.len(), VALUE_BYTES);
     }
 }

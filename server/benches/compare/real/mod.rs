@@ -1,4 +1,4 @@
-//! The rows are measured one after another, with one cluster of `mettled` and one of each etcd.
+//! Runs the comparison: measures one table row at a time on a `mettled` cluster and one cluster per etcd binary.
 
 mod bars;
 mod lease;
@@ -20,33 +20,33 @@ use crate::members::cluster::{Cluster, Setup};
 use load::{Load, Work};
 use table::{Row, Table};
 
-/// What was written is in the state's file after so long, and costs nothing any more.
-const AT_REST_AFTER: Duration = Duration::from_secs(4);
+/// Time for a server to flush recent writes to its state file, so that they do not affect the measurement.
+const SETTLE_TIME: Duration = Duration::from_secs(4);
 
 #[derive(Parser)]
 struct Arguments {
-    /// A program `etcd`; may be repeated; without it, the one on the PATH
+    /// Path of an etcd binary; may be repeated (default: the etcd on PATH)
     #[arg(long, value_name = "PATH")]
     peer: Vec<PathBuf>,
-    /// The program `mettled`
+    /// Path of the `mettled` binary
     #[arg(long, value_name = "PATH", default_value = env!("CARGO_BIN_EXE_mettled"))]
     server: PathBuf,
-    /// Seconds for which each server is asked for a row, in all its turns together
+    /// Seconds of load per server and table row, summed over all rounds
     #[arg(long, default_value_t = 4, value_parser = value_parser!(u64).range(1..))]
     seconds: u64,
-    /// What they are asked for
+    /// Workloads to run
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = Work::value_variants().to_vec())]
     work: Vec<Work>,
-    /// How many members the clusters have
+    /// Cluster sizes
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     members: Vec<usize>,
-    /// How many clients ask at a time
+    /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     clients: Vec<usize>,
-    /// Write the page to this file
+    /// Write the Markdown page to this file instead of standard output
     #[arg(long)]
     write: Option<PathBuf>,
-    /// What cargo gives to every benchmark
+    /// Ignored; cargo passes it to every benchmark
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -54,7 +54,9 @@ struct Arguments {
 pub(crate) fn compare_all() {
     let mut arguments = Arguments::parse();
     if arguments.peer.is_empty() {
-        arguments.peer.push(etcd_on_path().expect("no etcd is on the PATH: name one with --peer"));
+        arguments
+            .peer
+            .push(etcd_on_path().expect("etcd is not on PATH: pass its path with --peer"));
     }
     let empty = |peer: &PathBuf| Table { version: version(peer), rows: Vec::new() };
     let mut tables: Vec<Table> = arguments.peer.iter().map(empty).collect();
@@ -64,14 +66,14 @@ pub(crate) fn compare_all() {
     for &members in arguments.members.iter().filter(|_| !calls.is_empty()) {
         runtime.block_on(compare(&arguments, members, &calls, &mut tables));
     }
-    // One member sends the store, and no other work has left anything in it.
+    // Snapshot workloads get a fresh single-member cluster, so that the store holds no data from other workloads.
     if !snapshots.is_empty() {
         runtime.block_on(compare(&arguments, 1, &snapshots, &mut tables));
     }
     let page = table::page(&tables, arguments.seconds);
     if let Some(file) = &arguments.write {
         std::fs::write(file, page).unwrap();
-        eprintln!("written to {}", file.display());
+        eprintln!("wrote {}", file.display());
     } else {
         print!("{page}");
     }
@@ -82,20 +84,23 @@ fn etcd_on_path() -> Option<PathBuf> {
     std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|file| file.is_file())
 }
 
-/// The version that `etcd --version` names.
+/// Returns the version that `etcd --version` prints.
 fn version(peer: &Path) -> String {
     let output = Command::new(peer).env_clear().arg("--version").output();
-    let said = output.map_or_else(
+    let printed = output.map_or_else(
         |error| error.to_string(),
         |output| String::from_utf8_lossy(&output.stdout).into_owned(),
     );
-    let Some(version) = said.lines().find_map(|line| line.strip_prefix("etcd Version: ")) else {
-        panic!("{} names no version ({said}): give --peer a program etcd", peer.display());
+    let Some(version) = printed.lines().find_map(|line| line.strip_prefix("etcd Version: ")) else {
+        panic!(
+            "`{} --version` printed no etcd version ({printed}): --peer must be an etcd binary",
+            peer.display()
+        );
     };
     version.to_owned()
 }
 
-/// Asks one cluster of each server for some kinds of work.
+/// Starts one cluster per server binary and runs `works` on all of them.
 async fn compare(arguments: &Arguments, members: usize, works: &[Work], tables: &mut [Table]) {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("compare");
     let mut clusters = Vec::new();
@@ -109,7 +114,7 @@ async fn compare(arguments: &Arguments, members: usize, works: &[Work], tables: 
         for cluster in &clusters {
             snapshot::fill(cluster.channel(0)).await;
         }
-        sleep(AT_REST_AFTER).await;
+        sleep(SETTLE_TIME).await;
     }
     for &work in works {
         let counts = if work.has_one_client() { &[1][..] } else { &arguments.clients[..] };
@@ -117,7 +122,7 @@ async fn compare(arguments: &Arguments, members: usize, works: &[Work], tables: 
             let load = Load { members, work, clients };
             let figures = if work == Work::Restore {
                 let mut tools = vec![Some(arguments.server.clone())];
-                tools.extend(arguments.peer.iter().map(|peer| restore::etcdctl_beside(peer)));
+                tools.extend(arguments.peer.iter().map(|peer| restore::sibling_etcdctl(peer)));
                 Box::pin(restore::measure(&mut clusters, &tools)).await
             } else {
                 turns::measure(&clusters, load, duration).await.into_iter().map(Some).collect()

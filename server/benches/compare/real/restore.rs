@@ -1,4 +1,4 @@
-//! Each server's own tool makes a data directory of that server's own snapshot.
+//! The restore workload: each server's restore tool creates a data directory from that server's snapshot.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -9,23 +9,23 @@ use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use rustix::process::Signal;
 
 use super::snapshot;
-use super::turns::{Figures, TURNS};
+use super::turns::{Figures, ROUNDS};
 use crate::members::cluster::Cluster;
 use crate::members::data;
 use crate::members::latencies::Latencies;
-use crate::members::process::cpu_of_ended_children;
+use crate::members::process::reaped_children_cpu;
 
-/// The `etcdctl` beside a program `etcd`; says so if there is none.
-pub(crate) fn etcdctl_beside(peer: &Path) -> Option<PathBuf> {
+/// Returns the `etcdctl` in the directory of the etcd binary `peer`, or prints a warning if there is none.
+pub(crate) fn sibling_etcdctl(peer: &Path) -> Option<PathBuf> {
     let etcdctl = peer.with_file_name("etcdctl");
     if etcdctl.is_file() {
         return Some(etcdctl);
     }
-    eprintln!("no restore is measured beside {}: put its etcdctl beside it", peer.display());
+    eprintln!("skipping the restore row for {}: no etcdctl in the same directory", peer.display());
     None
 }
 
-/// A cluster of one member during the row.
+/// A single-member cluster and its restore measurements.
 struct Restored<'a> {
     cluster: &'a mut Cluster,
     tool: &'a Path,
@@ -35,37 +35,37 @@ struct Restored<'a> {
 }
 
 impl Restored<'_> {
-    /// Replaces the member's data by the snapshot. Only the tool is measured.
-    async fn turn(&mut self) {
+    /// Replaces the member's data with the snapshot. Only the restore tool is timed.
+    async fn round(&mut self) {
         self.cluster.end(0, Signal::KILL).await;
         std::fs::remove_dir_all(self.cluster.data_dir(0)).unwrap();
         let mut restore = Command::new(self.tool);
         restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
         restore.arg(&self.file).args(self.cluster.identity(0));
-        let (before, began) = (cpu_of_ended_children(), Instant::now());
+        let (before, began) = (reaped_children_cpu(), Instant::now());
         let output = restore.output().unwrap();
         self.latencies.push(began.elapsed());
-        self.cpu += cpu_of_ended_children().saturating_sub(before);
-        assert!(output.status.success(), "{restore:?} fails: {output:?}");
+        self.cpu += reaped_children_cpu().saturating_sub(before);
+        assert!(output.status.success(), "{restore:?} failed: {output:?}");
         self.cluster.start_member(0);
         self.cluster.wait_until_serving(0).await;
         let keys = data::count(self.cluster.channel(0)).await;
-        assert_eq!(keys, snapshot::VALUES as u64, "keys after {restore:?}");
+        assert_eq!(keys, snapshot::VALUES as u64, "key count after {restore:?}");
     }
 
     fn figures(self) -> Figures {
         let took: Duration = self.latencies.iter().sum();
         Figures {
-            calls_per_second: f64::from(TURNS) / took.as_secs_f64(),
-            cpu_us: self.cpu.as_secs_f64() * 1e6 / f64::from(TURNS),
+            calls_per_second: f64::from(ROUNDS) / took.as_secs_f64(),
+            cpu_us: self.cpu.as_secs_f64() * 1e6 / f64::from(ROUNDS),
             latencies: Latencies::of(self.latencies),
             syncs_per_call: 0.0,
         }
     }
 }
 
-/// Restores each cluster with its tool, once in each turn. Answers the figures in the order of the clusters; a cluster
-/// without a tool has no figures.
+/// Restores each cluster with its tool, once per round. Returns the results in the order of `clusters`, with `None`
+/// for a cluster that has no tool.
 pub(crate) async fn measure(
     clusters: &mut [Cluster],
     tools: &[Option<PathBuf>],
@@ -79,19 +79,19 @@ pub(crate) async fn measure(
         let path = cluster.data_dir(0).with_file_name("snapshot.db");
         let file = File::create(&path).unwrap();
         snapshot::take(&mut MaintenanceClient::new(cluster.channel(0)), &file).await;
-        // No tool is to wait for the disk to take the snapshot.
+        // Sync now, so that writeback of the snapshot file does not slow down the tool.
         file.sync_all().unwrap();
         let (cpu, latencies) = (Duration::ZERO, Vec::new());
         servers.push(Some(Restored { cluster, tool, file: path, cpu, latencies }));
     }
     let mut order: Vec<usize> = (0..servers.len()).collect();
-    for _ in 0..TURNS {
+    for _ in 0..ROUNDS {
         for &n in &order {
             if let Some(server) = &mut servers[n] {
-                Box::pin(server.turn()).await;
+                Box::pin(server.round()).await;
             }
         }
-        // A steady drift then favours nobody.
+        // Alternating the order cancels out a steady drift in machine speed.
         order.reverse();
     }
     servers.into_iter().map(|server| server.map(Restored::figures)).collect()

@@ -1,4 +1,4 @@
-//! Snapshots of a store that is the same in all servers.
+//! The snapshot workload. Every server's store has the same keys and value sizes.
 
 use std::io::Write;
 
@@ -8,7 +8,7 @@ use mettle_server::transport::Channel;
 
 use crate::members::data;
 
-/// 100 MB of values, each as long as a pod of Kubernetes.
+/// Number of values: 100 MB in total, each about the size of a Kubernetes pod.
 pub(crate) const VALUES: usize = 50_000;
 const VALUE_BYTES: usize = 2_000;
 
@@ -25,5 +25,5 @@ pub(crate) async fn take(client: &mut MaintenanceClient<Channel>, mut file: impl
         bytes += piece.blob.len();
         file.write_all(&piece.blob).unwrap();
     }
-    assert!(bytes > VALUES * VALUE_BYTES, "{bytes} bytes are no whole snapshot");
+    assert!(bytes > VALUES * VALUE_BYTES, "the snapshot is incomplete: only {bytes} bytes");
 }

@@ -1,5 +1,5 @@
-//! All servers run all the time and are asked in short turns, so that a machine whose speed drifts is as slow for one
-//! as for the others.
+//! Measures the servers in short alternating rounds, so that drift in machine speed affects all of them equally.
+//! All servers keep running throughout.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,32 +9,32 @@ use super::load::{Client, Load};
 use crate::members::cluster::Cluster;
 use crate::members::latencies::Latencies;
 
-/// How often each server is asked for a row.
-pub(crate) const TURNS: u32 = 4;
+/// Number of rounds per server and table row.
+pub(crate) const ROUNDS: u32 = 4;
 
-/// What one server did.
+/// The results of one server for one table row.
 #[derive(Clone, Copy)]
 pub(crate) struct Figures {
     pub(crate) calls_per_second: f64,
-    /// Processor time of all members together (µs a call).
+    /// CPU time per request, summed over all members, in microseconds.
     pub(crate) cpu_us: f64,
     pub(crate) latencies: Latencies,
-    /// Syncs of the log of the leader.
+    /// WAL fsyncs on the leader per request.
     pub(crate) syncs_per_call: f64,
 }
 
-/// A server during one row.
-struct Asked<'a> {
+/// A cluster with its clients and its measurements for the current row.
+struct Measurement<'a> {
     cluster: &'a Cluster,
     leader: usize,
     clients: Vec<Client>,
     latencies: Vec<Duration>,
-    /// The length of its own turns.
+    /// Total duration of this cluster's rounds.
     took: Duration,
 }
 
-impl Asked<'_> {
-    /// Processor time and syncs so far.
+impl Measurement<'_> {
+    /// Returns the cluster's CPU time and the leader's WAL fsync count so far.
     fn spent(&self) -> (Duration, u64) {
         let mut connection = TcpStream::connect(self.cluster.client_addr(self.leader)).unwrap();
         let request = "GET /metrics HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n";
@@ -43,7 +43,7 @@ impl Asked<'_> {
         connection.read_to_string(&mut metrics).unwrap();
         let name = "etcd_disk_wal_fsync_duration_seconds_count ";
         let syncs = metrics.lines().find_map(|line| line.strip_prefix(name));
-        (self.cluster.cpu(), syncs.expect("all servers count syncs").parse().unwrap())
+        (self.cluster.cpu(), syncs.expect("/metrics has no WAL fsync count").parse().unwrap())
     }
 
     fn figures(self, (cpu_before, syncs_before): (Duration, u64)) -> Figures {
@@ -58,14 +58,14 @@ impl Asked<'_> {
     }
 }
 
-/// Asks each cluster for so long in all; answers their figures in their order.
+/// Loads each cluster for a total of `duration`. Returns the results in the order of `clusters`.
 pub(crate) async fn measure(clusters: &[Cluster], load: Load, duration: Duration) -> Vec<Figures> {
-    // Keys are there, and connections are open, before anything is counted.
+    // Write the keys and open the connections before measuring.
     let mut servers = Vec::new();
     for cluster in clusters {
         let leader = cluster.leader().await;
         let clients = load.connect(cluster, leader).await;
-        servers.push(Asked {
+        servers.push(Measurement {
             cluster,
             leader,
             clients,
@@ -73,17 +73,17 @@ pub(crate) async fn measure(clusters: &[Cluster], load: Load, duration: Duration
             took: Duration::ZERO,
         });
     }
-    // The count runs through the turns of the others too, so that a server pays for the work that it puts off.
-    let before: Vec<(Duration, u64)> = servers.iter().map(Asked::spent).collect();
+    // CPU time and fsyncs are also counted during the other servers' rounds, so that deferred work is included.
+    let before: Vec<(Duration, u64)> = servers.iter().map(Measurement::spent).collect();
     let mut order: Vec<usize> = (0..servers.len()).collect();
-    for _ in 0..TURNS {
+    for _ in 0..ROUNDS {
         for &n in &order {
             let (server, began) = (&mut servers[n], Instant::now());
-            let latencies = load.run(&mut server.clients, duration / TURNS).await;
+            let latencies = load.run(&mut server.clients, duration / ROUNDS).await;
             server.took += began.elapsed();
             server.latencies.extend(latencies);
         }
-        // A steady drift then favours nobody.
+        // Alternating the order cancels out a steady drift in machine speed.
         order.reverse();
     }
     servers.into_iter().zip(before).map(|(server, before)| server.figures(before)).collect()

@@ -1,4 +1,4 @@
-//! Many watchers of one key, each of which must see each put once.
+//! The watch workload: many watchers on one key, each of which must receive every put exactly once.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,12 +10,12 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::transport::Channel;
 
 use crate::members::cluster::Cluster;
-use crate::members::watching::Watching;
+use crate::members::watching::WatchStream;
 
 const CONNECTIONS: usize = 10;
 const WATCHERS_PER_CONNECTION: usize = 100;
 
-pub(crate) struct Watchers(Vec<Watching>);
+pub(crate) struct Watchers(Vec<WatchStream>);
 
 impl Watchers {
     pub(crate) async fn open(cluster: &Cluster, member: usize, key: Bytes) -> Watchers {
@@ -23,12 +23,12 @@ impl Watchers {
         let mut streams = Vec::new();
         for _ in 0..CONNECTIONS {
             let watchers = vec![watcher.clone(); WATCHERS_PER_CONNECTION];
-            streams.push(Watching::open(cluster.channel(member), watchers).await);
+            streams.push(WatchStream::open(cluster.channel(member), watchers).await);
         }
         Watchers(streams)
     }
 
-    /// Sends a put and waits for all its events; answers how long after the sending each event came.
+    /// Sends a put and waits for all its events. Returns each event's latency from when the put was sent.
     pub(crate) async fn follow(
         &mut self,
         kv: &mut KvClient<Channel>,
@@ -39,27 +39,32 @@ impl Watchers {
         for stream in &mut self.0 {
             reading.push(receive(stream, &put));
         }
-        let (answer, streams) = join(Box::pin(kv.put(put.clone())), join_all(reading)).await;
-        let revision = answer.unwrap().into_inner().header.unwrap().revision;
+        let (response, streams) = join(Box::pin(kv.put(put.clone())), join_all(reading)).await;
+        let revision = response.unwrap().into_inner().header.unwrap().revision;
         let mut latencies = Vec::new();
-        for (seen, came) in streams.into_iter().flatten() {
-            assert_eq!(seen, revision, "revision of an event");
-            latencies.push(came - sent);
+        for (seen, arrived) in streams.into_iter().flatten() {
+            assert_eq!(seen, revision, "the event's revision differs from the put's");
+            latencies.push(arrived - sent);
         }
         latencies
     }
 }
 
-/// Reads one event for each watcher of a stream; answers their revisions, and when they came.
-async fn receive(stream: &mut Watching, put: &pb::PutRequest) -> Vec<(i64, Instant)> {
+/// Reads one event per watcher of `stream`. Returns each event's revision and arrival time.
+async fn receive(stream: &mut WatchStream, put: &pb::PutRequest) -> Vec<(i64, Instant)> {
     let (mut served, mut events) = (BTreeSet::new(), Vec::new());
     while served.len() < WATCHERS_PER_CONNECTION {
-        let said = stream.answers.message().await.unwrap().expect("the stream goes on");
-        assert!(!said.canceled, "a watcher is cancelled: {}", said.cancel_reason);
-        for event in said.events {
-            assert!(served.insert(said.watch_id), "a watcher got two events of one put");
+        let reply =
+            stream.responses.message().await.unwrap().expect("the watch stream ended early");
+        assert!(!reply.canceled, "a watcher was cancelled: {}", reply.cancel_reason);
+        for event in reply.events {
+            assert!(served.insert(reply.watch_id), "a watcher received two events for one put");
             let kv = event.kv.unwrap();
-            assert_eq!((&kv.key, &kv.value), (&put.key, &put.value), "key and value of an event");
+            assert_eq!(
+                (&kv.key, &kv.value),
+                (&put.key, &put.value),
+                "the event differs from the put"
+            );
             events.push((kv.mod_revision, Instant::now()));
         }
     }

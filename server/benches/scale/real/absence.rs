@@ -1,4 +1,4 @@
-//! Three members, of which a follower is away for a minute: whether the log brings it back.
+//! Kills one follower of three members for a minute, and checks that it catches up from the log without a snapshot.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,8 @@ use super::load::{Load, Pace};
 use super::rows::{Rows, seconds};
 use crate::members::cluster::{Cluster, Setup};
 
-pub(crate) const BEYOND: &str = "the log keeps what a follower lacks, up to 128 MiB in all. A follower that lacks more \
-is sent a snapshot.";
+pub(crate) const LIMITS: &str = "the leader retains up to 128 MiB of log entries for lagging followers. A follower \
+that is further behind receives a snapshot.";
 
 const RATE: u32 = 5_000;
 const AWAY_FOR: Duration = Duration::from_mins(1);
@@ -31,16 +31,16 @@ pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
     let caught_up = Instant::now();
     let puts = running.finish().await;
     let away = puts.between(left, returned);
-    let tried = "256 B, 5,000 a second (open loop); one member of three is killed for 60 s";
-    rows.tell("puts while a follower is away", tried, &away.to_string());
+    let description = "256 B, 5,000/s (open loop); one member of three is killed for 60 s";
+    rows.record("puts while a follower is down", description, &away.to_string());
     let meanwhile = puts.between(returned, caught_up);
-    rows.tell("puts while it catches up", "the same", &meanwhile.to_string());
+    rows.record("puts while it catches up", "same load", &meanwhile.to_string());
     let snapshots = cluster.snapshots_sent().await;
-    let time = took.map_or_else(|| "given up after 10 minutes".to_owned(), seconds);
-    // With fewer puts the log would be shorter, and the row would prove nothing.
+    let time = took.map_or_else(|| "timed out after 10 minutes".to_owned(), seconds);
+    // At a lower put rate the follower would miss fewer entries, and avoiding a snapshot would prove nothing.
     let met = took.is_some() && snapshots == 0 && away.per_second >= 0.95 * f64::from(RATE);
-    let tried = "from exec until it is less than a second behind";
+    let description = "from process start until it lags by less than 1 s";
     let measured = format!("{time}; snapshots sent: {snapshots}");
-    let bar = "no snapshot, after 95 % of that rate or more";
-    rows.judge("the follower comes back", tried, &measured, bar, met);
+    let target = "no snapshot, with at least 95 % of the put rate sustained";
+    rows.record_with_target("follower catch-up", description, &measured, target, met);
 }

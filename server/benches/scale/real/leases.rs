@@ -1,4 +1,4 @@
-//! One member with many leases: how fast they are granted, their memory, and puts beside them.
+//! Measures grant throughput, memory use and put latency on one member with many leases.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,11 @@ use mettle_server::transport::Channel;
 
 use super::load::{Load, Pace};
 use super::rows::{Rows, mib};
-use crate::members::calls::{self, answer};
+use crate::members::calls::{self, expect_ok};
 use crate::members::cluster::{Cluster, Setup};
 
-pub(crate) const BEYOND: &str = "no bound is set on the number of leases. More were not tried, and neither was keeping \
-all of them alive.";
+pub(crate) const LIMITS: &str = "the number of leases is not limited. Larger numbers of leases, and keep-alives for \
+all of them, are not measured.";
 
 const LEASES: usize = 100_000;
 const CLIENTS: usize = 50;
@@ -24,18 +24,22 @@ pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
     let mut client = LeaseClient::new(cluster.channel(0));
     let load = Load { pace: Pace::PerSecond(1_000), keys: 1_000, value_bytes: 256 };
     let alone = load.run(&cluster, PUTS_FOR).await.figures();
-    rows.tell("puts without leases", "256 B, 1,000 a second (open loop)", &alone.to_string());
+    rows.record("puts without leases", "256 B, 1,000/s (open loop)", &alone.to_string());
     let before = mib(cluster.process(0).memory());
     let began = Instant::now();
     join_all((0..CLIENTS).map(|_| grant(client.clone(), LEASES / CLIENTS))).await;
     let rate = LEASES as f64 / began.elapsed().as_secs_f64();
-    let memory = mib(cluster.memory_at_rest().await);
-    let listed = answer(client.lease_leases(pb::LeaseLeasesRequest {})).await;
-    assert_eq!(listed.leases.len(), LEASES, "leases that are listed");
-    let measured = format!("granted at {rate:.0} a second; {memory} of memory, {before} before");
-    rows.tell("leases", "100,000 of an hour, asked for by 50 clients of one member", &measured);
+    let memory = mib(cluster.idle_memory().await);
+    let listed = expect_ok(client.lease_leases(pb::LeaseLeasesRequest {})).await;
+    assert_eq!(listed.leases.len(), LEASES, "number of leases listed");
+    let measured = format!("{rate:.0} grants/s; memory {memory} (from {before})");
+    rows.record(
+        "leases",
+        "100,000 with a TTL of 1 h, granted by one member to 50 clients",
+        &measured,
+    );
     let beside = load.run(&cluster, PUTS_FOR).await.figures();
-    rows.tell("puts beside these leases", "the same; nobody renews", &beside.to_string());
+    rows.record("puts with these leases", "same load; no keep-alives", &beside.to_string());
 }
 
 async fn grant(mut client: LeaseClient<Channel>, count: usize) {

@@ -1,4 +1,4 @@
-//! Puts of random keys that go on beside other work, and how long they took.
+//! A background load of puts to random keys, and its latency statistics.
 
 use std::fmt::{self, Display, Formatter};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,41 +12,41 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, sleep};
 
 use super::rows::ms;
-use crate::members::calls::{PATIENCE, within};
+use crate::members::calls::{RPC_TIMEOUT, within};
 use crate::members::cluster::Cluster;
 use crate::members::data;
 use crate::members::latencies::Latencies;
 
-/// Connections that the clients of a closed loop share.
+/// Number of connections that closed-loop clients share.
 const CONNECTIONS: usize = 4;
 
-/// The thread that sends the puts that are timed.
+/// The runtime that sends the timed puts.
 static TIMED: LazyLock<Runtime> = LazyLock::new(own_thread);
 
-/// A runtime for clients that no other client is to hold up.
+/// Returns a runtime with its own thread, so that other clients cannot delay the clients that run on it.
 pub(crate) fn own_thread() -> Runtime {
     Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
 }
 
-/// When a put is sent.
+/// How puts are paced.
 #[derive(Clone, Copy)]
 pub(crate) enum Pace {
-    /// So many clients, each of which waits for its answer: a closed loop.
+    /// Closed loop: this many clients, each waiting for its response before it sends again.
     Clients(usize),
-    /// So many a second on one connection, whether or not answers come: an open loop.
+    /// Open loop: this many puts per second on one connection, regardless of responses.
     PerSecond(u32),
 }
 
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) pace: Pace,
-    /// Keys are drawn among so many.
+    /// Number of distinct keys to draw from.
     pub(crate) keys: u64,
     pub(crate) value_bytes: usize,
 }
 
 impl Load {
-    /// Begins to ask a member.
+    /// Starts sending puts to `member` in the background.
     pub(crate) fn start(self, cluster: &Cluster, member: usize) -> Running {
         let connect = || KvClient::new(cluster.channel(member));
         let began = Instant::now();
@@ -64,7 +64,7 @@ impl Load {
         Running { began, stop, tasks }
     }
 
-    /// Asks the first member for so long.
+    /// Sends puts to the first member for `duration`.
     pub(crate) async fn run(self, cluster: &Cluster, duration: Duration) -> Puts {
         let running = self.start(cluster, 0);
         sleep(duration).await;
@@ -85,29 +85,29 @@ impl Load {
 
     async fn open_loop(self, kv: KvClient<Channel>, rate: u32, stop: Arc<AtomicBool>) -> Vec<Put> {
         let mut puts = Vec::new();
-        let mut under_way = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         let mut ticks = interval(Duration::from_secs(1) / rate);
         while !stop.load(Ordering::Relaxed) {
             ticks.tick().await;
-            under_way.spawn(self.put(kv.clone()));
-            while let Some(put) = under_way.try_join_next() {
+            in_flight.spawn(self.put(kv.clone()));
+            while let Some(put) = in_flight.try_join_next() {
                 puts.push(put.unwrap());
             }
         }
-        puts.extend(under_way.join_all().await);
+        puts.extend(in_flight.join_all().await);
         puts
     }
 
     async fn put(self, mut kv: KvClient<Channel>) -> Put {
         let request = data::put(data::random_below(self.keys), self.value_bytes);
         let sent = Instant::now();
-        let answer = within(PATIENCE, kv.put(request)).await;
-        let revision = answer.map(|answer| answer.header.unwrap().revision);
-        Put { sent, answered: Instant::now(), revision }
+        let response = within(RPC_TIMEOUT, kv.put(request)).await;
+        let revision = response.map(|response| response.header.unwrap().revision);
+        Put { sent, completed: Instant::now(), revision }
     }
 }
 
-/// A load that goes on until it is finished or dropped.
+/// A background load, which runs until it is finished or dropped.
 pub(crate) struct Running {
     began: Instant,
     stop: Arc<AtomicBool>,
@@ -115,7 +115,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Sends no more puts, and waits for those that are under way.
+    /// Stops sending puts and waits for those in flight.
     pub(crate) async fn finish(mut self) -> Puts {
         self.stop.store(true, Ordering::Relaxed);
         let mut all: Vec<Put> = Vec::new();
@@ -134,11 +134,11 @@ impl Drop for Running {
 
 struct Put {
     sent: Instant,
-    answered: Instant,
+    completed: Instant,
     revision: Result<i64, String>,
 }
 
-/// All puts of a load.
+/// The timing and result of every put in a load.
 pub(crate) struct Puts {
     began: Instant,
     ended: Instant,
@@ -146,30 +146,30 @@ pub(crate) struct Puts {
 }
 
 impl Puts {
-    /// The revision of each put that succeeded, and when its answer came.
+    /// Returns the revision and response time of each successful put.
     pub(crate) fn acknowledged(&self) -> Vec<(i64, Instant)> {
         let puts = self.all.iter();
-        puts.filter_map(|put| Some((*put.revision.as_ref().ok()?, put.answered))).collect()
+        puts.filter_map(|put| Some((*put.revision.as_ref().ok()?, put.completed))).collect()
     }
 
     pub(crate) fn figures(&self) -> Figures {
         self.between(self.began, self.ended)
     }
 
-    /// Of the puts that were under way at some time between two instants. The rate counts only answers between them.
+    /// Summarizes the puts in flight at any time in `from..=to`. The rate counts only successes within that interval.
     pub(crate) fn between(&self, from: Instant, to: Instant) -> Figures {
         let puts: Vec<&Put> =
-            self.all.iter().filter(|put| put.answered >= from && put.sent <= to).collect();
-        let done = puts.iter().filter(|put| put.revision.is_ok() && put.answered <= to).count();
+            self.all.iter().filter(|put| put.completed >= from && put.sent <= to).collect();
+        let done = puts.iter().filter(|put| put.revision.is_ok() && put.completed <= to).count();
         Figures {
-            times: Latencies::of(puts.iter().map(|put| put.answered - put.sent).collect()),
+            times: Latencies::of(puts.iter().map(|put| put.completed - put.sent).collect()),
             per_second: done as f64 / (to - from).as_secs_f64(),
             failures: puts.iter().filter_map(|put| put.revision.clone().err()).collect(),
         }
     }
 }
 
-/// How puts did. Those that failed count with the time they took.
+/// Latency and throughput of a set of puts. The latencies include failed puts.
 pub(crate) struct Figures {
     times: Latencies,
     pub(crate) per_second: f64,
@@ -177,11 +177,11 @@ pub(crate) struct Figures {
 }
 
 impl Figures {
-    /// These figures as a text, with their p99 as a multiple of an earlier one; and whether no put failed and the
-    /// multiple is at most `bar`.
-    pub(crate) fn against(&self, before: &Figures, bar: f64) -> (String, bool) {
+    /// Compares the p99 latency with the baseline `before`. Returns the text for the table, and whether no put failed
+    /// and the ratio is at most `target`.
+    pub(crate) fn against(&self, before: &Figures, target: f64) -> (String, bool) {
         let ratio = self.times.p99.div_duration_f64(before.times.p99);
-        (format!("**{ratio:.2}x**: {self}"), ratio <= bar && self.failures.is_empty())
+        (format!("**{ratio:.2}x**: {self}"), ratio <= target && self.failures.is_empty())
     }
 }
 
@@ -189,8 +189,8 @@ impl Display for Figures {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let [median, p99, longest] =
             [self.times.median, self.times.p99, self.times.longest].map(ms);
-        write!(f, "p99 {p99}, median {median}, longest {longest}")?;
-        write!(f, ", {:.0} puts a second", self.per_second)?;
+        write!(f, "p99 {p99}, median {median}, max {longest}")?;
+        write!(f, ", {:.0} puts/s", self.per_second)?;
         if let Some(why) = self.failures.first() {
             write!(f, "; {} **failed** ({why})", self.failures.len())?;
         }

@@ -1,6 +1,6 @@
-//! The parts are measured one after another, each with members of its own.
+//! Runs the parts of the scale test one at a time, each on a new cluster.
 //!
-//! Two threads ask. One sends only the puts that are timed, so that no put waits for the client to read a list.
+//! The timed puts have their own client thread, so that decoding a large list response cannot delay them.
 
 mod absence;
 mod connections;
@@ -25,27 +25,27 @@ use crate::members::data;
 use page::Page;
 use rows::Rows;
 
-/// No part comes near this quota.
+/// A backend quota that no part reaches.
 const QUOTA_BYTES: u64 = 1 << 40;
 
-/// What can be measured by itself.
+/// A group of measurements that can run independently.
 #[derive(Clone, Copy, ValueEnum)]
 enum Part {
-    /// Many small keys, written in their order: memory, pages, lists, restart
+    /// Many small keys, written in key order: memory, pagination, lists, restart
     Keys,
-    /// The same, written in no order: neighbours lie far apart in the file
+    /// Like `keys`, but written in scrambled order, so adjacent keys are far apart on disk
     Scrambled,
-    /// A large store: puts, compaction, space, restart, a laggard
+    /// A large store: puts, compaction, disk usage, restart, learner catch-up
     Large,
-    /// Many watchers, and readers that do not read
+    /// Many watchers, including clients that never read
     Watchers,
-    /// The longest values, while a follower is paused
+    /// Values of the maximum size, while a follower is paused
     Values,
-    /// A follower that is away for a minute
+    /// A follower that is down for a minute
     Absence,
     /// Many leases
     Leases,
-    /// Many connections of clients
+    /// Many client connections
     Connections,
 }
 
@@ -63,20 +63,20 @@ impl Part {
         }
     }
 
-    fn beyond(self) -> &'static str {
+    fn limits(self) -> &'static str {
         match self {
-            Part::Keys | Part::Scrambled => keys::BEYOND,
-            Part::Large => large::BEYOND,
-            Part::Watchers => watchers::BEYOND,
-            Part::Values => values::BEYOND,
-            Part::Absence => absence::BEYOND,
-            Part::Leases => leases::BEYOND,
-            Part::Connections => connections::BEYOND,
+            Part::Keys | Part::Scrambled => keys::LIMITS,
+            Part::Large => large::LIMITS,
+            Part::Watchers => watchers::LIMITS,
+            Part::Values => values::LIMITS,
+            Part::Absence => absence::LIMITS,
+            Part::Leases => leases::LIMITS,
+            Part::Connections => connections::LIMITS,
         }
     }
 
     async fn measure(self, arguments: &Arguments, setup: &Setup, rows: &Rows) {
-        let rest = "the rest of this part";
+        let rest = "remaining steps";
         let filled_by = |stride| keys::measure(setup, arguments.keys, stride, rows);
         let measuring = match self {
             Part::Keys => rows.attempt(rest, filled_by(1)),
@@ -94,33 +94,33 @@ impl Part {
 
 #[derive(Parser)]
 struct Arguments {
-    /// What is measured
+    /// Parts to run
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = Part::value_variants().to_vec())]
     parts: Vec<Part>,
-    /// The program `mettled`
+    /// Path of the `mettled` binary
     #[arg(long, value_name = "PATH", default_value = env!("CARGO_BIN_EXE_mettled"))]
     server: PathBuf,
-    /// One more word for the command line of every member; may be repeated
+    /// Extra command-line argument for every member; may be repeated
     #[arg(long, allow_hyphen_values = true)]
     flag: Vec<String>,
-    /// Where the members keep their data, which is removed, and their logs, which stay
+    /// Directory for the members' data (deleted afterwards) and logs (kept)
     #[arg(long, value_name = "PATH")]
     dir: Option<PathBuf>,
-    /// How many keys the parts `keys` and `scrambled` have
+    /// Number of keys in the parts `keys` and `scrambled`
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(1_000..=data::KEYS_MAX))]
     keys: u64,
-    /// How many keys the part `large` has
+    /// Number of keys in the part `large`
     #[arg(long, default_value_t = 10_000_000, value_parser = value_parser!(u64).range(1_000..=data::KEYS_MAX))]
     large_keys: u64,
-    /// Replace the sections of the measured parts in this file
+    /// Update this Markdown file, replacing only the sections of the parts that run
     #[arg(long, value_name = "FILE")]
     write: Option<PathBuf>,
-    /// What cargo gives to every benchmark
+    /// Ignored; cargo passes it to every benchmark
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// Ends with 1 if a step has failed or a signal has come. A bar that is missed is a figure, and no failure.
+/// Runs the selected parts. Exits with status 1 on a failed step or a signal. A missed target is not a failure.
 pub(crate) fn measure_all() {
     let arguments = Arguments::parse();
     let mut flags = vec![format!("--quota-backend-bytes={QUOTA_BYTES}")];
@@ -131,42 +131,42 @@ pub(crate) fn measure_all() {
         flags,
         dir: arguments.dir.clone().unwrap_or(own_dir),
     };
-    eprintln!("the logs of the members are in {}", setup.dir.display());
+    eprintln!("member logs are in {}", setup.dir.display());
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-    let is_whole = runtime.block_on(async {
-        // A signal drops the part that runs, and with it its members and their data.
+    let all_ok = runtime.block_on(async {
+        // A signal drops the running part, which kills its members and deletes their data.
         let mut interrupt = signal(SignalKind::interrupt()).unwrap();
         let mut terminate = signal(SignalKind::terminate()).unwrap();
         tokio::select! {
             biased;
             _ = interrupt.recv() => false,
             _ = terminate.recv() => false,
-            is_whole = measure_parts(&arguments, &setup) => is_whole,
+            all_ok = measure_parts(&arguments, &setup) => all_ok,
         }
     });
-    if !is_whole {
+    if !all_ok {
         std::process::exit(1);
     }
 }
 
-/// Whether no step has failed. The file is written after each part.
+/// Runs the parts, updating the page after each. Returns whether every step succeeded.
 async fn measure_parts(arguments: &Arguments, setup: &Setup) -> bool {
     let order: Vec<&str> = Part::value_variants().iter().copied().map(Part::name).collect();
-    let mut is_whole = true;
+    let mut all_ok = true;
     for &part in &arguments.parts {
-        eprintln!("part {}", part.name());
+        eprintln!("running part {}", part.name());
         let rows = Rows::default();
         part.measure(arguments, setup, &rows).await;
-        is_whole &= !rows.has_failure();
-        let section = page::section(part.name(), &arguments.flag, &rows.table(), part.beyond());
+        all_ok &= !rows.has_failure();
+        let section = page::section(part.name(), &arguments.flag, &rows.table(), part.limits());
         if let Some(file) = &arguments.write {
             let mut page = Page::read(file);
             page.replace(&section);
             std::fs::write(file, page.into_text(&order)).unwrap();
-            eprintln!("written to {}", file.display());
+            eprintln!("wrote {}", file.display());
         } else {
             println!("## {section}\n");
         }
     }
-    is_whole
+    all_ok
 }

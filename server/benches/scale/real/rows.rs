@@ -1,4 +1,4 @@
-//! The rows of one part, each printed as soon as it is known, and the units of their figures.
+//! The result table of one part, and unit formatting. Each row is also printed as soon as it is measured.
 
 use std::cell::{Cell, RefCell};
 use std::panic::AssertUnwindSafe;
@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 
 pub(crate) const MIB: u64 = 1 << 20;
 
-const HEAD: &str = "| dimension | tried, and how | measured | bar | met |\n|---|---|---|---|---|";
+const HEAD: &str = "| measurement | setup | result | target | met |\n|---|---|---|---|---|";
 
 /// The table of a part.
 #[derive(Default)]
@@ -19,17 +19,24 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// A figure that has no bar.
-    pub(crate) fn tell(&self, dimension: &str, tried: &str, measured: &str) {
-        self.add([dimension, tried, measured, "", ""]);
+    /// Adds a measurement that has no target.
+    pub(crate) fn record(&self, dimension: &str, description: &str, measured: &str) {
+        self.add([dimension, description, measured, "", ""]);
     }
 
-    /// A figure beside its bar.
-    pub(crate) fn judge(&self, dimension: &str, tried: &str, measured: &str, bar: &str, met: bool) {
-        self.add([dimension, tried, measured, bar, if met { "yes" } else { "**no**" }]);
+    /// Adds a measurement with its target.
+    pub(crate) fn record_with_target(
+        &self,
+        dimension: &str,
+        description: &str,
+        measured: &str,
+        target: &str,
+        met: bool,
+    ) {
+        self.add([dimension, description, measured, target, if met { "yes" } else { "**no**" }]);
     }
 
-    /// Runs a step. If the step panics, a row says why, and the caller goes on.
+    /// Runs `step`. If it panics, adds a row with the panic message and returns normally.
     pub(crate) fn attempt<'a>(
         &'a self,
         dimension: &'a str,
@@ -38,9 +45,9 @@ impl Rows {
         Box::pin(async move {
             let Err(panic) = AssertUnwindSafe(step).catch_unwind().await else { return };
             let text = panic.downcast_ref::<String>().map(String::as_str);
-            let why = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
+            let why = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("unknown panic");
             self.has_failure.set(true);
-            self.judge(dimension, "", &format!("failed: {why}"), "", false);
+            self.record_with_target(dimension, "", &format!("failed: {why}"), "", false);
         })
     }
 
@@ -48,7 +55,7 @@ impl Rows {
         self.has_failure.get()
     }
 
-    /// All rows below their head.
+    /// Renders the header and all rows.
     pub(crate) fn table(&self) -> String {
         format!("{HEAD}\n{}", self.lines.borrow().join("\n"))
     }
