@@ -1,4 +1,4 @@
-//! What a member makes of the files it finds when it starts, in the real world.
+//! Tests member startup on a real file system, with missing, partial or corrupt files and unusable log outputs.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -19,10 +19,10 @@ use tokio::sync::oneshot;
 
 use super::ports::free_addr;
 
-pub(crate) fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = std::fs::remove_dir_all(&folder);
-    folder
+pub(crate) fn temp_dir(name: &str) -> PathBuf {
+    let temp_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = std::fs::remove_dir_all(&temp_dir);
+    temp_dir
 }
 
 pub(crate) fn config(client: SocketAddr, peer: SocketAddr) -> Config {
@@ -38,8 +38,8 @@ pub(crate) fn config(client: SocketAddr, peer: SocketAddr) -> Config {
     Flags::parse_from(flags).config().unwrap()
 }
 
-/// The flags of a member that says where it keeps its files, and where others reach it.
-fn places(dir: &Path, client: &str, peer: &str) -> [String; 5] {
+/// Returns the flags that set a member's data directory and URLs.
+fn location_flags(dir: &Path, client: &str, peer: &str) -> [String; 5] {
     [
         format!("--data-dir={}", dir.display()),
         format!("--listen-client-urls={client}"),
@@ -74,13 +74,13 @@ async fn put_and_stop(dir: &Path, config: Config, count: usize) {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_log_was_lost_refuses_to_start() {
-    let dir = folder("log-lost");
+    let dir = temp_dir("log-lost");
     let mut config = config(free_addr(), free_addr());
     put_and_stop(&dir, config.clone(), 20).await;
-    // Elsewhere, since tasks of the first member may still hold its directory and its ports.
+    // Use other ports and another directory: tasks of the first member may still hold the originals.
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
-    let left = folder("log-lost-after");
+    let left = temp_dir("log-lost-after");
     std::fs::create_dir_all(&left).unwrap();
     std::fs::copy(dir.join("state.redb"), left.join("state.redb")).unwrap();
     let platform = real::platform(&left).unwrap();
@@ -89,14 +89,14 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
     assert!(matches!(**why, Fatal::LogBehindState { last: 0, .. }), "{why}");
 }
 
-/// Either backend gives its file a length first, and its magic number last.
+/// Both backends set the file's length first and write its magic number last, so a partial file starts with zeros.
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_half_made_state_is_damage_only_under_the_name_of_the_state() {
+async fn a_partial_state_file_is_corruption_only_under_its_final_name() {
     let mut config = config(free_addr(), free_addr());
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
-    let [first, later] = ["half-made", "half-made-later"].map(folder);
+    let [first, later] = ["half-made", "half-made-later"].map(temp_dir);
     for (dir, name) in [(&first, "state.new"), (&later, "state.redb")] {
         std::fs::create_dir_all(dir).unwrap();
         std::fs::write(dir.join(name), vec![0; 73_728]).unwrap();
@@ -116,16 +116,16 @@ async fn a_half_made_state_is_damage_only_under_the_name_of_the_state() {
     assert!(matches!(ended, Err(Fatal::StartsAnew(_))), "{ended:?}");
 }
 
-/// A start reads no value, so it must not pass for a check of the state.
+/// Startup reads no values, so a successful restart must not count as proof that the state file is intact.
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_alone_with_a_rotten_value_ends_for_good() {
-    let mut dir = folder("rotten-value");
+async fn a_single_member_with_a_corrupt_value_fails_permanently() {
+    let mut dir = temp_dir("rotten-value");
     let mut config = config(free_addr(), free_addr());
     (config.snapshot_count, config.snapshot_catchup_entries) = (5, 0);
     put_and_stop(&dir, config.clone(), 40).await;
     let mut state = std::fs::read(dir.join("state.redb")).unwrap();
-    // A record has the length of its value behind the key, and an outline has not.
+    // The zero is the value's length, which follows the key in a record but not in its outline (key and metadata).
     while let Some(at) = state.windows(4).position(|bytes| bytes == b"k17\0") {
         state[at] ^= 1;
     }
@@ -134,13 +134,13 @@ async fn a_member_alone_with_a_rotten_value_ends_for_good() {
     (config.listen_client, config.listen_peer) = (vec![any], vec![any]);
     let mut ends = Vec::new();
     for name in ["rotten-value-found", "rotten-value-again"] {
-        // Elsewhere, since tasks of the member before may still hold its directory.
-        let copy = folder(name);
+        // Use a copy: tasks of the previous run may still hold the directory lock.
+        let copy = temp_dir(name);
         assert!(Command::new("cp").arg("-r").args([&dir, &copy]).status().unwrap().success());
         dir = copy;
         let platform = real::platform(&dir).unwrap();
-        let patience = platform.clock.sleep(Duration::from_mins(1));
-        ends.push(server::run(config.clone(), platform, patience).await);
+        let deadline = platform.clock.sleep(Duration::from_mins(1));
+        ends.push(server::run(config.clone(), platform, deadline).await);
     }
     let is_lost = matches!(ends[..], [Err(Fatal::StartsAnew(_)), Err(Fatal::StateLost { .. })]);
     assert!(is_lost, "{ends:?}");
@@ -149,7 +149,7 @@ async fn a_member_alone_with_a_rotten_value_ends_for_good() {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_whose_port_is_taken_leaves_no_identity_behind() {
-    let dir = folder("port-taken");
+    let dir = temp_dir("port-taken");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let config = config(taken.local_addr().unwrap(), free_addr());
     let platform = real::platform(&dir).unwrap();
@@ -158,40 +158,40 @@ async fn a_member_whose_port_is_taken_leaves_no_identity_behind() {
     assert!(!dir.join("wal").exists());
 }
 
-/// A disk that is full takes no line of the log either; and scripts that turn logs over send signals.
+/// Writes to the log output fail on a full disk, and log rotation scripts send signals. Neither may stop the member.
 #[test]
-fn a_member_goes_on_when_nobody_takes_its_words() {
-    let dir = folder("unheard");
+fn a_member_survives_a_full_log_device_and_rotation_signals() {
+    let dir = temp_dir("unheard");
     let (client, peer) = (free_addr(), free_addr());
     let [client_url, peer_url] = [client, peer].map(|addr| format!("http://{addr}"));
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     let mut member = Command::new(env!("CARGO_BIN_EXE_mettled"))
         .env_clear()
-        .args(places(&dir, &client_url, &peer_url))
+        .args(location_flags(&dir, &client_url, &peer_url))
         .arg(format!("--initial-cluster=default={peer_url}"))
         .stderr(full)
         .spawn()
         .unwrap();
     for signal in ["-USR1", "-USR2", "-ALRM"] {
         while TcpStream::connect(client).is_err() {
-            assert!(member.try_wait().unwrap().is_none(), "the member has ended");
+            assert!(member.try_wait().unwrap().is_none(), "the member exited unexpectedly");
         }
         let pid = member.id().to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
-    let mut asked = TcpStream::connect(client).unwrap();
-    asked.write_all(b"GET /version HTTP/1.0\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    asked.read_to_string(&mut answer).unwrap();
-    assert!(answer.contains("etcdserver"), "{answer}");
+    let mut connection = TcpStream::connect(client).unwrap();
+    connection.write_all(b"GET /version HTTP/1.0\r\n\r\n").unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).unwrap();
+    assert!(response.contains("etcdserver"), "{response}");
     member.kill().unwrap();
     member.wait().unwrap();
 }
 
-/// Founders may be started one after the other, each only once systemd has seen the last one start.
+/// An operator may start the initial members in sequence, waiting each time until systemd reports the unit as started.
 #[test]
-fn a_founder_that_waits_for_the_others_has_started_for_systemd() {
-    let dir = folder("founder");
+fn an_initial_member_notifies_systemd_while_it_waits_for_peers() {
+    let dir = temp_dir("founder");
     std::fs::create_dir_all(&dir).unwrap();
     let notify = dir.join("notify");
     let systemd = UnixDatagram::bind(&notify).unwrap();
@@ -199,48 +199,48 @@ fn a_founder_that_waits_for_the_others_has_started_for_systemd() {
     let mut member = Command::new(env!("CARGO_BIN_EXE_mettled"))
         .env_clear()
         .env("NOTIFY_SOCKET", &notify)
-        .args(places(&dir.join("data"), &client, &own))
+        .args(location_flags(&dir.join("data"), &client, &own))
         .arg(format!("--initial-cluster=default={own},b={other},c={third}"))
         .arg("--wait-cluster-ready-timeout=10ms")
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
     systemd.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
-    let mut word = [0; 64];
-    let len = systemd.recv(&mut word).unwrap();
-    assert!(word[..len].starts_with(b"READY=1"), "{word:?}");
+    let mut message = [0; 64];
+    let len = systemd.recv(&mut message).unwrap();
+    assert!(message[..len].starts_with(b"READY=1"), "{message:?}");
     member.kill().unwrap();
     member.wait().unwrap();
 }
 
-/// A log driver may hang: the lines are lost then, and nothing else is.
+/// If the log driver hangs, log lines are dropped but the member keeps serving.
 #[test(slow)]
-fn a_member_goes_on_when_nobody_reads_its_words() {
-    let dir = folder("unread");
+fn a_member_serves_while_its_log_output_is_blocked() {
+    let dir = temp_dir("unread");
     let (client, peer) = (free_addr(), free_addr());
     let [client_url, peer_url] = [client, peer].map(|addr| format!("http://{addr}"));
     let mut member = Command::new("sh")
         .args(["-c", "ulimit -Sn 64 && exec \"$0\" \"$@\" 2>&1", env!("CARGO_BIN_EXE_mettled")])
-        .args(places(&dir, &client_url, &peer_url))
+        .args(location_flags(&dir, &client_url, &peer_url))
         .arg(format!("--initial-cluster=default={peer_url}"))
-        // Each call is logged.
+        // Logs every request.
         .arg("--warning-unary-request-duration=1us")
         .stdout(std::process::Stdio::piped())
         .spawn()
         .unwrap();
     while TcpStream::connect(client).is_err() {
-        assert!(member.try_wait().unwrap().is_none(), "the member has ended");
+        assert!(member.try_wait().unwrap().is_none(), "the member exited unexpectedly");
     }
-    // More connections at once than the process may have descriptors before it asks for all.
+    // More connections than the soft descriptor limit of 64, which the member must raise.
     let crowd: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(client).unwrap()).collect();
-    let ask =
+    let request =
         "POST /v3/kv/range HTTP/1.1\r\nHost: m\r\nContent-Length: 14\r\n\r\n{\"key\":\"AAAA\"}";
-    let mut answer = [0; 1024];
-    for mut asked in crowd.iter().cycle().take(10_000) {
-        asked.write_all(ask.as_bytes()).unwrap();
-        asked.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        let len = asked.read(&mut answer).unwrap();
-        assert!(answer[..len].starts_with(b"HTTP/1.1 200"), "{:?}", &answer[..len]);
+    let mut response = [0; 1024];
+    for mut connection in crowd.iter().cycle().take(10_000) {
+        connection.write_all(request.as_bytes()).unwrap();
+        connection.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        let len = connection.read(&mut response).unwrap();
+        assert!(response[..len].starts_with(b"HTTP/1.1 200"), "{:?}", &response[..len]);
     }
     let pid = member.id().to_string();
     assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
@@ -248,8 +248,8 @@ fn a_member_goes_on_when_nobody_reads_its_words() {
 }
 
 #[test]
-fn a_restore_that_was_interrupted_is_no_empty_member() {
-    let dir = folder("half-restored");
+fn an_interrupted_restore_does_not_start_as_an_empty_member() {
+    let dir = temp_dir("half-restored");
     std::fs::create_dir_all(&dir).unwrap();
     std::fs::write(dir.join("state.new"), "half a state").unwrap();
     let member = Command::new(env!("CARGO_BIN_EXE_mettled"))
@@ -257,6 +257,6 @@ fn a_restore_that_was_interrupted_is_no_empty_member() {
         .arg(format!("--data-dir={}", dir.display()))
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&member.stderr);
-    assert!(said.contains("was interrupted: restore once more"), "{said}");
+    let stderr_text = String::from_utf8_lossy(&member.stderr);
+    assert!(stderr_text.contains("was interrupted: run the restore again"), "{stderr_text}");
 }

@@ -1,5 +1,5 @@
-//! The JSON gateway, asked as curl asks it. The expected texts are those of etcd 3.4.23, but for the numbers of
-//! cluster and member, and the term.
+//! Tests the JSON gateway over plain HTTP/1.1. The expected responses are those of etcd 3.4.23, apart from the cluster
+//! id, member id and term.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -11,7 +11,7 @@ use mettle_server::platform::real;
 use mettle_server::server;
 use tokio::sync::oneshot;
 
-use super::boot::{config, folder};
+use super::boot::{config, temp_dir};
 use super::etcdctl::wait_until;
 use super::ports::free_addr;
 
@@ -19,7 +19,7 @@ fn post(to: SocketAddr, path: &str, body: &str) -> TcpStream {
     send(to, &format!("POST {path}"), "", body)
 }
 
-/// Sends a request over a connection of its own. Each header ends its line.
+/// Sends a request on a new connection. Each header in `headers` must end with CRLF.
 fn send(to: SocketAddr, what: &str, headers: &str, body: &str) -> TcpStream {
     let mut connection = TcpStream::connect(to).unwrap();
     connection.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
@@ -31,15 +31,15 @@ fn send(to: SocketAddr, what: &str, headers: &str, body: &str) -> TcpStream {
     connection
 }
 
-/// The code and the body, without the numbers that differ from run to run.
+/// Posts `body`, and returns the response's status code and body without the cluster and member ids.
 pub(crate) fn ask(to: SocketAddr, path: &str, body: &str) -> String {
-    heard(post(to, path, body))
+    read_response(post(to, path, body))
 }
 
-fn heard(mut connection: TcpStream) -> String {
-    let mut answer = String::new();
-    connection.read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+fn read_response(mut connection: TcpStream) -> String {
+    let mut reply = String::new();
+    connection.read_to_string(&mut reply).unwrap();
+    let (head, body) = reply.split_once("\r\n\r\n").unwrap();
     let code = head.split(' ').nth(1).unwrap();
     format!("{code} {}", masked(body))
 }
@@ -51,8 +51,8 @@ fn masked(body: &str) -> String {
     parts.fold(first, |text, part| text + &ids(part).unwrap_or_default()).trim_end().to_owned()
 }
 
-/// Asks the gateway of a member; runs beside the member, since it blocks.
-fn questions(to: SocketAddr) {
+/// Checks the gateway's responses to a series of requests. Blocks, so it must not run on the member's thread.
+fn check_responses(to: SocketAddr) {
     let header = r#"{"header":{"revision":"#;
     let put = r#"{"key":"Zm9v","value":"YmFy"}"#;
     assert_eq!(ask(to, "/v3/kv/put", put), format!(r#"200 {header}"2","raft_term":"1"}}}}"#));
@@ -64,7 +64,7 @@ fn questions(to: SocketAddr) {
     let refused = r#"{"error":"etcdserver: key is not provided","message":"etcdserver: key is not provided","code":3}"#;
     assert_eq!(ask(to, "/v3/kv/range", ""), format!("400 {refused}"));
     assert_eq!(ask(to, "/v3/kv/range", r#"{"unknown":1}"#), format!("400 {refused}"));
-    assert!(ask(to, "/v3/kv/range", "{").starts_with("400"), "a value that never ends");
+    assert!(ask(to, "/v3/kv/range", "{").starts_with("400"), "truncated JSON must be rejected");
     let missing = "etcdserver: requested lease not found";
     let refused = format!(r#"404 {{"error":"{missing}","message":"{missing}","code":5}}"#);
     assert_eq!(ask(to, "/v3/kv/lease/revoke", r#"{"ID":"77"}"#), refused);
@@ -86,9 +86,10 @@ fn questions(to: SocketAddr) {
     let itself = format!(r#"{{"targetID":"{}"}}"#, leader.unwrap());
     assert_eq!(ask(to, "/v3/maintenance/transfer-leadership", &itself), "200 {}");
     assert_eq!(ask(to, "/v3/kv/nothing", "{}"), "404 Not Found");
-    let late = heard(send(to, "POST /v3/kv/put", "grpc-timeout: 1n\r\n", r#"{"key":"bA=="}"#));
+    let late =
+        read_response(send(to, "POST /v3/kv/put", "grpc-timeout: 1n\r\n", r#"{"key":"bA=="}"#));
     assert!(late.starts_with(r#"504 {"error":"context deadline exceeded""#), "{late}");
-    assert_eq!(heard(send(to, "OPTIONS /v3/kv/put", "", "")), "200 ");
+    assert_eq!(read_response(send(to, "OPTIONS /v3/kv/put", "", "")), "200 ");
     let folded = ask(to, "/v3/kv/range", r#"{"key":"Zm\r\n9v"}"#);
     assert!(folded.ends_with(r#""count":"1"}"#), "{folded}");
     let lease = ask(to, "/v3/lease/grant", r#"{"TTL":"100","ID":"77"}"#);
@@ -99,10 +100,10 @@ fn questions(to: SocketAddr) {
         lines.filter(|line| line.starts_with(r#"{"result""#)).take(2).collect();
     assert!(results[0].ends_with(r#""created":true}}"#), "{results:?}");
     assert!(results[1].ends_with(&format!(r#""events":[{{"kv":{kv}}}]}}}}"#)), "{results:?}");
-    // Two ways of etcd 3.3, and one that nobody knows; all that was sent is read.
+    // The `/v3beta` prefix of etcd 3.3 is still served, but `/v3alpha` is not.
     assert!(ask(to, "/v3beta/kv/range", r#"{"key":"Zm9v"}"#).contains(kv));
     assert!(ask(to, "/v3alpha/kv/range", r#"{"key":"Zm9v"}"#).starts_with("404"));
-    // It comes in many pieces.
+    // A body that arrives in many chunks.
     let large = format!(r#"{{"value":"{}","key":"bGFyZ2U="}}"#, "QUFB".repeat(250_000));
     assert!(ask(to, "/v3/kv/put", &large).starts_with("200"));
     assert!(ask(to, "/v3/lease/grant", r#"{"TTL":"1","ID":"78"}"#).contains(r#""TTL":"1""#));
@@ -113,7 +114,7 @@ fn questions(to: SocketAddr) {
     assert_eq!(wait_until(is_over), Ok(()));
 }
 
-/// Two requests at a time, of which watches are some: a third waits until one of them ends.
+/// With a limit of two concurrent requests and two open watches, a third request waits until a watch ends.
 fn crowd(to: SocketAddr) {
     let watch = || {
         let watch = post(to, "/v3/watch", r#"{"create_request":{"key":"Zm9v"}}"#);
@@ -124,25 +125,25 @@ fn crowd(to: SocketAddr) {
     let watches = [watch(), watch()];
     let mut waits = post(to, "/v3/kv/range", r#"{"key":"Zm9v"}"#);
     waits.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
-    let mut answer = String::new();
-    assert!(waits.read_to_string(&mut answer).is_err(), "{answer}");
+    let mut reply = String::new();
+    assert!(waits.read_to_string(&mut reply).is_err(), "{reply}");
     drop(watches);
     waits.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    waits.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    waits.read_to_string(&mut reply).unwrap();
+    assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn json_is_answered_as_etcd_answers_it() {
-    serve("gateway", |_| (), questions).await;
+async fn json_responses_match_etcds() {
+    serve("gateway", |_| (), check_responses).await;
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn the_urls_of_a_new_member_are_sorted() {
     let add = |to| {
-        // The member serves once it has answered a write.
+        // Wait until the member serves writes.
         assert!(ask(to, "/v3/kv/put", r#"{"key":"Zm9v"}"#).starts_with("200"));
         let learner =
             r#"{"peerURLs":["http://127.0.0.1:2","http://127.0.0.1:1"],"isLearner":true}"#;
@@ -155,7 +156,7 @@ async fn the_urls_of_a_new_member_are_sorted() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn requests_of_json_are_bounded() {
+async fn concurrent_json_requests_are_limited() {
     serve("crowd", |config| config.limits.client_streams = 2, crowd).await;
 }
 
@@ -183,7 +184,7 @@ async fn an_unknown_enum_name_is_refused_at_any_depth() {
 #[tokio::main(flavor = "current_thread")]
 async fn a_request_with_too_many_json_values_is_refused() {
     let requests = |to| {
-        // The message, the key and the array are three more values.
+        // The request object, the key and the array count as three more values.
         let range =
             |zeros: usize| format!(r#"{{"key":"aw==","new":[{}0]}}"#, "0,".repeat(zeros - 1));
         assert!(ask(to, "/v3/kv/range", &range(JSON_VALUES_MAX - 3)).starts_with("200"));
@@ -193,13 +194,13 @@ async fn a_request_with_too_many_json_values_is_refused() {
     serve("json-values", |_| (), requests).await;
 }
 
-/// Asks a member that is set up so. Whoever asks blocks.
+/// Starts an in-process member configured by `set`, and runs `ask` against it on a blocking thread.
 pub(crate) async fn serve(name: &str, set: impl FnOnce(&mut Config), ask: fn(SocketAddr)) {
     let mut config = config(free_addr(), free_addr());
     set(&mut config);
     let to = config.listen_client[0];
     let (stop, stopped) = oneshot::channel::<()>();
-    let platform = real::platform(&folder(name)).unwrap();
+    let platform = real::platform(&temp_dir(name)).unwrap();
     let clock = platform.clock.clone();
     let member = tokio::spawn(server::run(config, platform, async move {
         let _ = stopped.await;

@@ -1,4 +1,4 @@
-//! A client that uses gzip is served and gets gzip, whoever writes the answer. Other clients see nothing of it.
+//! Tests that a gzip request gets gzip responses on every response path, and that other clients are unaffected.
 
 use std::io::{Read as _, Write as _};
 
@@ -19,7 +19,7 @@ use tower_service::Service as _;
 
 use super::ranges::{all, serve};
 
-/// A message on the wire.
+/// Frames `bytes` as a gRPC message with the compression flag `flag`.
 fn framed(flag: u8, bytes: &[u8]) -> Vec<u8> {
     [&[flag][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
@@ -30,7 +30,7 @@ fn gzip(message: &impl Message) -> Vec<u8> {
     framed(1, &encoder.finish().unwrap())
 }
 
-/// Every call accepts gzip, as those of a Go program do that has the compressor.
+/// Sends a raw gRPC request. It always accepts gzip, as a Go client does once the compressor is registered.
 async fn call(
     channel: &Channel,
     method: &str,
@@ -47,26 +47,26 @@ async fn call(
     channel.clone().call(request).await.unwrap()
 }
 
-/// The answers to a call with gzip.
-struct Answers {
+/// The response stream of a gzip-compressed request.
+struct Responses {
     body: Body,
     held: Vec<u8>,
 }
 
-impl Answers {
-    async fn to(channel: &Channel, method: &str, message: &impl Message) -> Answers {
+impl Responses {
+    async fn to(channel: &Channel, method: &str, message: &impl Message) -> Responses {
         let response = call(channel, method, Some("gzip"), gzip(message)).await;
         assert_eq!(response.headers()["grpc-encoding"], "gzip");
-        Answers { body: response.into_body(), held: Vec::new() }
+        Responses { body: response.into_body(), held: Vec::new() }
     }
 
-    /// The next answer, which must be compressed; none after the status OK.
+    /// Returns the next message, which must be compressed, or `None` once the stream ends with status OK.
     async fn read<M: Message + Default>(&mut self) -> Option<M> {
         loop {
             let length = self.held.get(1..PREFIX_BYTES).map(|mut bytes| bytes.get_u32() as usize);
             let end = PREFIX_BYTES + length.unwrap_or_default();
             if self.held.len() >= end {
-                assert_eq!(self.held[0], 1, "the answer is compressed");
+                assert_eq!(self.held[0], 1, "the response must be compressed");
                 let mut plain = Vec::new();
                 GzDecoder::new(&self.held[PREFIX_BYTES..end]).read_to_end(&mut plain).unwrap();
                 self.held.drain(..end);
@@ -89,19 +89,19 @@ fn put(value_bytes: usize) -> pb::PutRequest {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn every_writer_of_answers_is_compressed() {
+async fn every_response_path_is_compressed() {
     serve("gzip", async |channel| {
-        let mut answers = Answers::to(&channel, "KV/Put", &put(100_000)).await;
-        assert!(answers.read::<pb::PutResponse>().await.is_some());
-        assert!(answers.read::<pb::PutResponse>().await.is_none());
+        let mut responses = Responses::to(&channel, "KV/Put", &put(100_000)).await;
+        assert!(responses.read::<pb::PutResponse>().await.is_some());
+        assert!(responses.read::<pb::PutResponse>().await.is_none());
         let kvs = KvClient::new(channel.clone()).range(all()).await.unwrap().into_inner().kvs;
         assert_eq!(kvs.last().unwrap().value, put(100_000).value);
 
-        let mut long = Answers::to(&channel, "KV/Range", &all()).await;
+        let mut long = Responses::to(&channel, "KV/Range", &all()).await;
         assert!(long.read::<pb::RangeResponse>().await.unwrap().kvs == kvs);
         assert!(long.read::<pb::RangeResponse>().await.is_none());
 
-        let mut pieces = Answers::to(&channel, "KV/RangeStream", &all()).await;
+        let mut pieces = Responses::to(&channel, "KV/RangeStream", &all()).await;
         let mut streamed = Vec::new();
         while let Some(piece) = pieces.read::<pb::RangeStreamResponse>().await {
             streamed.extend(piece.range_response.unwrap().kvs);
@@ -111,8 +111,9 @@ async fn every_writer_of_answers_is_compressed() {
         let pb::RangeRequest { key, range_end, .. } = all();
         let create =
             pb::WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
-        let wish = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let mut watch = Answers::to(&channel, "Watch/Watch", &wish).await;
+        let create_request =
+            pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let mut watch = Responses::to(&channel, "Watch/Watch", &create_request).await;
         let mut watched = Vec::new();
         while watched.len() < kvs.len() {
             let events = watch.read::<pb::WatchResponse>().await.unwrap().events;
@@ -125,7 +126,7 @@ async fn every_writer_of_answers_is_compressed() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn who_sends_no_gzip_sees_nothing_of_it() {
+async fn uncompressed_requests_get_uncompressed_responses() {
     serve("gzip-unused", async |channel| {
         for encoding in [None, Some("identity")] {
             let sent = framed(0, &put(1).encode_to_vec());
@@ -140,7 +141,7 @@ async fn who_sends_no_gzip_sees_nothing_of_it() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn what_is_too_large_or_no_gzip_is_refused() {
+async fn oversized_or_invalid_gzip_is_rejected() {
     serve("gzip-refused", async |channel| {
         let refusal = async |sent: Vec<u8>| {
             let response = call(&channel, "KV/Put", Some("gzip"), sent).await;

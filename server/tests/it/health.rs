@@ -1,4 +1,4 @@
-//! gRPC health knows the services that a member serves to clients, and no others.
+//! Tests that gRPC health checking covers exactly the services that a member serves to clients.
 
 use mettle_api::health::HealthCheckRequest;
 use mettle_api::health::health_check_response::ServingStatus;
@@ -10,7 +10,7 @@ use super::ranges::serve;
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn health_answers_for_the_whole_and_for_each_service() {
+async fn health_covers_the_server_and_each_client_service() {
     serve("health-by-name", async |channel| {
         let mut client = HealthClient::new(channel);
         let protos = DescriptorPool::decode(mettle_api::DESCRIPTORS).unwrap();
@@ -20,25 +20,25 @@ async fn health_answers_for_the_whole_and_for_each_service() {
             .partition(|name| name.starts_with("mettle.peer."));
         known.push(String::new());
         for service in known {
-            let asked = HealthCheckRequest { service };
-            let mut told = client.watch(asked.clone()).await.unwrap().into_inner();
-            // A member that takes puts says so at its next tick.
+            let request = HealthCheckRequest { service };
+            let mut updates = client.watch(request.clone()).await.unwrap().into_inner();
+            // The health status can lag behind the first successful put by one tick.
             loop {
-                match told.message().await.unwrap().unwrap().status() {
+                match updates.message().await.unwrap().unwrap().status() {
                     ServingStatus::Serving => break,
-                    status => assert_eq!(status, ServingStatus::NotServing, "{asked:?}"),
+                    status => assert_eq!(status, ServingStatus::NotServing, "{request:?}"),
                 }
             }
-            let checked = client.check(asked.clone()).await.unwrap().into_inner();
-            assert_eq!(checked.status(), ServingStatus::Serving, "{asked:?}");
+            let checked = client.check(request.clone()).await.unwrap().into_inner();
+            assert_eq!(checked.status(), ServingStatus::Serving, "{request:?}");
         }
         let others = ["KV", "etcdserverpb", "etcdserverpb.KV.Range"].map(str::to_owned);
         for service in of_peers.into_iter().chain(others) {
-            let asked = HealthCheckRequest { service };
-            let refused = client.check(asked.clone()).await.unwrap_err();
-            assert_eq!(refused.code(), Code::NotFound, "{asked:?}");
-            let mut told = client.watch(asked).await.unwrap().into_inner();
-            let first = told.message().await.unwrap().unwrap();
+            let request = HealthCheckRequest { service };
+            let refused = client.check(request.clone()).await.unwrap_err();
+            assert_eq!(refused.code(), Code::NotFound, "{request:?}");
+            let mut updates = client.watch(request).await.unwrap().into_inner();
+            let first = updates.message().await.unwrap().unwrap();
             assert_eq!(first.status(), ServingStatus::ServiceUnknown);
         }
     })

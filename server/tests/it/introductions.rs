@@ -1,4 +1,5 @@
-//! Who counts as having noted a newcomer: an earlier program does, and whoever else answers UNIMPLEMENTED does not.
+//! Tests how a new member handles UNIMPLEMENTED from the `Introduce` RPC. It counts as success only if the peer is an
+//! older `mettled` that predates the RPC.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,9 +15,9 @@ use mettle_server::transport::{Settings, serve};
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
-use super::boot::folder;
+use super::boot::temp_dir;
 use super::ports::free_addr;
-use super::strangers::Stranger;
+use super::strangers::MockPeer;
 
 #[derive(Clone)]
 struct Nowhere;
@@ -27,12 +28,12 @@ impl Inbox for Nowhere {
     }
 }
 
-/// Introduces a member to a server that knows no call but, perhaps, `Standing`.
+/// Calls `Introduce` on a server that implements no RPC, except `Standing` if `standing` is set.
 async fn introduce(name: &str, standing: Option<StandingResponse>) -> Result<(), Status> {
-    let dir = folder(&format!("introductions-{name}"));
+    let dir = temp_dir(&format!("introductions-{name}"));
     let (platform, addr) = (real::platform(&dir).unwrap(), free_addr());
     let listener = platform.net.listen(addr).await.unwrap();
-    let routes = Routes::new(Stranger { code: Code::Unimplemented, standing }.service());
+    let routes = Routes::new(MockPeer { code: Code::Unimplemented, standing }.service());
     tokio::spawn(serve(listener, routes, platform.clock.clone(), Settings::peer()));
     let identity = Identity { cluster_id: 1, member_id: 1 };
     let own = Speaker { identity, beginning: Beginning::default() };
@@ -48,20 +49,20 @@ async fn introduce(name: &str, standing: Option<StandingResponse>) -> Result<(),
 }
 
 fn standing(takes_introductions: bool) -> StandingResponse {
-    // The checksum is over three numbers that are 0.
+    // The checksum covers three `u64` fields, which are all 0 here.
     let crc = crc32c::crc32c(&[0; 24]);
     StandingResponse { crc, takes_introductions, ..StandingResponse::default() }
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn an_earlier_program_is_not_waited_for() {
+async fn an_older_peer_is_not_waited_for() {
     introduce("earlier", Some(standing(false))).await.unwrap();
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn nobody_else_is_taken_for_an_earlier_program() {
+async fn other_servers_are_not_mistaken_for_an_older_peer() {
     for (name, standing) in [("other-server", None), ("damaged-path", Some(standing(true)))] {
         let refused = introduce(name, standing).await.expect_err(name);
         assert_eq!(refused.code(), Code::Unimplemented, "{name}: {refused}");

@@ -1,9 +1,9 @@
-//! The server as a program of the real world: what it makes of its files, and what clients get from it.
+//! Integration tests of the server on a real network and file system, both in process and as `mettled` processes.
 
-// The simulated build has no real processes, and only lints this target.
+// The simulator build cannot run real processes, so it only lints this target.
 #![cfg_attr(madsim, no_main)]
 #![cfg(not(madsim))]
-#![allow(clippy::unwrap_used, reason = "what a test does not expect ends it")]
+#![allow(clippy::unwrap_used, reason = "an unexpected error fails the test")]
 
 #[macro_use]
 extern crate mettle_testing;

@@ -1,4 +1,4 @@
-//! A panic ends the whole process, but for one that the store catches. Each test starts itself again as a child.
+//! Tests that a panic aborts the process, unless the store catches it. Each test reruns itself in a child process.
 
 use std::future::poll_fn;
 use std::io;
@@ -13,14 +13,14 @@ use mettle_server::platform::StateFile;
 use mettle_server::process::panics::end_on_panic;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-/// Set in the child.
+/// The environment variable that marks the child process.
 const CHILD: &str = "METTLE_TEST_PANICS";
 const PLANTED: &str = "planted: a panic";
-const ENDS: &str = "a panic ends the member";
+const ENDS: &str = "aborting after a panic";
 const CAUGHT: &str = "redb cannot read a page";
 const SIGABRT: i32 = 6;
 
-/// Runs `work` in a child that runs only `test`. Answers its end and its standard error; in the child, nothing.
+/// Reruns `test` in a child process that calls `work`. Returns the child's status and stderr, or `None` in the child.
 fn in_child(test: &str, work: impl FnOnce()) -> Option<(ExitStatus, String)> {
     if std::env::var_os(CHILD).is_some() {
         setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).unwrap();
@@ -39,16 +39,16 @@ fn in_child(test: &str, work: impl FnOnce()) -> Option<(ExitStatus, String)> {
 }
 
 fn aborts(test: &str, work: impl FnOnce()) {
-    let Some((status, said)) = in_child(test, work) else { return };
-    assert_eq!(status.signal(), Some(SIGABRT), "{status}: {said}");
-    assert!(said.contains(ENDS) && said.contains(PLANTED), "{said}");
+    let Some((status, printed)) = in_child(test, work) else { return };
+    assert_eq!(status.signal(), Some(SIGABRT), "{status}: {printed}");
+    assert!(printed.contains(ENDS) && printed.contains(PLANTED), "{printed}");
 }
 
 fn plant<T>() -> T {
     panic!("{PLANTED}")
 }
 
-/// A file that makes the store's library panic.
+/// A state file on which every operation panics, to simulate a panic inside the storage backend.
 #[derive(Debug)]
 struct Damaged;
 
@@ -78,24 +78,24 @@ fn open_damaged() {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "a real thread of a real process")]
-fn a_panic_in_a_thread_ends_the_process() {
-    aborts("a_panic_in_a_thread_ends_the_process", || {
+fn a_panic_in_a_thread_aborts_the_process() {
+    aborts("a_panic_in_a_thread_aborts_the_process", || {
         let _ = std::thread::spawn(plant::<()>).join();
     });
 }
 
 #[test]
-fn a_panic_in_a_task_ends_the_process() {
-    aborts("a_panic_in_a_task_ends_the_process", || {
+fn a_panic_in_a_task_aborts_the_process() {
+    aborts("a_panic_in_a_task_aborts_the_process", || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let _ = runtime.block_on(runtime.spawn(poll_fn(|_| plant::<Poll<()>>())));
     });
 }
 
 #[test]
-fn a_panic_that_the_store_catches_ends_nothing() {
-    let test = "a_panic_that_the_store_catches_ends_nothing";
-    let Some((status, said)) = in_child(test, open_damaged) else { return };
-    assert!(status.success(), "{status}: {said}");
-    assert!(said.contains(CAUGHT) && !said.contains(ENDS), "{said}");
+fn a_panic_that_the_store_catches_does_not_abort() {
+    let test = "a_panic_that_the_store_catches_does_not_abort";
+    let Some((status, printed)) = in_child(test, open_damaged) else { return };
+    assert!(status.success(), "{status}: {printed}");
+    assert!(printed.contains(CAUGHT) && !printed.contains(ENDS), "{printed}");
 }

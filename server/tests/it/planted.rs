@@ -1,6 +1,6 @@
-//! Planted bugs exist only in the simulator's build.
+//! Tests that `mettled` contains no planted bugs, which belong only in the simulator build.
 
-/// `PLANTED_MARK` in `src/probe.rs`. A test of the simulator checks that this search finds it there.
+/// A copy of `PLANTED_MARK` in `src/probe.rs`. A simulator test checks that the simulator binary does contain it.
 const MARK: &str = "mettle: planted bugs are compiled in";
 
 #[test]

@@ -1,4 +1,4 @@
-//! Long answers: they are what short ones are, and those of all clients together have only so much room.
+//! Tests that large range responses are correct, and that all clients share one memory budget for responses.
 
 use std::time::Duration;
 
@@ -19,15 +19,15 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower_service::Service as _;
 
-use super::boot::{config, folder};
+use super::boot::{config, temp_dir};
 use super::ports::free_addr;
 
 const KEYS: usize = 200;
 const VALUE_BYTES: usize = 2000;
-/// Four of them are the room of a long answer.
+/// Chunk size of a large response, which reserves four chunks of the response budget.
 const PIECE_BYTES: usize = 10_000;
 
-/// The key of this number, which was put with this revision less 2.
+/// Returns key `number` as the store holds it. It is written at revision `number + 2`.
 fn kv(number: usize) -> KeyValue {
     let revision = number as i64 + 2;
     KeyValue {
@@ -44,20 +44,20 @@ pub(crate) fn all() -> pb::RangeRequest {
     pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() }
 }
 
-/// Runs `ask` with a member that has all keys, and room for two long answers.
-pub(crate) async fn serve(name: &str, ask: impl AsyncFnOnce(Channel)) {
-    serve_within(name, |_| {}, ask).await;
+/// Runs `client_fn` against a member that holds all test keys and has a budget for two large responses.
+pub(crate) async fn serve(name: &str, client_fn: impl AsyncFnOnce(Channel)) {
+    serve_within(name, |_| {}, client_fn).await;
 }
 
-/// The same with other limits.
-async fn serve_within(name: &str, limit: fn(&mut Limits), ask: impl AsyncFnOnce(Channel)) {
+/// Like [`serve`], but `limit` adjusts the member's limits.
+async fn serve_within(name: &str, limit: fn(&mut Limits), client_fn: impl AsyncFnOnce(Channel)) {
     let mut config = config(free_addr(), free_addr());
     config.limits.watch.response_bytes = PIECE_BYTES;
     config.limits.answers_bytes = 8 * PIECE_BYTES;
     limit(&mut config.limits);
     let (stop, stopped) = oneshot::channel::<()>();
     let to = config.listen_client[0];
-    let platform = real::platform(&folder(name)).unwrap();
+    let platform = real::platform(&temp_dir(name)).unwrap();
     let (net, clock) = (platform.net.clone(), platform.clock.clone());
     let member = tokio::spawn(server::run(config, platform, async move {
         let _ = stopped.await;
@@ -69,44 +69,44 @@ async fn serve_within(name: &str, limit: fn(&mut Limits), ask: impl AsyncFnOnce(
         let KeyValue { key, value, .. } = kv(number);
         let put = pb::PutRequest { key, value, ..Default::default() };
         while client.put(put.clone()).await.is_err() {
-            assert_eq!(number, 0, "a member that serves goes on serving");
+            assert_eq!(number, 0, "only the first put may fail, while the member starts");
             clock.sleep(Duration::from_millis(20)).await;
         }
     }
-    ask(channel).await;
+    client_fn(channel).await;
     stop.send(()).unwrap();
     member.await.unwrap().unwrap();
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_long_answer_is_the_whole_answer() {
-    serve("long-answer", async |channel| {
+async fn a_large_response_is_complete() {
+    serve("large-response", async |channel| {
         let mut client = KvClient::new(channel);
         let limited = pb::RangeRequest { limit: 170, ..all() };
         let past = pb::RangeRequest { revision: 101, ..all() };
         let keys_only = pb::RangeRequest { keys_only: true, sort_order: 1, ..all() };
-        for (asked, told, count) in
+        for (query, returned, count) in
             [(all(), KEYS, KEYS), (limited, 170, KEYS), (past, 100, 100), (keys_only, KEYS, KEYS)]
         {
-            let found = client.range(asked.clone()).await.unwrap().into_inner();
+            let found = client.range(query.clone()).await.unwrap().into_inner();
             let header = found.header.unwrap();
             assert_eq!(header.revision, KEYS as i64 + 1);
             assert!(header.cluster_id != 0 && header.member_id != 0 && header.raft_term != 0);
-            assert_eq!((found.count, found.more), (count as i64, told < count));
-            let mut expected: Vec<KeyValue> = (0..told).map(kv).collect();
-            if asked.keys_only {
+            assert_eq!((found.count, found.more), (count as i64, returned < count));
+            let mut expected: Vec<KeyValue> = (0..returned).map(kv).collect();
+            if query.keys_only {
                 for kv in &mut expected {
                     kv.value.clear();
                 }
             }
-            assert!(found.kvs == expected, "{asked:?}");
+            assert!(found.kvs == expected, "{query:?}");
         }
     })
     .await;
 }
 
-/// Asks for everything, and reads nothing but the head of the answer.
+/// Requests all keys, and reads only the response headers.
 async fn begin(channel: Channel) -> Result<Response<Body>, Status> {
     begin_call(channel, "Range", all()).await
 }
@@ -114,34 +114,34 @@ async fn begin(channel: Channel) -> Result<Response<Body>, Status> {
 async fn begin_call(
     mut channel: Channel,
     method: &str,
-    asked: impl Message,
+    query: impl Message,
 ) -> Result<Response<Body>, Status> {
     let mut message = BytesMut::new();
     message.put_u8(0);
-    message.put_u32(asked.encoded_len() as u32);
-    asked.encode(&mut message).unwrap();
+    message.put_u32(query.encoded_len() as u32);
+    query.encode(&mut message).unwrap();
     let request = Request::post(format!("/etcdserverpb.KV/{method}"))
         .header("content-type", "application/grpc");
     let request = request.body(Body::new(Full::new(message.freeze()))).unwrap();
     channel.call(request).await
 }
 
-/// Takes a third of an answer, halfway through the server's patience. So the connection outlasts a request's timeout.
-#[expect(clippy::disallowed_methods, reason = "a real member, on real time")]
-async fn take_a_part(answer: &mut Response<Body>) {
+/// Reads a third of a response halfway through the send timeout, so that the connection outlives a request timeout.
+#[expect(clippy::disallowed_methods, reason = "a real member needs the real clock")]
+async fn take_a_part(response: &mut Response<Body>) {
     tokio::time::sleep(Duration::from_millis(2500)).await;
     let mut taken = 0;
     while taken < KEYS * VALUE_BYTES / 3 {
-        taken += answer.body_mut().frame().await.unwrap().unwrap().into_data().unwrap().len();
+        taken += response.body_mut().frame().await.unwrap().unwrap().into_data().unwrap().len();
     }
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn answers_wait_until_clients_have_taken_others() {
-    serve("room", async |channel| {
+async fn large_responses_wait_until_others_have_been_read() {
+    serve("budget", async |channel| {
         let mut client = KvClient::new(channel.clone());
-        // Read as a whole, one of them alone would take all room.
+        // If either response were built in one piece, it alone would exhaust the budget.
         let mut untaken =
             vec![begin(channel.clone()).await.unwrap(), begin(channel).await.unwrap()];
         let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
@@ -157,7 +157,7 @@ async fn answers_wait_until_clients_have_taken_others() {
     .await;
 }
 
-/// A transaction that reads a range so many times.
+/// Returns a transaction that repeats `range` `times` times.
 fn txn(range: pb::RangeRequest, times: usize) -> pb::TxnRequest {
     let op = pb::RequestOp { request: Some(pb::request_op::Request::RequestRange(range)) };
     pb::TxnRequest { success: vec![op; times], ..Default::default() }
@@ -165,15 +165,15 @@ fn txn(range: pb::RangeRequest, times: usize) -> pb::TxnRequest {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-#[expect(clippy::disallowed_methods, reason = "a real member, on real time")]
-async fn the_answer_to_a_transaction_takes_room() {
-    serve("txn-room", async |channel| {
+#[expect(clippy::disallowed_methods, reason = "a real member needs the real clock")]
+async fn a_transaction_response_counts_against_the_budget() {
+    serve("txn-budget", async |channel| {
         let mut client = KvClient::new(channel.clone());
         let untaken = begin_call(channel, "Txn", txn(all(), 2)).await.unwrap();
         let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
         assert_eq!(client.txn(txn(small, 2)).await.unwrap().into_inner().responses.len(), 2);
         let waited = tokio::time::timeout(Duration::from_millis(500), client.txn(txn(all(), 1)));
-        assert!(waited.await.is_err(), "the first answer has all room");
+        assert!(waited.await.is_err(), "the unread response must exhaust the budget");
         drop(untaken);
         assert_eq!(client.txn(txn(all(), 1)).await.unwrap().into_inner().responses.len(), 1);
     })
@@ -182,22 +182,22 @@ async fn the_answer_to_a_transaction_takes_room() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn reads_beyond_their_bytes_are_refused_until_others_are_answered() {
+async fn reads_over_the_byte_limit_are_rejected_until_others_finish() {
     let limit = |limits: &mut Limits| limits.reads_bytes = 4000;
     serve_within("reads-bytes", limit, async |channel| {
-        let ask = async || KvClient::new(channel.clone()).range(all()).await;
-        // Reads of everything wait for room, and keep their shares meanwhile. Three get a share.
+        let client_fn = async || KvClient::new(channel.clone()).range(all()).await;
+        // These reads wait for the response budget while holding their share of `reads_bytes`. Only three fit.
         let untaken = begin_call(channel.clone(), "Txn", txn(all(), 1)).await.unwrap();
-        let mut asked: FuturesUnordered<_> = (0..5).map(|_| ask()).collect();
+        let mut query: FuturesUnordered<_> = (0..5).map(|_| client_fn()).collect();
         for _ in 0..2 {
-            let refused = asked.next().await.unwrap().unwrap_err();
+            let refused = query.next().await.unwrap().unwrap_err();
             assert_eq!(refused.message(), "etcdserver: too many requests");
         }
         drop(untaken);
-        while let Some(found) = asked.next().await {
+        while let Some(found) = query.next().await {
             assert_eq!(found.unwrap().into_inner().kvs.len(), KEYS);
         }
-        assert_eq!(ask().await.unwrap().into_inner().kvs.len(), KEYS);
+        assert_eq!(client_fn().await.unwrap().into_inner().kvs.len(), KEYS);
     })
     .await;
 }

@@ -8,7 +8,7 @@ use mettle_server::transport::Channel;
 
 use super::ranges::serve;
 
-/// Renews a lease until the lease is gone. Returns the newest revision of a successful renewal.
+/// Renews a lease until it no longer exists. Returns the highest revision in a successful response.
 async fn renew(channel: Channel, id: i64) -> i64 {
     let (mut client, mut newest) = (LeaseClient::new(channel), 0);
     loop {

@@ -1,4 +1,4 @@
-//! A value rots under members that run: they fetch that record, and keep their state files.
+//! Corrupts a value on disk while members run. They must fetch that record from a peer and keep their state files.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -13,10 +13,10 @@ use mettle_api::etcdserverpb::{DefragmentRequest, PutRequest, RangeRequest};
 use super::trio::{ATTEMPTS, Member, PAUSE, declare, start};
 
 const VALUE: &[u8] = b"the value that is going to rot";
-const MENDED: &str = "mettle_damage_mended_total{what=\"records\",by=\"peer\"} 1";
+const REPAIRED: &str = "mettle_damage_mended_total{what=\"records\",by=\"peer\"} 1";
 
-/// Waits until the member's file has the value, and says where.
-async fn place(member: &Member, file: &Path) -> u64 {
+/// Waits until [`VALUE`] appears in `file`, and returns its offset.
+async fn value_offset(member: &Member, file: &Path) -> u64 {
     for _ in 0..ATTEMPTS {
         let bytes = fs::read(file).unwrap();
         if let Some(at) = bytes.windows(VALUE.len()).position(|window| window == VALUE) {
@@ -24,7 +24,7 @@ async fn place(member: &Member, file: &Path) -> u64 {
         }
         member.clock.sleep(PAUSE).await;
     }
-    panic!("the value does not come to {}", file.display());
+    panic!("the value was not flushed to {}", file.display());
 }
 
 fn metrics(client: SocketAddr) -> String {
@@ -35,11 +35,11 @@ fn metrics(client: SocketAddr) -> String {
     page
 }
 
-async fn is_mended(member: &Member) -> bool {
+async fn is_repaired(member: &Member) -> bool {
     let client = member.client;
     for _ in 0..ATTEMPTS {
-        assert!(!member.ended.is_finished(), "the member at {client} has ended");
-        if tokio::task::spawn_blocking(move || metrics(client)).await.unwrap().contains(MENDED) {
+        assert!(!member.ended.is_finished(), "the member at {client} exited unexpectedly");
+        if tokio::task::spawn_blocking(move || metrics(client)).await.unwrap().contains(REPAIRED) {
             return true;
         }
         member.clock.sleep(PAUSE).await;
@@ -49,10 +49,10 @@ async fn is_mended(member: &Member) -> bool {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_range_that_meets_a_rotten_record_waits_for_the_repair() {
+async fn a_range_that_reads_a_corrupt_record_waits_for_the_repair() {
     let mut declared = declare("rot-read");
     for (_, config) in &mut declared {
-        // Every read goes to the file, and the scrubber rests for ten minutes.
+        // Disable the value cache, so every read goes to disk. The scrubber stays idle for ten minutes by default.
         config.limits.store.values_bytes = 0;
     }
     let files: Vec<_> = declared.iter().map(|(dir, _)| dir.join("state.redb")).collect();
@@ -61,26 +61,26 @@ async fn a_range_that_meets_a_rotten_record_waits_for_the_repair() {
     let mut kv = KvClient::new(members[0].channel());
     let put = PutRequest { key: "b".into(), value: VALUE.into(), ..PutRequest::default() };
     kv.put(put).await.unwrap();
-    // So many entries make the state durable.
+    // Enough entries to trigger a flush of the store.
     for _ in 0..10 {
         members[0].serves().await;
     }
-    let at = place(&members[0], &files[0]).await;
-    // The record is read from the file once the commit is over. A defragmentation takes its turn behind that.
+    let at = value_offset(&members[0], &files[0]).await;
+    // Reads go to the file only once the flush has finished. A defragmentation queues behind it, so it is a barrier.
     MaintenanceClient::new(members[0].channel()).defragment(DefragmentRequest {}).await.unwrap();
     File::options().write(true).open(&files[0]).unwrap().write_all_at(b"T", at).unwrap();
     let range = RangeRequest { key: "b".into(), ..RangeRequest::default() };
     assert_eq!(kv.range(range).await.unwrap().into_inner().kvs[0].value, VALUE);
-    assert!(is_mended(&members[0]).await);
+    assert!(is_repaired(&members[0]).await);
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn two_members_with_the_same_rotten_record_fetch_it_and_stay_up() {
-    let mut declared = declare("rot-mended");
+async fn two_members_with_the_same_corrupt_record_fetch_it_and_stay_up() {
+    let mut declared = declare("rot-repaired");
     for (_, config) in &mut declared {
         config.limits.scrub_after = PAUSE;
-        // Every read goes to the file.
+        // Disable the value cache, so every read goes to disk.
         config.limits.store.values_bytes = 0;
     }
     let files: Vec<_> = declared.iter().map(|(dir, _)| dir.join("state.redb")).collect();
@@ -88,18 +88,22 @@ async fn two_members_with_the_same_rotten_record_fetch_it_and_stay_up() {
     members[0].serves().await;
     let put = PutRequest { key: "b".into(), value: VALUE.into(), ..PutRequest::default() };
     KvClient::new(members[0].channel()).put(put).await.unwrap();
-    let mut places = Vec::new();
+    let mut offsets = Vec::new();
     for (member, file) in members.iter().zip(&files) {
         member.serves().await;
-        places.push(place(member, file).await);
+        offsets.push(value_offset(member, file).await);
     }
     let inodes = || files.iter().map(|file| fs::metadata(file).unwrap().ino()).collect::<Vec<_>>();
     let before = inodes();
-    for (file, at) in files.iter().zip(places).take(2) {
+    for (file, at) in files.iter().zip(offsets).take(2) {
         File::options().write(true).open(file).unwrap().write_all_at(b"T", at).unwrap();
     }
     for member in &members[..2] {
-        assert!(is_mended(member).await, "the member at {} mends nothing", member.client);
+        assert!(
+            is_repaired(member).await,
+            "the member at {} did not repair the record",
+            member.client
+        );
         let range = RangeRequest { key: "b".into(), ..RangeRequest::default() };
         let read = KvClient::new(member.channel()).range(range).await.unwrap().into_inner();
         assert_eq!(read.kvs[0].value, VALUE);
@@ -107,5 +111,5 @@ async fn two_members_with_the_same_rotten_record_fetch_it_and_stay_up() {
     for member in &members {
         member.serves().await;
     }
-    assert_eq!(inodes(), before, "a state came, in another file");
+    assert_eq!(inodes(), before, "a snapshot replaced a state file");
 }

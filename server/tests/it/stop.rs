@@ -7,7 +7,7 @@ use mettle_server::server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::oneshot;
 
-use super::boot::{config, folder};
+use super::boot::{config, temp_dir};
 use super::ports::free_addr;
 
 #[test]
@@ -16,7 +16,7 @@ async fn a_put_in_flight_at_a_stop_is_acknowledged() {
     const PUT: &str = r#"{"key":"aw=="}"#;
     let config = config(free_addr(), free_addr());
     let to = config.listen_client[0];
-    let platform = real::platform(&folder("drain")).unwrap();
+    let platform = real::platform(&temp_dir("drain")).unwrap();
     let (net, clock) = (platform.net.clone(), platform.clock.clone());
     let (stop, stopped) = oneshot::channel::<()>();
     let member = tokio::spawn(server::run(config, platform, async move {

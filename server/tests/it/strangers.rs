@@ -1,4 +1,4 @@
-//! Whoever answers at a peer's address: only the peer itself can end a member.
+//! Tests that errors from an unrelated server at a peer's address, such as a proxy, do not shut a member down.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -22,15 +22,15 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::ports::free_addrs;
 
-/// A server at a peer's address that refuses every call with one code, like a gateway without a rule for it.
-pub(crate) struct Stranger {
+/// A server at a peer's address that fails every RPC with `code`, like a proxy that has no route for it.
+pub(crate) struct MockPeer {
     pub(crate) code: Code,
-    /// The one answer that it may have.
+    /// If set, the `Standing` RPC succeeds with this response.
     pub(crate) standing: Option<StandingResponse>,
 }
 
-impl Stranger {
-    pub(crate) fn service(self) -> PeerServer<Stranger> {
+impl MockPeer {
+    pub(crate) fn service(self) -> PeerServer<MockPeer> {
         PeerServer::new(self)
     }
 
@@ -40,7 +40,7 @@ impl Stranger {
 }
 
 #[tonic::async_trait]
-impl Peer for Stranger {
+impl Peer for MockPeer {
     async fn stream(&self, _: Request<Streaming<Frame>>) -> Result<Response<StreamEnd>, Status> {
         self.denied()
     }
@@ -107,7 +107,7 @@ pub(crate) fn config(n: usize, peers: &[SocketAddr], client: SocketAddr) -> Conf
 
 #[test(slow)]
 #[tokio::main(flavor = "current_thread")]
-async fn a_gateway_that_denies_everything_ends_nobody() {
+async fn a_proxy_that_denies_everything_stops_no_member() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("strangers");
     let _ = std::fs::remove_dir_all(&dir);
     let (peers, clients) = (free_addrs(3), free_addrs(2));
@@ -115,7 +115,7 @@ async fn a_gateway_that_denies_everything_ends_nobody() {
         (0..3).map(|n| real::platform(&dir.join(n.to_string())).unwrap()).collect();
     let Platform { net, clock, .. } = platforms[2].clone();
     let listener = net.listen(peers[2]).await.unwrap();
-    let gateway = Stranger { code: Code::PermissionDenied, standing: None };
+    let gateway = MockPeer { code: Code::PermissionDenied, standing: None };
     let routes = tonic::service::Routes::new(gateway.service());
     tokio::spawn(serve(listener, routes, clock.clone(), Settings::peer()));
     let members: Vec<_> = (0..2)
@@ -132,8 +132,8 @@ async fn a_gateway_that_denies_everything_ends_nobody() {
         done += u32::from(kv.put(put).await.is_ok());
         clock.sleep(Duration::from_millis(50)).await;
         for member in &members {
-            assert!(!member.is_finished(), "a member ended after {done} puts");
+            assert!(!member.is_finished(), "a member exited after {done} puts");
         }
     }
-    assert!(done > 10, "{done} puts");
+    assert!(done > 10, "only {done} puts succeeded");
 }

@@ -1,4 +1,4 @@
-//! A member is never half alive: a task that is gone ends it, and it stops though its disk hangs.
+//! Tests that a member exits when one of its tasks dies, and that it can be stopped while its disk hangs.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,32 +24,32 @@ use tokio_stream::StreamExt as _;
 use super::ports::free_addr;
 
 pub(crate) const FINE: u8 = 0;
-/// The next work of the store panics.
+/// Fault mode: the next store job panics.
 const STORE_PANICS: u8 = 1;
-/// The store's work never ends.
+/// Fault mode: store jobs hang.
 pub(crate) const STORE_HANGS: u8 = 2;
-/// The next sync of the log panics.
+/// Fault mode: the next WAL fsync panics.
 const SYNC_PANICS: u8 = 3;
-/// The next read of the store panics.
+/// Fault mode: the next store read panics.
 const READ_PANICS: u8 = 4;
-/// The file that tells the next process of damage never opens.
-const WORD_HANGS: u8 = 5;
-/// The member waits for that file.
-const WAITS_FOR_WORD: u8 = 6;
-/// No read of the store ends.
+/// Fault mode: creating the corruption marker file `state.lost` hangs.
+const MARKER_HANGS: u8 = 5;
+/// Set by the disk once the member is blocked on creating the marker file.
+const WAITS_FOR_MARKER: u8 = 6;
+/// Fault mode: store reads hang.
 const READS_HANG: u8 = 7;
-/// So many syncs above this come to an end, and no other.
+/// Fault mode: fsyncs hang. With `SYNCS_HANG + n`, the next `n` fsyncs complete first.
 const SYNCS_HANG: u8 = 100;
-/// One more comes to an end.
+/// Fault mode: one more fsync completes, and later ones hang.
 const SYNC_LEFT: u8 = SYNCS_HANG + 1;
 
-/// A real disk that does as it is told.
-pub(crate) struct Trap {
+/// Wraps a real disk and injects the fault that `mode` selects.
+pub(crate) struct FaultyDisk {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) mode: Arc<AtomicU8>,
 }
 
-impl Disk for Trap {
+impl Disk for FaultyDisk {
     fn list<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, std::io::Result<Vec<String>>> {
         self.disk.list(dir)
     }
@@ -61,14 +61,14 @@ impl Disk for Trap {
         path: &'a str,
         mode: Open,
     ) -> BoxFuture<'a, std::io::Result<Arc<dyn File>>> {
-        let is_word = path == "state.lost" && matches!(mode, Open::Truncate);
-        if is_word && self.mode.load(Ordering::Relaxed) == WORD_HANGS {
-            self.mode.store(WAITS_FOR_WORD, Ordering::Relaxed);
+        let is_marker = path == "state.lost" && matches!(mode, Open::Truncate);
+        if is_marker && self.mode.load(Ordering::Relaxed) == MARKER_HANGS {
+            self.mode.store(WAITS_FOR_MARKER, Ordering::Relaxed);
             return Box::pin(std::future::pending());
         }
         Box::pin(async move {
             let file = self.disk.open(path, mode).await?;
-            Ok(Arc::new(TrapFile { file, mode: self.mode.clone() }) as Arc<dyn File>)
+            Ok(Arc::new(FaultyFile { file, mode: self.mode.clone() }) as Arc<dyn File>)
         })
     }
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> BoxFuture<'a, std::io::Result<()>> {
@@ -88,26 +88,26 @@ impl Disk for Trap {
     }
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         match self.mode.load(Ordering::Relaxed) {
-            STORE_PANICS => self.disk.run(Box::new(|| panic!("planted: the store's work panics"))),
+            STORE_PANICS => self.disk.run(Box::new(|| panic!("injected panic in a store job"))),
             STORE_HANGS => Box::pin(std::future::pending()),
             _ => self.disk.run(work),
         }
     }
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         match self.mode.load(Ordering::Relaxed) {
-            READ_PANICS => self.disk.read(Box::new(|| panic!("planted: a read panics"))),
+            READ_PANICS => self.disk.read(Box::new(|| panic!("injected panic in a store read"))),
             READS_HANG => Box::pin(std::future::pending()),
             _ => self.disk.read(work),
         }
     }
 }
 
-struct TrapFile {
+struct FaultyFile {
     file: Arc<dyn File>,
     mode: Arc<AtomicU8>,
 }
 
-impl File for TrapFile {
+impl File for FaultyFile {
     fn len(&self) -> BoxFuture<'_, std::io::Result<u64>> {
         self.file.len()
     }
@@ -122,7 +122,7 @@ impl File for TrapFile {
     }
     fn sync_data(&self) -> BoxFuture<'_, std::io::Result<()>> {
         match self.mode.load(Ordering::Relaxed) {
-            SYNC_PANICS => panic!("planted: a sync panics"),
+            SYNC_PANICS => panic!("injected panic in fsync"),
             SYNCS_HANG => return Box::pin(std::future::pending()),
             SYNC_LEFT.. => drop(self.mode.fetch_sub(1, Ordering::Relaxed)),
             _ => {}
@@ -142,7 +142,7 @@ struct Served {
     client: SocketAddr,
 }
 
-/// A member alone that has served a put.
+/// Starts a single member and waits until it has served a put.
 async fn serve(name: &str) -> Served {
     let served = start(name, FINE);
     while served.put().await.is_err() {
@@ -151,7 +151,7 @@ async fn serve(name: &str) -> Served {
     served
 }
 
-/// A member alone whose disk is in this mode from the first.
+/// Starts a single member whose disk is in fault mode `mode` from the beginning.
 fn start(name: &str, mode: u8) -> Served {
     start_in(&empty_dir(name), mode)
 }
@@ -174,11 +174,11 @@ fn start_in(dir: &Path, mode: u8) -> Served {
     ];
     let flags = std::iter::once("mettled").chain(flags.into_iter().flatten());
     let mut config = Flags::parse_from(flags).config().unwrap();
-    // Only the store has what a watcher missed.
+    // Disable the cache of recent events, so that an unsynced watcher must read from the store.
     config.limits.watch.recent_bytes = 0;
     let mode = Arc::new(AtomicU8::new(mode));
     let mut platform = real::platform(dir).unwrap();
-    platform.disk = Arc::new(Trap { disk: platform.disk.clone(), mode: mode.clone() });
+    platform.disk = Arc::new(FaultyDisk { disk: platform.disk.clone(), mode: mode.clone() });
     let (stop, stopped) = oneshot::channel::<()>();
     let ended = tokio::spawn(server::run(config, platform.clone(), async move {
         let _ = stopped.await;
@@ -211,7 +211,7 @@ async fn a_member_whose_reads_hang_is_not_alive() {
     let served = serve("reads-hang").await;
     served.mode.store(READS_HANG, Ordering::Relaxed);
     for _ in 0..10 {
-        // After two writes without a read, the next read needs a reader's thread; unless a flush comes between.
+        // After two writes with no read in between, the next read runs on a reader thread, unless a flush intervenes.
         served.put().await.unwrap();
         served.put().await.unwrap();
         let mut probe = served.platform.net.connect(served.client).await.unwrap();
@@ -222,7 +222,7 @@ async fn a_member_whose_reads_hang_is_not_alive() {
             return;
         }
     }
-    panic!("/livez does not read");
+    panic!("/livez did not fail while store reads hang");
 }
 
 #[test]
@@ -243,10 +243,10 @@ async fn a_panic_in_the_log_writer_ends_the_member() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_panic_in_the_pump_ends_the_member() {
+async fn a_panic_in_watch_sync_ends_the_member() {
     let served = serve("pump-panics").await;
     served.mode.store(READ_PANICS, Ordering::Relaxed);
-    // The watcher has missed the first put.
+    // Start at the first put's revision, so that the watcher must read history.
     let create =
         WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
@@ -256,13 +256,13 @@ async fn a_panic_in_the_pump_ends_the_member() {
     let mut client = WatchClient::new(channel);
     let _open = client.watch(requests).await;
     let ended = timeout(&*clock, Duration::from_secs(30), served.ended).await;
-    let is_lost = matches!(ended, Ok(Ok(Err(Fatal::TaskLost { task: "pump of the watchers" }))));
+    let is_lost = matches!(ended, Ok(Ok(Err(Fatal::TaskLost { task: "watch sync" }))));
     assert!(is_lost, "{ended:?}");
 }
 
 #[test(slow)]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_whose_disk_hangs_stops_all_the_same() {
+async fn a_member_whose_disk_hangs_can_be_stopped() {
     let served = serve("disk-hangs").await;
     served.mode.store(STORE_HANGS, Ordering::Relaxed);
     let _ = served.put().await;
@@ -282,22 +282,30 @@ async fn a_member_stops_in_every_phase_of_its_start() {
                 break;
             }
         }
-        assert_eq!(served.mode.load(Ordering::Relaxed), SYNCS_HANG, "{syncs} syncs and no more");
+        assert_eq!(
+            served.mode.load(Ordering::Relaxed),
+            SYNCS_HANG,
+            "startup did not complete {syncs} fsyncs"
+        );
         served.platform.clock.sleep(Duration::from_millis(200)).await;
         served.stop.send(()).unwrap();
         let clock = served.platform.clock.clone();
         let ended = timeout(&*clock, Duration::from_secs(15), served.ended).await;
-        let ended = ended.unwrap_or_else(|_| panic!("it goes on after {syncs} syncs"));
-        assert!(matches!(ended.unwrap(), Ok(()) | Err(Fatal::NotStopped(_))), "{syncs} syncs");
+        let ended = ended
+            .unwrap_or_else(|_| panic!("the member did not stop while hung after {syncs} fsyncs"));
+        assert!(
+            matches!(ended.unwrap(), Ok(()) | Err(Fatal::NotStopped(_))),
+            "unexpected error after {syncs} fsyncs"
+        );
     }
 }
 
 #[test(slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_stops_while_it_leaves_word_of_damage() {
-    let dir = empty_dir("word-hangs");
-    // Only a member that has begun takes such a state for damage.
-    let (first, later) = (start_in(&dir, FINE), empty_dir("word-hangs-later"));
+    let dir = empty_dir("marker-hangs");
+    // An invalid state file counts as corruption only after bootstrap, so get a `members` file from a first run.
+    let (first, later) = (start_in(&dir, FINE), empty_dir("marker-hangs-later"));
     let clock = first.platform.clock.clone();
     while !dir.join("members").exists() {
         assert!(!first.ended.is_finished(), "{:?}", first.ended.await);
@@ -306,13 +314,17 @@ async fn a_member_stops_while_it_leaves_word_of_damage() {
     std::fs::create_dir_all(&later).unwrap();
     std::fs::copy(dir.join("members"), later.join("members")).unwrap();
     std::fs::write(later.join("state.redb"), [7; 8192]).unwrap();
-    let served = start_in(&later, WORD_HANGS);
+    let served = start_in(&later, MARKER_HANGS);
     let waits = async {
-        while served.mode.load(Ordering::Relaxed) != WAITS_FOR_WORD && !served.ended.is_finished() {
+        while served.mode.load(Ordering::Relaxed) != WAITS_FOR_MARKER && !served.ended.is_finished()
+        {
             clock.sleep(Duration::from_millis(20)).await;
         }
     };
-    assert!(timeout(&*clock, Duration::from_mins(1), waits).await.is_ok(), "no word is left");
+    assert!(
+        timeout(&*clock, Duration::from_mins(1), waits).await.is_ok(),
+        "the member did not try to write the corruption marker"
+    );
     assert!(!served.ended.is_finished(), "{:?}", served.ended.await);
     served.stop.send(()).unwrap();
     let ended = timeout(&*clock, Duration::from_secs(30), served.ended).await;

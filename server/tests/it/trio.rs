@@ -1,4 +1,4 @@
-//! Three members in one process: who leads while one of them applies nothing, and how one comes back.
+//! Tests three members in one process: leadership while a member cannot apply entries, and catch-up after downtime.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
@@ -23,12 +23,12 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tonic::Status;
 
-use super::boot::folder;
+use super::boot::temp_dir;
 use super::ports::{free_addr, free_addrs};
 use super::strangers::config;
-use super::tasks::{FINE, STORE_HANGS, Trap};
+use super::tasks::{FINE, FaultyDisk, STORE_HANGS};
 
-/// Attempts, each after a pause, until something is so.
+/// Maximum number of polls for a condition, [`PAUSE`] apart.
 pub(super) const ATTEMPTS: u32 = 400;
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
@@ -46,11 +46,12 @@ impl Member {
         let platform = real::platform(dir).unwrap();
         let Platform { net, clock, disk, .. } = platform.clone();
         let mode = Arc::new(AtomicU8::new(FINE));
-        let platform = Platform { disk: Arc::new(Trap { disk, mode: mode.clone() }), ..platform };
+        let platform =
+            Platform { disk: Arc::new(FaultyDisk { disk, mode: mode.clone() }), ..platform };
         let (stop, stopped) = oneshot::channel::<()>();
         let client = config.listen_client[0];
         let ended = tokio::spawn(server::run(config, platform, async move {
-            // A test that is over stops nobody.
+            // Dropping the sender must not stop the member; only an explicit send does.
             if stopped.await.is_err() {
                 std::future::pending::<()>().await;
             }
@@ -77,26 +78,26 @@ impl Member {
         KvClient::new(self.channel()).put(put).await.map(drop)
     }
 
-    /// Waits until the member has taken a put.
+    /// Waits until a put through this member succeeds.
     pub(super) async fn serves(&self) {
         for _ in 0..ATTEMPTS {
-            assert!(!self.ended.is_finished(), "the member at {} has ended", self.client);
+            assert!(!self.ended.is_finished(), "the member at {} exited unexpectedly", self.client);
             if self.put().await.is_ok() {
                 return;
             }
             self.clock.sleep(PAUSE).await;
         }
-        panic!("the member at {} takes no put", self.client);
+        panic!("the member at {} accepted no put", self.client);
     }
 }
 
-/// Directory and configuration of each member.
+/// Returns the data directory and configuration of each of three members.
 pub(super) fn declare(name: &str) -> Vec<(PathBuf, Config)> {
-    let dir = folder(name);
+    let dir = temp_dir(name);
     let peers = free_addrs(3);
     let member = |n: usize| {
         let config = config(n, &peers, free_addr());
-        // A log that nobody needs is short.
+        // Truncate the log early, unless a follower still needs the entries.
         let config = Config { snapshot_count: 10, snapshot_catchup_entries: 5, ..config };
         (dir.join(n.to_string()), config)
     };
@@ -107,7 +108,7 @@ pub(super) fn start(declared: Vec<(PathBuf, Config)>) -> Vec<Member> {
     declared.into_iter().map(|(dir, config)| Member::start(&dir, config)).collect()
 }
 
-/// The place of the member that leads, if that is another one than `before`.
+/// Waits for a leader other than `before`, and returns its index.
 async fn leader(members: &[Member], before: Option<usize>) -> usize {
     for _ in 0..ATTEMPTS {
         for (n, member) in members.iter().enumerate() {
@@ -117,12 +118,12 @@ async fn leader(members: &[Member], before: Option<usize>) -> usize {
         }
         members[0].clock.sleep(PAUSE).await;
     }
-    panic!("nobody leads but {before:?}");
+    panic!("timed out waiting for a leader other than {before:?}");
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_leader_hands_over_before_its_state_is_written_anew() {
+async fn a_leader_transfers_leadership_before_defragmenting_redb() {
     let mut declared = declare("trio-defragments");
     for (_, config) in &mut declared {
         config.limits.store.is_redb = true;
@@ -158,35 +159,40 @@ async fn a_leader_stays_and_takes_puts_while_its_segments_shrink() {
     };
     tokio::select! {
         biased;
-        Err::<(), Status>(status) = puts => panic!("a put has failed: {status}"),
+        Err::<(), Status>(status) = puts => panic!("a put failed during defragmentation: {status}"),
         done = maintenance.defragment(DefragmentRequest {}) => assert!(done.is_ok(), "{done:?}"),
     }
     member.put().await.unwrap();
     let after = member.status().await.unwrap();
     assert_eq!((after.leader, after.raft_term), (before.leader, before.raft_term));
-    assert!(after.db_size < before.db_size / 2, "{} of {}", after.db_size, before.db_size);
+    assert!(
+        after.db_size < before.db_size / 2,
+        "database size went from {} to {}",
+        before.db_size,
+        after.db_size
+    );
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_leader_whose_state_hangs_hands_over() {
+async fn a_leader_whose_store_hangs_transfers_leadership() {
     let members = start(declare("trio-hangs"));
     let first = leader(&members, None).await;
     members[first].serves().await;
     members[first].mode.store(STORE_HANGS, Ordering::Relaxed);
-    members[(first + 1) % 3].put().await.expect("its log goes on");
+    members[(first + 1) % 3].put().await.expect("the leader's WAL must still commit entries");
     let second = leader(&members, Some(first)).await;
     members[second].put().await.unwrap();
 }
 
-/// The members that stay have another leader meanwhile, who has never heard where the one stands that is away.
+/// Leadership changes during the outage, so the new leader does not know the match index of the member that is down.
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_that_was_away_comes_back_by_the_log() {
+async fn a_restarted_member_catches_up_from_the_log() {
     let mut declared = declare("trio-away");
     let (dir, config) = declared.pop().unwrap();
     let members = start(declared);
-    // Its tasks end with their runtime, and let go of its directory and its ports.
+    // Use a separate runtime: dropping it ends the member's tasks, which releases its directory lock and ports.
     let runtime = Runtime::new().unwrap();
     let away = {
         let _entered = runtime.enter();
@@ -198,15 +204,15 @@ async fn a_member_that_was_away_comes_back_by_the_log() {
     tokio::task::spawn_blocking(|| drop(runtime)).await.unwrap();
     ended.unwrap().unwrap();
     let clock = &members[0].clock;
-    // The others notice that it is away.
+    // Let the other members notice that it is down.
     clock.sleep(3 * config.election_timeout).await;
     let first = leader(&members, None).await;
     for _ in 0..100 {
         members[first].put().await.unwrap();
     }
-    let heir = members[1 - first].status().await.unwrap().header.unwrap().member_id;
+    let transferee = members[1 - first].status().await.unwrap().header.unwrap().member_id;
     let mut maintenance = MaintenanceClient::new(members[first].channel());
-    maintenance.move_leader(MoveLeaderRequest { target_id: heir }).await.unwrap();
+    maintenance.move_leader(MoveLeaderRequest { target_id: transferee }).await.unwrap();
     for _ in 0..100 {
         members[1 - first].put().await.unwrap();
     }
@@ -216,10 +222,10 @@ async fn a_member_that_was_away_comes_back_by_the_log() {
     let back = Member::start(&dir, config);
     for _ in 0..ATTEMPTS {
         if back.status().await.is_some_and(|status| status.raft_applied_index >= last) {
-            assert_eq!(state_file(), before, "a snapshot came, in another file");
+            assert_eq!(state_file(), before, "a snapshot replaced the state file");
             return;
         }
         clock.sleep(PAUSE).await;
     }
-    panic!("it does not come back");
+    panic!("the restarted member did not catch up");
 }

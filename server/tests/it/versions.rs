@@ -1,6 +1,6 @@
-//! Data directories that earlier programs wrote: a member goes on with each, or refuses it by name.
+//! Tests data directories written by earlier versions. Each must either work or be rejected with a specific error.
 //!
-//! `versions/README.md` says what the directories hold, and how to add one.
+//! `versions/README.md` describes the directories and how to add one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,15 +15,15 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
 use tonic::Status;
 
-use super::boot::{config, folder};
+use super::boot::{config, temp_dir};
 use super::ports::free_addr;
 
-/// A value that was put just before the member was killed.
+/// A value that was put just before the member was killed, so it is only in the WAL.
 const TAIL: &[u8] = b"only-in-the-log";
 
-/// A copy of a directory.
+/// Extracts the archive `name` into a temporary directory.
 fn unpacked(name: &str) -> PathBuf {
-    let dir = folder(&format!("version-{name}"));
+    let dir = temp_dir(&format!("version-{name}"));
     std::fs::create_dir_all(&dir).unwrap();
     let file = format!("{}/tests/it/versions/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let tar = Command::new("tar").args(["-xzf", file.as_str(), "-C"]).arg(&dir).status();
@@ -35,28 +35,28 @@ fn state(dir: &Path) -> Vec<u8> {
     std::fs::read(dir.join("state.redb")).unwrap()
 }
 
-/// All keys at a revision; 0 for the last.
+/// Returns all keys at `revision`, or at the current revision for 0.
 async fn all(channel: &Channel, revision: i64) -> Result<Vec<KeyValue>, Status> {
     let (key, range_end) = ("\0".into(), "\0".into());
     let request = pb::RangeRequest { key, range_end, revision, ..Default::default() };
     Ok(KvClient::new(channel.clone()).range(request).await?.into_inner().kvs)
 }
 
-/// The same in words: key and value, the revisions of creation and of the last change, and the version.
-async fn told(channel: &Channel, revision: i64) -> Vec<String> {
-    let tell = |kv: &KeyValue| {
+/// Formats all keys at `revision` as `key=value create_revision..mod_revision vVERSION`.
+async fn describe_all(channel: &Channel, revision: i64) -> Vec<String> {
+    let describe = |kv: &KeyValue| {
         let (key, value) = (kv.key.escape_ascii(), kv.value.escape_ascii());
         format!("{key}={value} {}..{} v{}", kv.create_revision, kv.mod_revision, kv.version)
     };
-    all(channel, revision).await.unwrap().iter().map(tell).collect()
+    all(channel, revision).await.unwrap().iter().map(describe).collect()
 }
 
 async fn has_the_history_and_takes_writes(channel: &Channel) {
     let last = ["a=only-in-the-log 2..8 v4", "b=1 9..9 v1", "leased=1 7..7 v1"];
-    assert_eq!(told(channel, 0).await, last);
-    assert_eq!(told(channel, 6).await, ["a=3 2..5 v3"]);
-    assert_eq!(told(channel, 4).await, ["a=2 2..3 v2", "gone=1 4..4 v1"]);
-    assert_eq!(told(channel, 3).await, ["a=2 2..3 v2"]);
+    assert_eq!(describe_all(channel, 0).await, last);
+    assert_eq!(describe_all(channel, 6).await, ["a=3 2..5 v3"]);
+    assert_eq!(describe_all(channel, 4).await, ["a=2 2..3 v2", "gone=1 4..4 v1"]);
+    assert_eq!(describe_all(channel, 3).await, ["a=2 2..3 v2"]);
     let compacted = all(channel, 2).await.unwrap_err();
     assert!(compacted.message().contains("has been compacted"), "{compacted}");
 
@@ -70,13 +70,13 @@ async fn has_the_history_and_takes_writes(channel: &Channel) {
     leases.lease_revoke(pb::LeaseRevokeRequest { id }).await.unwrap();
     let put = pb::PutRequest { key: "a".into(), value: "new".into(), ..Default::default() };
     KvClient::new(channel.clone()).put(put).await.unwrap();
-    assert_eq!(told(channel, 0).await, ["a=new 2..11 v5", "b=1 9..9 v1"]);
+    assert_eq!(describe_all(channel, 0).await, ["a=new 2..11 v5", "b=1 9..9 v1"]);
 }
 
-async fn goes_on_with(name: &str) {
+async fn starts_from(name: &str) {
     let dir = unpacked(name);
     let has_tail = state(&dir).windows(TAIL.len()).any(|bytes| bytes == TAIL);
-    assert!(!has_tail, "the state has the last writes, so the log would not be needed");
+    assert!(!has_tail, "invalid fixture: the last write must be only in the WAL");
     let config = config(free_addr(), free_addr());
     let platform = real::platform(&dir).unwrap();
     let (net, clock) = (platform.net.clone(), platform.clock.clone());
@@ -96,14 +96,14 @@ async fn goes_on_with(name: &str) {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_goes_on_with_an_earlier_state_in_redb() {
-    goes_on_with("65f18c7-redb").await;
+async fn a_member_starts_from_an_earlier_redb_state_file() {
+    starts_from("65f18c7-redb").await;
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_goes_on_with_an_earlier_state_in_segments() {
-    goes_on_with("a363a93-segments").await;
+async fn a_member_starts_from_an_earlier_segments_state_file() {
+    starts_from("a363a93-segments").await;
 }
 
 #[test]
@@ -112,25 +112,25 @@ async fn a_state_in_a_journal_is_refused_by_name_and_left_as_it_is() {
     let dir = unpacked("65f18c7-journal");
     let before = state(&dir);
     let platform = real::platform(&dir).unwrap();
-    let patience = platform.clock.sleep(Duration::from_mins(1));
-    let ended = server::run(config(free_addr(), free_addr()), platform, patience).await;
+    let deadline = platform.clock.sleep(Duration::from_mins(1));
+    let ended = server::run(config(free_addr(), free_addr()), platform, deadline).await;
     let text = ended.unwrap_err().to_string();
     assert!(text.contains("was written with --state-journal"), "{text}");
-    assert!(state(&dir) == before, "the earlier program must find its state again");
+    assert!(state(&dir) == before, "the rejected state file must be left unchanged");
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn format_1_is_converted_by_snapshot_save_and_at_start_up() {
-    let mettled = |dir: &Path, words: &[&str]| {
+    let mettled = |dir: &Path, arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mettled"));
-        command.env_clear().current_dir(dir).args(words).arg("--data-dir=m1");
+        command.env_clear().current_dir(dir).args(arguments).arg("--data-dir=m1");
         command
     };
     let dir = unpacked("057aa02-one");
     let saved = mettled(&dir, &["snapshot", "save", "saved.db"]).output().unwrap();
     let printed = String::from_utf8_lossy(&saved.stdout);
-    assert_eq!(printed, "saved.db has the store of revision 33\n", "{saved:?}");
+    assert_eq!(printed, "saved saved.db at revision 33\n", "{saved:?}");
 
     let dir = unpacked("057aa02-one");
     let client = free_addr();

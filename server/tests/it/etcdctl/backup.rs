@@ -1,51 +1,55 @@
-//! A snapshot that etcdctl saved begins a new cluster, of this server or of etcd, whichever it was taken from.
+//! Tests saving a snapshot and restoring it into a new cluster, within `mettled` and to and from etcd.
 
-use super::cluster::{Cluster, Program, mettled, wait_until};
+use super::cluster::{Binary, Cluster, mettled, wait_until};
 
-/// All keys with their revisions, but without the answer's header.
+/// Returns all keys with their values and revisions as JSON, without the response header.
 pub(super) fn keys(cluster: &Cluster, more: &[&str]) -> String {
     let all = [&["get", "", "--prefix", "-w", "json"], more].concat();
-    let answer = cluster.etcdctl(&all, "");
-    answer.split_once("\"kvs\"").unwrap_or_else(|| panic!("no keys: {answer}")).1.to_owned()
+    let response = cluster.etcdctl(&all, "");
+    response
+        .split_once("\"kvs\"")
+        .unwrap_or_else(|| panic!("no keys in the response: {response}"))
+        .1
+        .to_owned()
 }
 
-/// etcdctl asks the member for the file.
+/// Saves a snapshot of the running member with etcdctl.
 fn saved_running(cluster: &mut Cluster, file: &str) {
     let saved = cluster.etcdctl(&["snapshot", "save", file], "");
     assert!(saved.contains("Snapshot saved"), "{saved}");
 }
 
-/// The member is killed, and the file made of its data directory.
+/// Kills the member and exports a snapshot from its data directory.
 pub(super) fn saved_killed(cluster: &mut Cluster, file: &str) {
     let directory = cluster.path("m1");
     cluster.kill(0);
     let saved = mettled(&["export", file, "--format=etcd", "--data-dir", &directory]);
-    assert!(saved.starts_with(&format!("{file} has the store of revision ")), "{saved}");
+    assert!(saved.starts_with(&format!("saved {file} at revision ")), "{saved}");
 }
 
-/// The same; a member that runs is left alone, and goes on afterwards.
+/// Checks that an offline save rejects a running member, then kills the member, exports it and restarts it.
 fn saved_stopped(cluster: &mut Cluster, file: &str) {
     let save = ["snapshot", "save", file, "--data-dir", &cluster.path("m1")];
     let refused = mettled(&save);
-    assert!(refused.contains("the member runs: stop it first"), "{refused}");
+    assert!(refused.contains("the member is running: stop it first"), "{refused}");
     saved_killed(cluster, file);
     cluster.start_member(0);
     cluster.wait_until_serving();
 }
 
-fn goes_over(from: Program, to: Program, size: usize, save: fn(&mut Cluster, &str)) {
+fn migrates(from: Binary, to: Binary, size: usize, save: fn(&mut Cluster, &str)) {
     let mut before = Cluster::start(from, 1);
-    let ask = |words: &[&str]| before.etcdctl(words, "");
-    let granted = ask(&["lease", "grant", "3000"]);
-    let lease = granted.split(' ').nth(1).expect("lease ID granted …").to_owned();
+    let run = |args: &[&str]| before.etcdctl(args, "");
+    let granted = run(&["lease", "grant", "3000"]);
+    let lease = granted.split(' ').nth(1).expect("expected `lease ID granted …`").to_owned();
     let with_lease = format!("lease={lease}");
     for n in 0..20 {
-        ask(&["put", &format!("k{n}"), &"v".repeat(n * n * n)]);
+        run(&["put", &format!("k{n}"), &"v".repeat(n * n * n)]);
     }
-    ask(&["del", "k3"]);
-    ask(&["put", "k4", "again", &with_lease]);
-    ask(&["compact", "12"]);
-    ask(&["del", "k5"]);
+    run(&["del", "k3"]);
+    run(&["put", "k4", "again", &with_lease]);
+    run(&["compact", "12"]);
+    run(&["del", "k5"]);
     let file = before.path("backup.db");
     save(&mut before, &file);
     let status = mettled(&["snapshot", "status", &file]);
@@ -59,28 +63,28 @@ fn goes_over(from: Program, to: Program, size: usize, save: fn(&mut Cluster, &st
     assert!(compacted.contains("required revision has been compacted"), "{compacted}");
     let time = after.etcdctl(&["lease", "timetolive", &lease, "--keys"], "");
     assert!(time.contains("TTL(3000s)") && time.contains("[k4]"), "{time}");
-    // Revisions go on where they were.
+    // Revisions continue from the snapshot's.
     let put = after.etcdctl(&["put", "k5", "new", "-w", "json"], "");
     assert!(put.contains("\"revision\":25"), "{put}");
 }
 
 #[test(needs(ETCDCTL))]
-fn a_snapshot_begins_a_new_cluster() {
-    goes_over(Program::Mettled, Program::Mettled, 3, saved_running);
+fn a_snapshot_restores_into_a_new_cluster() {
+    migrates(Binary::Mettled, Binary::Mettled, 3, saved_running);
 }
 
 #[test(needs(ETCDCTL))]
-fn a_member_that_does_not_run_is_saved() {
-    goes_over(Program::Mettled, Program::Mettled, 1, saved_stopped);
+fn a_stopped_member_can_be_exported() {
+    migrates(Binary::Mettled, Binary::Mettled, 1, saved_stopped);
 }
 
 #[test(needs(ETCDCTL))]
-fn what_was_restored_may_start_as_existing() {
-    let before = Cluster::start(Program::Mettled, 1);
+fn restored_members_may_start_as_existing() {
+    let before = Cluster::start(Binary::Mettled, 1);
     assert_eq!(before.etcdctl(&["put", "k", "saved"], ""), "OK\n");
     let file = before.path("backup.db");
     before.etcdctl(&["snapshot", "save", &file], "");
-    let mut after = Cluster::restore(Program::Mettled, 3, &file);
+    let mut after = Cluster::restore(Binary::Mettled, 3, &file);
     let others = ["--initial-cluster-state=existing", "--initial-cluster-token=another"];
     for n in 0..3 {
         after.kill(n);
@@ -94,11 +98,11 @@ fn what_was_restored_may_start_as_existing() {
 }
 
 #[test(needs(ETCD, ETCDCTL))]
-fn what_this_server_holds_goes_over_to_etcd() {
-    goes_over(Program::Mettled, Program::Etcd, 1, saved_running);
+fn a_mettled_snapshot_restores_into_etcd() {
+    migrates(Binary::Mettled, Binary::Etcd, 1, saved_running);
 }
 
 #[test(needs(ETCD, ETCDCTL))]
-fn what_etcd_holds_goes_over_to_this_server() {
-    goes_over(Program::Etcd, Program::Mettled, 3, saved_running);
+fn an_etcd_snapshot_restores_into_mettled() {
+    migrates(Binary::Etcd, Binary::Mettled, 3, saved_running);
 }

@@ -1,24 +1,24 @@
-//! Checks for corruption. One member has a state from another snapshot than the rest. Every checksum of that member is
-//! right, and no client writes: only a check can find the difference.
+//! Tests the corruption checks. One member has a state file from a different snapshot than the others. Its checksums
+//! are valid and no client writes, so only a corruption check can find the difference.
 
 use std::path::Path;
 
-use super::cluster::{Cluster, Program, wait_until};
+use super::cluster::{Binary, Cluster, wait_until};
 
-/// Restores member `n` from a snapshot whose key `k` has this value at revision 2.
+/// Restores member `n` from a snapshot in which key `k` has `value` at revision 2.
 fn restore(cluster: &Cluster, n: usize, value: &str) {
     let file = cluster.path(&format!("{value}.db"));
     if !Path::new(&file).exists() {
-        let source = Cluster::start(Program::Mettled, 1);
+        let source = Cluster::start(Binary::Mettled, 1);
         assert_eq!(source.etcdctl(&["put", "k", value], ""), "OK\n");
         source.etcdctl(&["snapshot", "save", &file], "");
     }
-    cluster.restore_member(n, Program::Mettled, &file, &[]);
+    cluster.restore_member(n, Binary::Mettled, &file, &[]);
 }
 
-/// Members that share one log. The last one applies it to a state with the value "wrong".
+/// Starts members with identical logs. The last member's state file has `k` set to "wrong" instead of "right".
 fn with_a_wrong_state(size: usize, flags: &[&str]) -> Cluster {
-    let (mut cluster, last) = (Cluster::start_some(Program::Mettled, size, 0), size - 1);
+    let (mut cluster, last) = (Cluster::start_some(Binary::Mettled, size, 0), size - 1);
     let (state, wrong) = (cluster.data_dir(last).join("state.redb"), cluster.path("wrong.state"));
     restore(&cluster, last, "wrong");
     std::fs::rename(&state, &wrong).unwrap();
@@ -41,7 +41,7 @@ fn has(cluster: &Cluster, n: usize, value: &str) -> Result<(), ()> {
 }
 
 #[test(needs(ETCDCTL), slow)]
-fn a_member_that_differs_is_repaired_at_its_start_or_in_time() {
+fn a_divergent_member_is_repaired_by_the_initial_or_periodic_check() {
     for flag in ["--experimental-initial-corrupt-check", "--experimental-corrupt-check-time=1s"] {
         let cluster = with_a_wrong_state(3, &[flag]);
         assert_eq!(has(&cluster, 2, "right"), Ok(()), "{flag}: {}", cluster.log(2));
@@ -50,13 +50,17 @@ fn a_member_that_differs_is_repaired_at_its_start_or_in_time() {
 }
 
 #[test(needs(ETCDCTL))]
-fn a_member_that_differs_is_repaired_after_a_compaction() {
+fn a_divergent_member_is_repaired_after_a_compaction() {
     let flags = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"];
     let cluster = with_a_wrong_state(3, &flags);
-    has(&cluster, 2, "wrong").expect("nothing is compared yet");
+    has(&cluster, 2, "wrong")
+        .expect("the wrong value must remain until a compaction triggers the check");
     wait_until(|| cluster.etcdctl(&["compact", "2"], "").contains("compacted")).unwrap();
     assert_eq!(has(&cluster, 2, "right"), Ok(()), "{}", cluster.log(2));
-    assert!(cluster.data_dir(2).join("set-aside").exists(), "the state that differed is kept");
+    assert!(
+        cluster.data_dir(2).join("set-aside").exists(),
+        "the divergent state file must be kept"
+    );
 }
 
 #[test(needs(ETCDCTL))]
@@ -70,13 +74,15 @@ fn the_alarm_is_raised_when_no_quorum_agrees() {
 
 #[test(needs(ETCDCTL))]
 fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
-    let mut cluster = Cluster::start_some(Program::Mettled, 3, 0);
+    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);
     for (n, value) in ["right", "right", "other"].into_iter().enumerate() {
         restore(&cluster, n, value);
         cluster.start_member(n);
     }
     assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
-    let is_refused = || cluster.log(2).contains("another history");
+    // The peers' rejection, or the member's own report of it.
+    let reports = ["another history", "cluster history has diverged"];
+    let is_refused = || reports.iter().any(|report| cluster.log(2).contains(*report));
     assert_eq!(wait_until(is_refused), Ok(()), "{}", cluster.log(2));
     (0..3).for_each(|n| cluster.kill(n));
     cluster.start_member_with(2, &["--force-new-cluster"]);

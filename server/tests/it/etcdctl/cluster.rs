@@ -1,4 +1,4 @@
-//! Real server processes on loopback, and etcdctl against them.
+//! Test harness that runs real server processes on loopback, and etcdctl against them.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -15,51 +15,51 @@ pub(crate) use mettle_testing::needs::on_path;
 
 use crate::ports::free_addrs;
 
-/// How long a cluster may take to serve, and a watch to say what it is asked for.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeout of [`wait_until`].
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The variable of the environment that has the path of an earlier `mettled`.
+/// The environment variable that holds the path of an earlier `mettled` build.
 const EARLIER: &str = "METTLE_EARLIER";
 
 /// Which server to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Program {
-    /// Ours.
+pub(crate) enum Binary {
+    /// The `mettled` built from this tree.
     Mettled,
-    /// An earlier build of ours, which [`EARLIER`] names.
+    /// The earlier `mettled` build that [`EARLIER`] points to.
     Earlier,
-    /// The real one.
+    /// The etcd on `PATH`.
     Etcd,
 }
 
-impl Program {
+impl Binary {
     fn path(self) -> PathBuf {
         match self {
-            Program::Mettled => env!("CARGO_BIN_EXE_mettled").into(),
-            Program::Earlier => {
+            Binary::Mettled => env!("CARGO_BIN_EXE_mettled").into(),
+            Binary::Earlier => {
                 std::env::var_os(EARLIER).expect("the test declares this need").into()
             }
-            Program::Etcd => on_path("etcd").expect("the test declares this need"),
+            Binary::Etcd => on_path("etcd").expect("the test declares this need"),
         }
     }
 }
 
-/// A `mettled` of an earlier commit.
+/// Test prerequisite: a `mettled` built from an earlier commit.
 pub(crate) const EARLIER_BUILD: Need = Need {
     what: "the path of an earlier mettled in METTLE_EARLIER",
     is_met: || std::env::var_os(EARLIER).is_some(),
     is_installed_by_ci: false,
 };
 
-/// Runs a command of `mettled` that ends by itself; answers what it said.
-pub(crate) fn mettled(words: &[&str]) -> String {
-    let output = Command::new(Program::Mettled.path()).env_clear().args(words).output().unwrap();
+/// Runs a `mettled` subcommand to completion. Returns its stdout followed by its stderr.
+pub(crate) fn mettled(arguments: &[&str]) -> String {
+    let output = Command::new(Binary::Mettled.path()).env_clear().args(arguments).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 
-/// A cluster that dies with its value.
+/// A cluster of server processes, which are killed on drop.
 pub(crate) struct Cluster {
-    program: Program,
+    binary: Binary,
     dir: PathBuf,
     members: Vec<Member>,
 }
@@ -68,20 +68,20 @@ struct Member {
     name: String,
     client: SocketAddr,
     peer: SocketAddr,
-    /// Whether it came to a cluster that ran already.
+    /// Whether the member joins an existing cluster instead of being an initial member.
     joined: bool,
     process: Option<Child>,
 }
 
 impl Cluster {
     /// Starts `size` members and waits until all of them serve.
-    pub(crate) fn start(program: Program, size: usize) -> Cluster {
-        Cluster::start_some(program, size, size)
+    pub(crate) fn start(binary: Binary, size: usize) -> Cluster {
+        Cluster::start_some(binary, size, size)
     }
 
     /// Starts the first `started` of `size` members and waits until they serve.
-    pub(crate) fn start_some(program: Program, size: usize, started: usize) -> Cluster {
-        let mut cluster = Cluster::declare(program, size);
+    pub(crate) fn start_some(binary: Binary, size: usize, started: usize) -> Cluster {
+        let mut cluster = Cluster::declare(binary, size);
         for n in 0..started {
             cluster.start_member(n);
         }
@@ -89,20 +89,20 @@ impl Cluster {
         cluster
     }
 
-    /// Begins a cluster with a snapshot that etcdctl saved.
-    pub(crate) fn restore(program: Program, size: usize, file: &str) -> Cluster {
-        Cluster::restored_by(program, program, size, file, &[])
+    /// Starts a cluster restored from the snapshot `file`.
+    pub(crate) fn restore(binary: Binary, size: usize, file: &str) -> Cluster {
+        Cluster::restored_by(binary, binary, size, file, &[])
     }
 
-    /// The same, with the directories that the tool of a perhaps other server has made.
+    /// Like [`Cluster::restore`], but `tool` selects the restore command: etcdctl or `mettled`.
     pub(crate) fn restored_by(
-        tool: Program,
-        program: Program,
+        tool: Binary,
+        binary: Binary,
         size: usize,
         file: &str,
         flags: &[&str],
     ) -> Cluster {
-        let mut cluster = Cluster::declare(program, size);
+        let mut cluster = Cluster::declare(binary, size);
         for n in 0..size {
             cluster.restore_member(n, tool, file, flags);
             cluster.start_member(n);
@@ -111,23 +111,23 @@ impl Cluster {
         cluster
     }
 
-    /// Makes the directory of a member that has not started yet.
-    pub(crate) fn restore_member(&self, n: usize, tool: Program, file: &str, flags: &[&str]) {
-        let program = match tool {
-            Program::Mettled | Program::Earlier => self.program.path(),
-            Program::Etcd => on_path("etcdctl").expect("the test declares this need"),
+    /// Restores the data directory of member `n`, which must not be running.
+    pub(crate) fn restore_member(&self, n: usize, tool: Binary, file: &str, flags: &[&str]) {
+        let binary = match tool {
+            Binary::Mettled | Binary::Earlier => self.binary.path(),
+            Binary::Etcd => on_path("etcdctl").expect("the test declares this need"),
         };
-        let mut restore = Command::new(program);
+        let mut restore = Command::new(binary);
         restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore", file]);
         let restored = restore.args(flags).args(self.identity(n)).output().unwrap();
         assert!(restored.status.success(), "{restored:?}");
     }
 
-    /// A cluster of which no member runs.
-    fn declare(program: Program, size: usize) -> Cluster {
+    /// Allocates names, addresses and a directory for `size` members, without starting them.
+    fn declare(binary: Binary, size: usize) -> Cluster {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
-        let name = format!("{program:?}-{}-{number}", std::process::id());
+        let name = format!("{binary:?}-{}-{number}", std::process::id());
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         std::fs::create_dir_all(&dir).unwrap();
         let addrs = free_addrs(2 * size);
@@ -140,10 +140,10 @@ impl Cluster {
                 process: None,
             })
             .collect();
-        Cluster { program, dir, members }
+        Cluster { binary, dir, members }
     }
 
-    /// The flags that say who a member is.
+    /// Returns the flags that identify member `n`, for both startup and restore.
     fn identity(&self, n: usize) -> Vec<String> {
         let initial: Vec<String> =
             self.members.iter().map(|m| format!("{}=http://{}", m.name, m.peer)).collect();
@@ -157,21 +157,21 @@ impl Cluster {
         ]
     }
 
-    /// Where a file of the cluster lies.
+    /// Returns the path of `name` in the cluster's temporary directory.
     pub(crate) fn path(&self, name: &str) -> String {
         self.dir.join(name).display().to_string()
     }
 
-    /// Starts a member that does not run.
+    /// Starts member `n`, which must not be running.
     pub(crate) fn start_member(&mut self, n: usize) {
         self.start_member_with(n, &[]);
     }
 
-    /// The same, with more flags.
+    /// Starts member `n` with extra flags.
     pub(crate) fn start_member_with(&mut self, n: usize, flags: &[&str]) {
         let identity = self.identity(n);
         let member = &mut self.members[n];
-        assert!(member.process.is_none(), "{} runs", member.name);
+        assert!(member.process.is_none(), "{} is already running", member.name);
         let log = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
@@ -180,7 +180,7 @@ impl Cluster {
         let client = format!("http://{}", member.client);
         let peer = format!("http://{}", member.peer);
         let state = if member.joined { "existing" } else { "new" };
-        let process = Command::new(self.program.path())
+        let process = Command::new(self.binary.path())
             .env_clear()
             .args(identity)
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
@@ -194,61 +194,64 @@ impl Cluster {
         member.process = Some(process);
     }
 
-    /// A member that is to join: `etcdctl member add` it, then start it. Answers its number and its peer URL.
+    /// Allocates a new member and returns its index and peer URL. Run `etcdctl member add` before starting it.
     pub(crate) fn declare_another(&mut self) -> (usize, String) {
-        let [client, peer] = free_addrs(2)[..] else { unreachable!("two were asked for") };
+        let [client, peer] = free_addrs(2)[..] else {
+            unreachable!("two addresses were requested")
+        };
         let n = self.members.len();
         let name = format!("m{}", n + 1);
         self.members.push(Member { name, client, peer, joined: true, process: None });
         (n, format!("http://{peer}"))
     }
 
-    /// Waits until a member has ended by itself; answers what it said.
-    pub(crate) fn last_words(&mut self, n: usize) -> String {
-        let mut process = self.members[n].process.take().expect("it runs");
-        wait_until(|| process.try_wait().unwrap().is_some()).expect("it ends by itself");
+    /// Waits until member `n` exits on its own, and returns its log output.
+    pub(crate) fn wait_for_exit(&mut self, n: usize) -> String {
+        let mut process = self.members[n].process.take().expect("the member is not running");
+        wait_until(|| process.try_wait().unwrap().is_some()).expect("the member did not exit");
         self.log(n)
     }
 
-    /// What a member has logged so far, in all its lives.
+    /// Returns the log output of member `n` so far, across all restarts.
     pub(crate) fn log(&self, n: usize) -> String {
         std::fs::read_to_string(self.dir.join(format!("{}.log", self.members[n].name))).unwrap()
     }
 
-    /// Kills a member as `kill -9` does.
+    /// Kills member `n` with SIGKILL.
     pub(crate) fn kill(&mut self, n: usize) {
-        let mut process = self.members[n].process.take().expect("it runs");
+        let mut process = self.members[n].process.take().expect("the member is not running");
         process.kill().unwrap();
         process.wait().unwrap();
     }
 
-    /// Asks a member to stop, and waits until it has.
+    /// Sends SIGTERM to member `n` and waits until it exits.
     pub(crate) fn stop(&mut self, n: usize) {
         self.signal(n, "-TERM");
-        self.members[n].process.take().expect("it runs").wait().unwrap();
+        self.members[n].process.take().expect("the member is not running").wait().unwrap();
     }
 
-    /// Sends a member a signal, named as `kill` wants it.
+    /// Sends a signal to member `n`. `signal` is an option of `kill`, such as `-STOP`.
     pub(crate) fn signal(&self, n: usize, signal: &str) {
-        let pid = self.members[n].process.as_ref().expect("it runs").id().to_string();
+        let pid =
+            self.members[n].process.as_ref().expect("the member is not running").id().to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
-    /// Members that are started from now on run another program.
-    pub(crate) fn becomes(&mut self, program: Program) {
-        self.program = program;
+    /// Sets the binary for members that are started from now on.
+    pub(crate) fn set_binary(&mut self, binary: Binary) {
+        self.binary = binary;
     }
 
     pub(crate) fn data_dir(&self, n: usize) -> PathBuf {
         self.dir.join(&self.members[n].name)
     }
 
-    /// Takes a killed member's disk away.
+    /// Deletes the data directory of a stopped member.
     pub(crate) fn wipe(&self, n: usize) {
         std::fs::remove_dir_all(self.data_dir(n)).unwrap();
     }
 
-    /// Flips every bit in the middle of what a file of a killed member holds.
+    /// Inverts 4096 bytes in the middle of the used part of a stopped member's `file`.
     pub(crate) fn damage(&self, n: usize, file: &str) {
         let path = self.data_dir(n).join(file);
         let mut bytes = std::fs::read(&path).unwrap();
@@ -259,22 +262,22 @@ impl Cluster {
         std::fs::write(path, bytes).unwrap();
     }
 
-    /// How many members there are.
+    /// Returns the number of members.
     pub(crate) fn size(&self) -> usize {
         self.members.len()
     }
 
-    /// Where clients reach a member.
+    /// Returns the client address of member `n`.
     pub(crate) fn client_addr(&self, n: usize) -> SocketAddr {
         self.members[n].client
     }
 
-    /// What a member tells at `/metrics`.
+    /// Returns the `/metrics` response of member `n`.
     pub(crate) fn metrics(&self, n: usize) -> String {
         get(self.members[n].client, "/metrics")
     }
 
-    /// Waits until every member that runs answers a linearizable read.
+    /// Waits until every running member serves a linearizable read.
     pub(crate) fn wait_until_serving(&self) {
         for n in (0..self.members.len()).filter(|n| self.members[*n].process.is_some()) {
             let endpoint = format!("endpoints={}", self.members[n].client);
@@ -283,11 +286,13 @@ impl Cluster {
                 last = self.etcdctl(&["--command-timeout=2s", &endpoint, "get", "x"], "");
                 !last.contains("Error:")
             })
-            .unwrap_or_else(|()| panic!("{} does not serve: {last}", self.members[n].name));
+            .unwrap_or_else(|()| {
+                panic!("timed out waiting for {} to serve: {last}", self.members[n].name)
+            });
         }
     }
 
-    /// The member that leads.
+    /// Waits for a leader and returns its index.
     pub(crate) fn leader(&self) -> usize {
         let mut leader = None;
         wait_until(|| {
@@ -298,23 +303,23 @@ impl Cluster {
             });
             leader.is_some()
         })
-        .expect("somebody leads");
-        leader.expect("it was found")
+        .expect("timed out waiting for a leader");
+        leader.expect("`wait_until` found a leader")
     }
 
-    /// Runs etcdctl and returns what it printed: its output, and of its errors the last word. Which of both says that
-    /// an endpoint is healthy depends on its version.
+    /// Runs etcdctl and returns its stdout, followed by the error and health lines from its stderr. Which stream
+    /// reports endpoint health depends on the etcdctl version.
     ///
-    /// A word `flag=value` is a flag; the first member answers unless there is one `endpoints=`.
-    pub(crate) fn etcdctl(&self, words: &[&str], stdin: &str) -> String {
+    /// An argument `flag=value` becomes `--flag=value`. Without `endpoints=`, etcdctl connects to the first member.
+    pub(crate) fn etcdctl(&self, arguments: &[&str], stdin: &str) -> String {
         let mut child = self
-            .etcdctl_command(words)
+            .etcdctl_command(arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        child.stdin.take().expect("piped").write_all(stdin.as_bytes()).unwrap();
+        child.stdin.take().expect("stdin is piped").write_all(stdin.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         let mut printed = String::from_utf8_lossy(&output.stdout).into_owned();
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -326,19 +331,19 @@ impl Cluster {
         printed
     }
 
-    /// Runs `etcdctl watch` until it has printed so many lines.
-    pub(crate) fn watch(&self, words: &[&str], lines: usize) -> String {
+    /// Runs `etcdctl watch` until it has printed `lines` lines, and returns its output.
+    pub(crate) fn watch(&self, arguments: &[&str], lines: usize) -> String {
         let output = self.dir.join("watch.out");
         let file = std::fs::File::create(&output).unwrap();
         let mut child = self
-            .etcdctl_command(words)
+            .etcdctl_command(arguments)
             .stdin(Stdio::null())
             .stderr(file.try_clone().unwrap())
             .stdout(file)
             .spawn()
             .unwrap();
         let mut printed = String::new();
-        // Fewer lines than expected are the caller's to complain of.
+        // On a timeout, return the partial output so that the caller's comparison shows what is missing.
         let _ = wait_until(|| {
             printed = std::fs::read_to_string(&output).unwrap();
             printed.lines().count() >= lines
@@ -348,29 +353,29 @@ impl Cluster {
         printed
     }
 
-    fn etcdctl_command(&self, words: &[&str]) -> Command {
+    fn etcdctl_command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3");
-        if !words.iter().any(|word| word.starts_with("endpoints=")) {
+        if !arguments.iter().any(|argument| argument.starts_with("endpoints=")) {
             command.arg(format!("--endpoints={}", self.members[0].client));
         }
-        for word in words {
-            if word.contains('=') && !word.starts_with("--") {
-                command.arg(format!("--{word}"));
+        for argument in arguments {
+            if argument.contains('=') && !argument.starts_with("--") {
+                command.arg(format!("--{argument}"));
             } else {
-                command.arg(word);
+                command.arg(argument);
             }
         }
         command
     }
 
-    /// A channel to a member.
+    /// Returns a gRPC channel to member `n`.
     pub(crate) fn channel(&self, n: usize, net: &Arc<dyn Net>, clock: &Arc<dyn Clock>) -> Channel {
         Channel::new(net.clone(), clock.clone(), self.members[n].client, Settings::client_api())
     }
 }
 
-/// The whole answer to a GET of HTTP/1.1, with its head.
+/// Sends an HTTP/1.1 GET and returns the full response, including the headers.
 pub(crate) fn get(addr: SocketAddr, path: &str) -> String {
     let mut connection = TcpStream::connect(addr).unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n");
@@ -386,7 +391,7 @@ impl Drop for Cluster {
             let _ = process.kill();
             let _ = process.wait();
         }
-        // What a failed test leaves behind is worth a look.
+        // Keep the files of a failed test for debugging.
         if !std::thread::panicking() {
             let _ = std::fs::remove_dir_all(&self.dir);
         }
@@ -395,11 +400,11 @@ impl Drop for Cluster {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "real processes take real time, and there is nothing to wait on but their answers"
+    reason = "real processes can only be polled on the real clock"
 )]
-/// Waits until something is so, for a while.
+/// Polls `done` until it returns true. Fails after [`WAIT_TIMEOUT`].
 pub(crate) fn wait_until(mut done: impl FnMut() -> bool) -> Result<(), ()> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     while Instant::now() < end {
         if done() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! `/metrics` has what etcd's stock dashboard and alerts ask for, and more that others do, as a real etcd has it.
+//! Tests that `/metrics` exports the metrics that common etcd dashboards and alerts use, and compares them with etcd's.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::platform::{Platform, real};
 
-use super::cluster::{Cluster, Program, wait_until};
+use super::cluster::{Binary, Cluster, wait_until};
 
-/// What the queries of etcd's `contrib/mixin` name, but for `grpc_server_handling_seconds`, which etcd itself tells
-/// only with `--metrics=extensive`; and below the blank line what dashboards and alerts of others name.
-const ASKED: [&str; 33] = [
+/// The metrics that etcd's `contrib/mixin` queries, except `grpc_server_handling_seconds`, which etcd exports only
+/// with `--metrics=extensive`. Those below the blank line are used by third-party dashboards and alerts.
+const REQUIRED: [&str; 33] = [
     "etcd_disk_backend_commit_duration_seconds_bucket",
     "etcd_disk_wal_fsync_duration_seconds_bucket",
     "etcd_mvcc_db_total_size_in_bytes",
@@ -47,7 +47,7 @@ const ASKED: [&str; 33] = [
     "os_fd_used",
 ];
 
-/// What each of these counters grows by in the second test.
+/// The expected increase of each counter in `counters_grow_as_etcds_do`.
 const COUNTED: [(&str, u64); 7] = [
     ("etcd_debugging_lease_granted_total", 1),
     ("etcd_debugging_lease_renewed_total", 1),
@@ -60,12 +60,12 @@ const COUNTED: [(&str, u64); 7] = [
 
 #[test(needs(ETCD, ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn a_dashboard_finds_what_it_asks_for() {
+async fn the_metrics_that_dashboards_use_are_exported() {
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("dashboard-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
-    for program in [Program::Etcd, Program::Mettled] {
-        let cluster = Cluster::start(program, 3);
+    for binary in [Binary::Etcd, Binary::Mettled] {
+        let cluster = Cluster::start(binary, 3);
         let leader = cluster.leader();
         let mut client = KvClient::new(cluster.channel(leader, &net, &clock));
         let put = pb::PutRequest { key: "k".into(), ..Default::default() };
@@ -73,28 +73,28 @@ async fn a_dashboard_finds_what_it_asks_for() {
         client.put(pb::PutRequest::default()).await.unwrap_err();
         let mut page = String::new();
         let mut missing = Vec::new();
-        // etcd measures a round trip every few seconds.
+        // etcd samples the peer round-trip time only every few seconds.
         let all = wait_until(|| {
             page = cluster.metrics(leader);
             let names: Vec<&str> =
                 page.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
-            missing = ASKED.into_iter().filter(|name| !names.contains(name)).collect();
+            missing = REQUIRED.into_iter().filter(|name| !names.contains(name)).collect();
             missing.is_empty()
         });
-        assert_eq!(all, Ok(()), "{program:?} does not tell {missing:?}");
+        assert_eq!(all, Ok(()), "{binary:?} does not export {missing:?}");
         let put = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
         for line in [
             format!("grpc_server_started_total{{{put} 2"),
             format!(r#"grpc_server_handled_total{{grpc_code="OK",{put} 1"#),
             format!(r#"grpc_server_handled_total{{grpc_code="InvalidArgument",{put} 1"#),
         ] {
-            assert!(page.lines().any(|told| told == line), "{program:?} does not tell {line}");
+            assert!(page.lines().any(|sample| sample == line), "{binary:?} does not export {line}");
         }
     }
     let _ = std::fs::remove_dir_all(dir);
 }
 
-/// The value of a sample without labels.
+/// Returns the value of a metric that has no labels.
 fn value(cluster: &Cluster, member: usize, name: &str) -> u64 {
     let page = cluster.metrics(member);
     let samples = page.lines().filter_map(|line| line.split_once(' '));
@@ -108,42 +108,42 @@ async fn counters_grow_as_etcds_do() {
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("counters-{}", std::process::id()));
     let Platform { clock, .. } = real::platform(&dir).unwrap();
-    for program in [Program::Etcd, Program::Mettled] {
-        let mut cluster = Cluster::start(program, 3);
+    for binary in [Binary::Etcd, Binary::Mettled] {
+        let mut cluster = Cluster::start(binary, 3);
         let leader = cluster.leader();
         let endpoint = format!("endpoints={}", cluster.client_addr(leader));
-        let ask =
-            |words: &[&str], stdin| cluster.etcdctl(&[&[endpoint.as_str()], words].concat(), stdin);
+        let run =
+            |args: &[&str], stdin| cluster.etcdctl(&[&[endpoint.as_str()], args].concat(), stdin);
         let before = COUNTED.map(|(name, _)| value(&cluster, leader, name));
-        ask(&["get", "a"], "");
-        ask(&["txn"], "\nget b\nget c\n\n\n");
-        let granted = ask(&["lease", "grant", "100"], "");
+        run(&["get", "a"], "");
+        run(&["txn"], "\nget b\nget c\n\n\n");
+        let granted = run(&["lease", "grant", "100"], "");
         let lease = granted.split(' ').nth(1).expect(&granted);
-        ask(&["lease", "keep-alive", "--once", lease], "");
-        ask(&["lease", "revoke", lease], "");
-        ask(&["defrag"], "");
-        ask(&["snapshot", "save", &cluster.path("saved.db")], "");
+        run(&["lease", "keep-alive", "--once", lease], "");
+        run(&["lease", "revoke", lease], "");
+        run(&["defrag"], "");
+        run(&["snapshot", "save", &cluster.path("saved.db")], "");
         for ((name, more), before) in COUNTED.into_iter().zip(before) {
             let grown = value(&cluster, leader, name) - before;
-            assert_eq!(grown, more, "{program:?}: {name}");
+            assert_eq!(grown, more, "{binary:?}: {name}");
         }
-        // A leader may hand over before its state is defragmented.
+        // The leader may have transferred leadership before defragmenting.
         let leader = cluster.leader();
         let endpoint = format!("endpoints={}", cluster.client_addr(leader));
-        // Heartbeats are due every 100 ms, and an election after a second.
+        // The 500 ms pause is longer than the heartbeat interval (100 ms) and shorter than the election timeout (1 s).
         let late = "etcd_server_heartbeat_send_failures_total";
         let before = value(&cluster, leader, late);
         cluster.signal(leader, "-STOP");
         clock.sleep(Duration::from_millis(500)).await;
         cluster.signal(leader, "-CONT");
         let is_counted = wait_until(|| value(&cluster, leader, late) > before);
-        assert_eq!(is_counted, Ok(()), "{program:?}");
+        assert_eq!(is_counted, Ok(()), "{binary:?}");
         for other in (0..3).filter(|n| *n != leader) {
             cluster.kill(other);
         }
         cluster.etcdctl(&["--command-timeout=15s", &endpoint, "get", "a"], "");
         let slow = value(&cluster, leader, "etcd_server_slow_read_indexes_total");
-        assert!(slow > 0, "{program:?}");
+        assert!(slow > 0, "{binary:?}");
     }
     let _ = std::fs::remove_dir_all(dir);
 }

@@ -1,4 +1,4 @@
-//! 100,000 keys with leases and history go from etcd to this server, and back to etcd.
+//! Migrates 100,000 keys with leases and history from etcd to `mettled`, and back.
 
 use std::path::Path;
 
@@ -11,33 +11,33 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 
 use super::backup::saved_killed;
-use super::cluster::{Cluster, Program};
+use super::cluster::{Binary, Cluster};
 
 const KEYS: usize = 100_000;
-/// Every so many-th key is written again, and every other one of these is deleted instead.
+/// One key in this many is changed after the fill, alternately by a put and by a delete.
 const CHANGED: usize = 10;
-/// Every so many-th key hangs on a lease.
+/// One key in this many is attached to a lease.
 const LEASED: usize = 20;
 const LEASES: i64 = 10;
-/// etcd takes no more in one transaction.
+/// etcd's default limit on operations per transaction.
 const OPERATIONS: usize = 128;
-/// Transactions that are on their way at once.
-const AT_ONCE: usize = 16;
-/// All keys are there, and none of their changes.
+/// Number of transactions in flight.
+const IN_FLIGHT: usize = 16;
+/// The revision at which all keys exist and none has been changed.
 const PAST: i64 = KEYS.div_ceil(OPERATIONS) as i64 + 1;
 
-/// What clients get to see of a store.
+/// A summary of a store's client-visible content.
 #[derive(Debug, PartialEq, Eq)]
 struct Content {
     revision: i64,
     now: Digest,
-    /// Some keys, in the revision [`PAST`].
+    /// The first 10,000 keys at revision [`PAST`].
     past: Digest,
-    /// Id and time to live of each lease, and its keys.
+    /// The id, granted TTL and keys of each lease.
     leases: Vec<(i64, i64, Digest)>,
 }
 
-/// How many there are, and the CRC32C of all.
+/// The count and the CRC32C of a sequence of items.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Digest(usize, u32);
 
@@ -65,12 +65,12 @@ fn put(number: usize, value: String) -> Request {
     Request::RequestPut(put)
 }
 
-/// Sends all of these, in transactions.
+/// Sends `requests`, batched into transactions.
 async fn write(channel: &Channel, requests: impl Iterator<Item = Request>) {
     let operations: Vec<_> =
         requests.map(|request| pb::RequestOp { request: Some(request) }).collect();
     let transactions: Vec<_> = operations.chunks(OPERATIONS).collect();
-    for some in transactions.chunks(AT_ONCE) {
+    for some in transactions.chunks(IN_FLIGHT) {
         let sent = some.iter().map(|operations| {
             let txn = pb::TxnRequest { success: operations.to_vec(), ..Default::default() };
             let mut kv = KvClient::new(channel.clone());
@@ -111,8 +111,8 @@ async fn content(cluster: &Cluster, platform: &Platform) -> Content {
     let found = client.lease_leases(pb::LeaseLeasesRequest {}).await.unwrap().into_inner();
     let mut leases = Vec::new();
     for pb::LeaseStatus { id } in found.leases {
-        let asked = pb::LeaseTimeToLiveRequest { id, keys: true };
-        let mut lease = client.lease_time_to_live(asked).await.unwrap().into_inner();
+        let request_ttl = pb::LeaseTimeToLiveRequest { id, keys: true };
+        let mut lease = client.lease_time_to_live(request_ttl).await.unwrap().into_inner();
         lease.keys.sort_unstable();
         leases.push((id, lease.granted_ttl, Digest::of(lease.keys)));
     }
@@ -122,10 +122,10 @@ async fn content(cluster: &Cluster, platform: &Platform) -> Content {
 
 #[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
-async fn a_large_store_goes_over_and_back() {
+async fn a_large_store_migrates_from_etcd_and_back() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("large-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
-    let etcd = Cluster::start(Program::Etcd, 1);
+    let etcd = Cluster::start(Binary::Etcd, 1);
     fill(&etcd.channel(0, &platform.net, &platform.clock)).await;
     let before = content(&etcd, &platform).await;
     assert_eq!((before.now.0, before.past.0), (KEYS - KEYS / CHANGED / 2, 10_000));
@@ -133,11 +133,11 @@ async fn a_large_store_goes_over_and_back() {
     let file = etcd.path("backup.db");
     etcd.etcdctl(&["snapshot", "save", &file], "");
 
-    let mut ours = Cluster::restore(Program::Mettled, 1, &file);
+    let mut ours = Cluster::restore(Binary::Mettled, 1, &file);
     assert_eq!(content(&ours, &platform).await, before);
     let file = ours.path("backup.db");
     saved_killed(&mut ours, &file);
-    let back = Cluster::restore(Program::Etcd, 1, &file);
+    let back = Cluster::restore(Binary::Etcd, 1, &file);
     assert_eq!(content(&back, &platform).await, before);
     drop((etcd, ours, back));
     let _ = std::fs::remove_dir_all(dir);

@@ -1,4 +1,4 @@
-//! No acknowledged write is lost: not when the leader is killed under load, not when all are.
+//! Tests that no acknowledged write was lost when the leader, and then every member, is killed under load.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,12 +12,12 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 use tonic::Request;
 
-use super::cluster::{Cluster, Program};
+use super::cluster::{Binary, Cluster};
 
 const WRITERS: usize = 4;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the writers know.
+/// State shared between the test and the writers.
 #[derive(Default)]
 struct Progress {
     acknowledged: AtomicUsize,
@@ -28,7 +28,7 @@ fn key(writer: usize, number: usize) -> String {
     format!("w{writer}/{number:06}")
 }
 
-/// Puts one key after the other until told to stop; returns the numbers that were acknowledged.
+/// Puts new keys in sequence until stopped. Returns the numbers of the acknowledged keys.
 async fn write(writer: usize, channels: Vec<Channel>, progress: Arc<Progress>) -> Vec<usize> {
     let mut acknowledged = Vec::new();
     let mut at = writer;
@@ -46,21 +46,21 @@ async fn write(writer: usize, channels: Vec<Channel>, progress: Arc<Progress>) -
                 acknowledged.push(number);
                 progress.acknowledged.fetch_add(1, Ordering::Relaxed);
             }
-            // It may have happened; the next member takes the next key.
+            // The outcome is unknown, so continue with the next key on the next member.
             Err(_) => at += 1,
         }
     }
     acknowledged
 }
 
-/// Waits until so many more writes are acknowledged.
+/// Waits until `count` more writes are acknowledged.
 async fn more_writes(progress: &Progress, count: usize, platform: &Platform) {
     let goal = progress.acknowledged.load(Ordering::Relaxed) + count;
     let mut waited = 0;
     while progress.acknowledged.load(Ordering::Relaxed) < goal {
         platform.clock.sleep(Duration::from_millis(20)).await;
         waited += 1;
-        assert!(waited < 3_000, "the cluster takes no writes any more");
+        assert!(waited < 3_000, "the cluster stopped acknowledging writes");
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn all_keys(
 async fn no_acknowledged_write_is_lost_when_members_are_killed() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("load-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
     let channels: Vec<Channel> =
         (0..3).map(|n| cluster.channel(n, &platform.net, &platform.clock)).collect();
     let progress = Arc::new(Progress::default());
@@ -114,7 +114,7 @@ async fn no_acknowledged_write_is_lost_when_members_are_killed() {
 
     let first = all_keys(&cluster, 0, &platform).await;
     for key in &acknowledged {
-        assert_eq!(first.get(key), Some(key), "an acknowledged write is lost");
+        assert_eq!(first.get(key), Some(key), "an acknowledged write was lost");
     }
     for n in 1..3 {
         assert_eq!(all_keys(&cluster, n, &platform).await, first);

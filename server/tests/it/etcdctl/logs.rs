@@ -1,24 +1,24 @@
-//! What an operator reads in the log: who the member is, who leads, and each time that a peer goes and comes back.
+//! Tests that a member logs its identity, the leader, and each disconnect and reconnect of a peer.
 
-use super::cluster::{Cluster, Program, wait_until};
+use super::cluster::{Binary, Cluster, wait_until};
 
 #[test(needs(ETCDCTL))]
-fn the_log_names_members_and_tells_of_each_outage() {
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+fn the_log_names_members_and_reports_each_outage() {
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
     let members = cluster.etcdctl(&["member", "list"], "");
     let id_of = |name: &str| {
         let member = members.lines().find(|line| line.contains(&format!(", {name}, ")));
         member.and_then(|line| line.split(',').next()).expect(&members)
     };
-    let count = |cluster: &Cluster, words: &str| cluster.log(0).matches(words).count();
+    let count = |cluster: &Cluster, text: &str| cluster.log(0).matches(text).count();
     let knows_itself = format!(r#""member":"{}","cluster":""#, id_of("m1"));
     assert_eq!(count(&cluster, &knows_itself), 1, "{}", cluster.log(0));
     let leads = format!(r#""name":"m{}","role":"#, cluster.leader() + 1);
     assert!(count(&cluster, &leads) > 0, "{}", cluster.log(0));
     let [lost, found] = ["peer not reached", "peer reached"]
-        .map(|said| format!(r#""msg":"{said}","to":"{}""#, id_of("m3")));
+        .map(|message| format!(r#""msg":"{message}","to":"{}""#, id_of("m3")));
     for _ in 0..2 {
-        let before = [&lost, &found].map(|said| count(&cluster, said));
+        let before = [&lost, &found].map(|message| count(&cluster, message));
         cluster.kill(2);
         let is_missed = wait_until(|| count(&cluster, &lost) > before[0]);
         assert_eq!(is_missed, Ok(()), "{}", cluster.log(0));

@@ -1,29 +1,29 @@
-//! A cluster goes from an earlier `mettled` to today's or back, one member at a time, and serves all the while.
+//! Tests that a cluster stays available during a rolling upgrade from, or downgrade to, an earlier `mettled`.
 //!
-//! `METTLE_EARLIER` names the earlier program. `../versions/README.md` says which ones were tried.
+//! `METTLE_EARLIER` holds the path of the earlier binary. `../versions/README.md` lists suitable builds.
 
-use super::cluster::{Cluster, EARLIER_BUILD, Program, wait_until};
+use super::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 use super::downgrade::{downgrade, wait_for_version, write_until_recycled};
 
-/// Members compare their states every hundred heartbeats.
+/// Members compare state digests every 100 heartbeats, so short heartbeats make the comparison frequent.
 const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
 
-pub(super) fn at(cluster: &Cluster, n: usize, words: &[&str]) -> String {
+pub(super) fn at(cluster: &Cluster, n: usize, args: &[&str]) -> String {
     let endpoint = format!("endpoints={}", cluster.client_addr(n));
-    cluster.etcdctl(&[&[endpoint.as_str()], words].concat(), "")
+    cluster.etcdctl(&[&[endpoint.as_str()], args].concat(), "")
 }
 
-fn restart(cluster: &mut Cluster, n: usize, program: Program, is_wiped: bool) {
+fn restart(cluster: &mut Cluster, n: usize, binary: Binary, is_wiped: bool) {
     cluster.stop(n);
     if is_wiped {
         cluster.wipe(n);
     }
-    cluster.becomes(program);
+    cluster.set_binary(binary);
     cluster.start_member_with(n, &FLAGS);
     cluster.wait_until_serving();
 }
 
-/// Each member leads in its turn, while each one is given leases and keys. Answers how many keys were added.
+/// Makes each member the leader in turn, and writes leased keys through all members. Returns the number of new keys.
 fn all_lead_and_write(cluster: &Cluster, stage: &str) -> usize {
     const ROUNDS: usize = 12;
     for leader in 0..3 {
@@ -33,7 +33,7 @@ fn all_lead_and_write(cluster: &Cluster, stage: &str) -> usize {
             at(cluster, cluster.leader(), &["move-leader", id]);
             cluster.leader() == leader
         });
-        assert_eq!(leads, Ok(()), "m{} does not lead in stage {stage}", leader + 1);
+        assert_eq!(leads, Ok(()), "m{} did not become the leader in stage {stage}", leader + 1);
         for round in 0..ROUNDS {
             let granted = at(cluster, round % 3, &["lease", "grant", "3600"]);
             let lease = granted.split(' ').nth(1).expect(&granted);
@@ -60,40 +60,49 @@ fn all_agree(cluster: &Cluster, keys: usize) {
 
 #[test(needs(ETCDCTL, EARLIER_BUILD))]
 fn a_cluster_is_upgraded_one_member_at_a_time() {
-    let mut cluster = Cluster::start(Program::Earlier, 3);
+    let mut cluster = Cluster::start(Binary::Earlier, 3);
     for n in 0..3 {
-        restart(&mut cluster, n, Program::Earlier, false);
+        restart(&mut cluster, n, Binary::Earlier, false);
     }
     let mut keys = all_lead_and_write(&cluster, "earlier");
-    // A wiped member takes a state from the others: first today's program from earlier ones, then the other way.
-    for (n, wiped) in [(0, Some(Program::Mettled)), (1, Some(Program::Earlier)), (2, None)] {
-        restart(&mut cluster, n, Program::Mettled, false);
+    // A wiped member fetches a snapshot: first the current binary from the earlier one, then the reverse.
+    for (n, wiped) in [(0, Some(Binary::Mettled)), (1, Some(Binary::Earlier)), (2, None)] {
+        restart(&mut cluster, n, Binary::Mettled, false);
         keys += all_lead_and_write(&cluster, &n.to_string());
         all_agree(&cluster, keys);
-        if let Some(program) = wiped {
-            restart(&mut cluster, 2 * n, program, true);
+        if let Some(binary) = wiped {
+            restart(&mut cluster, 2 * n, binary, true);
             all_agree(&cluster, keys);
         }
     }
-    // Both programs say these words, and each repair says one of them.
+    // Each repair logs exactly one of these messages. The last two are the wording of earlier builds.
     let repairs = |n: usize| {
-        let said = ["state taken from another member", "the state was damaged"];
-        said.iter().map(|words| cluster.log(n).matches(words).count()).sum::<usize>()
+        let messages = [
+            "fetched a snapshot from a peer to repair this member",
+            "the state file was damaged",
+            "state taken from another member",
+            "the state was damaged",
+        ];
+        messages.iter().map(|args| cluster.log(n).matches(args).count()).sum::<usize>()
     };
-    assert_eq!([0, 1, 2].map(repairs), [1, 0, 1], "only the wiped members needed a repair");
+    assert_eq!(
+        [0, 1, 2].map(repairs),
+        [1, 0, 1],
+        "only the wiped members may be repaired, once each"
+    );
 }
 
-/// Needs a program from before recycled segments.
+/// Requires an earlier binary that predates WAL segment recycling.
 #[test(needs(ETCDCTL, EARLIER_BUILD))]
 fn a_cluster_is_downgraded_and_comes_back() {
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
     write_until_recycled(&cluster);
     cluster.stop(0);
-    cluster.becomes(Program::Earlier);
+    cluster.set_binary(Binary::Earlier);
     cluster.start_member(0);
-    let refusal = cluster.last_words(0);
+    let refusal = cluster.wait_for_exit(0);
     assert!(refusal.contains("has format version 3"), "{refusal}");
-    cluster.becomes(Program::Mettled);
+    cluster.set_binary(Binary::Mettled);
     cluster.start_member(0);
     cluster.wait_until_serving();
 
@@ -101,13 +110,13 @@ fn a_cluster_is_downgraded_and_comes_back() {
     let mut keys = 0;
     for n in 0..3 {
         wait_for_version(&cluster, n, "3.6.0");
-        restart(&mut cluster, n, Program::Earlier, false);
+        restart(&mut cluster, n, Binary::Earlier, false);
         keys += all_lead_and_write(&cluster, &n.to_string());
         all_agree(&cluster, keys);
     }
-    // The first member learns the setting from a state that the earlier program sends.
+    // The first member is wiped, so it learns of the downgrade from a snapshot that the earlier binary sends.
     for n in 0..3 {
-        restart(&mut cluster, n, Program::Mettled, n == 0);
+        restart(&mut cluster, n, Binary::Mettled, n == 0);
         wait_for_version(&cluster, n, "3.6.0");
     }
     assert!(downgrade(&cluster, 0, "CANCEL").starts_with("200"));

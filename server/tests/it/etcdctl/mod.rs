@@ -1,10 +1,10 @@
-//! Conformance: the unmodified etcdctl and stock gRPC calls against real `mettled` processes, side by
-//! side with a real etcd where one is installed.
+//! Conformance tests: runs unmodified etcdctl and standard gRPC clients against real `mettled` processes, and compares
+//! the results with a real etcd's.
 //!
-//! The scripts show what etcdctl prints. They were written by running them against etcd; to write them again:
+//! The `.script` files hold the expected etcdctl output, recorded against etcd. To regenerate them:
 //! `UPDATE_GOLDENFILES=1 cargo test -p mettle-server --test it etcd_itself`.
 //!
-//! The programs are those on the `PATH`; with another version there, all of this is compared with that version.
+//! The tests use the `etcd` and `etcdctl` on `PATH`. To compare with another version, put it there.
 
 mod adopted;
 mod backup;
@@ -38,7 +38,7 @@ mod tls_setups;
 mod upgrade;
 
 pub(crate) use cluster::wait_until;
-use cluster::{Cluster, Program};
+use cluster::{Binary, Cluster};
 use script::Etcdctl;
 
 const SCRIPTS: [&str; 2] = [
@@ -47,28 +47,28 @@ const SCRIPTS: [&str; 2] = [
 ];
 
 #[test(needs(ETCDCTL))]
-fn one_member_answers_etcdctl_as_etcd_does() {
-    run_scripts(Program::Mettled);
+fn one_member_responds_to_etcdctl_as_etcd_does() {
+    run_scripts(Binary::Mettled);
 }
 
 #[test(needs(ETCDCTL))]
-fn three_members_answer_etcdctl_as_etcd_does() {
-    let cluster = Cluster::start(Program::Mettled, 3);
+fn three_members_respond_to_etcdctl_as_etcd_does() {
+    let cluster = Cluster::start(Binary::Mettled, 3);
     goldenscript::run(&mut Etcdctl::new(&cluster), SCRIPTS[0]).unwrap();
     every_member_shows_the_cluster(&cluster);
-    every_member_answers_at_its_url(&cluster);
-    leadership_is_handed_over(&cluster);
+    every_member_serves_at_its_url(&cluster);
+    leadership_is_transferred(&cluster);
 }
 
 #[test(needs(ETCD, ETCDCTL))]
 fn etcd_itself_prints_what_the_script_says() {
-    run_scripts(Program::Etcd);
+    run_scripts(Binary::Etcd);
 }
 
-/// Each script with a cluster of its own.
-fn run_scripts(program: Program) {
+/// Runs each script against a new single-member cluster.
+fn run_scripts(binary: Binary) {
     for script in SCRIPTS {
-        let cluster = Cluster::start(program, 1);
+        let cluster = Cluster::start(binary, 1);
         goldenscript::run(&mut Etcdctl::new(&cluster), script).unwrap();
     }
 }
@@ -77,23 +77,23 @@ fn urls(cluster: &Cluster) -> Vec<String> {
     (0..cluster.size()).map(|n| format!("http://{}", cluster.client_addr(n))).collect()
 }
 
-/// `--cluster` takes the URLs that the members advertise. etcdctl 3.4 sends them as `:authority`.
-fn every_member_answers_at_its_url(cluster: &Cluster) {
+/// `--cluster` connects to the advertised client URLs. etcdctl 3.4 sends the full URL as `:authority`.
+fn every_member_serves_at_its_url(cluster: &Cluster) {
     for command in [&["endpoint", "status"][..], &["endpoint", "hashkv"], &["defrag"]] {
-        let mut said = String::new();
-        // A member advertises its URL some time after it serves.
+        let mut output = String::new();
+        // A member publishes its client URL shortly after it starts serving.
         let all = wait_until(|| {
-            said = cluster.etcdctl(&[command, &["--cluster"]].concat(), "");
-            urls(cluster).iter().all(|url| said.contains(url))
+            output = cluster.etcdctl(&[command, &["--cluster"]].concat(), "");
+            urls(cluster).iter().all(|url| output.contains(url))
         });
-        assert_eq!(all, Ok(()), "{command:?} does not reach every member: {said}");
+        assert_eq!(all, Ok(()), "{command:?} does not reach every member: {output}");
     }
 }
 
-fn leadership_is_handed_over(cluster: &Cluster) {
+fn leadership_is_transferred(cluster: &Cluster) {
     let all = format!("endpoints={}", urls(cluster).join(","));
-    // The members' ids, and who leads.
-    let standing = || {
+    // Each member's id, and whether it is the leader.
+    let roles = || {
         let status = cluster.etcdctl(&[&all, "endpoint", "status"], "");
         let members = status.lines().map(|line| {
             let fields: Vec<_> = line.split(", ").collect();
@@ -101,13 +101,13 @@ fn leadership_is_handed_over(cluster: &Cluster) {
         });
         members.collect::<Vec<_>>()
     };
-    let before = standing();
+    let before = roles();
     let (follower, _) = before.iter().find(|(_, leads)| !leads).unwrap();
-    let said = cluster.etcdctl(&[&all, "move-leader", follower], "");
-    assert!(said.contains("Leadership transferred from"), "{said}");
-    assert!(standing().contains(&(follower.clone(), true)), "{:?}", standing());
-    let said = cluster.etcdctl(&[&all, "move-leader", "abcd"], "");
-    assert!(said.contains("etcdserver: bad leader transferee"), "{said}");
+    let output = cluster.etcdctl(&[&all, "move-leader", follower], "");
+    assert!(output.contains("Leadership transferred from"), "{output}");
+    assert!(roles().contains(&(follower.clone(), true)), "{:?}", roles());
+    let output = cluster.etcdctl(&[&all, "move-leader", "abcd"], "");
+    assert!(output.contains("etcdserver: bad leader transferee"), "{output}");
 }
 
 fn every_member_shows_the_cluster(cluster: &Cluster) {
@@ -124,7 +124,7 @@ fn every_member_shows_the_cluster(cluster: &Cluster) {
         leaders += u32::from(fields[4] == "true");
         let health = cluster.etcdctl(&[&endpoint, "endpoint", "health"], "");
         assert!(!health.contains("Error"), "{health}");
-        // A linearizable read before brings the member up to date, so that all hash the same.
+        // A linearizable read brings the member up to date, so that all hashes cover the same revision.
         cluster.etcdctl(&[&endpoint, "get", "a"], "");
         let hash = cluster.etcdctl(&[&endpoint, "endpoint", "hashkv"], "");
         hashes.extend(hash.trim_end().split(", ").nth(1).map(str::to_owned));

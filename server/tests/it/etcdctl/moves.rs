@@ -1,6 +1,6 @@
-//! Members move to other peer URLs, with peers encrypted (docs/decisions/0028).
+//! Tests changing a member's peer URL while peer TLS is enabled.
 //!
-//! The cluster is told first. A member listens at its old address until it is started again, and is found there.
+//! `member update` comes first. Until it restarts, the member listens on its old address, where peers must reach it.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,23 +11,23 @@ use tokio::net::TcpSocket;
 use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify};
 
-/// A busy machine gets so many times the usual patience.
+/// Number of `wait_until` timeouts to allow per command, for busy machines.
 const WAITS_MAX: usize = 4;
 
-/// Three members. Their peers are encrypted and verified; their clients speak in the clear.
+/// Three members with mutual TLS between peers, and plaintext client ports.
 struct Trio {
     dir: PathBuf,
     clients: [SocketAddr; 3],
-    /// Where each member listens for peers, by its flags.
+    /// The peer address in each member's flags.
     peers: [SocketAddr; 3],
-    /// Where each member may move.
+    /// The peer address that each member can move to.
     spare: [SocketAddr; 3],
     members: Members,
     _reserved: Vec<TcpSocket>,
 }
 
-/// An address that no other test gets, even while no member is there. The socket does not listen, so it refuses
-/// connections. Linux lets a member listen beside it.
+/// Reserves an address, so that no other test takes it while it is unused. The socket is bound but not listening, so
+/// connections are refused. With `SO_REUSEADDR`, Linux still lets a member listen on it.
 fn reserve(reserved: &mut Vec<TcpSocket>) -> SocketAddr {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
@@ -38,7 +38,7 @@ fn reserve(reserved: &mut Vec<TcpSocket>) -> SocketAddr {
 }
 
 impl Trio {
-    /// Starts the members and waits until all take part.
+    /// Starts the members and waits until all of them replicate writes.
     fn start(name: &str) -> Trio {
         let name = format!("{name}-{}", std::process::id());
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
@@ -81,49 +81,53 @@ impl Trio {
             .unwrap()
     }
 
-    /// Runs etcdctl against a member until it succeeds and prints what is `wanted`. Answers what it printed.
-    fn ask(&self, n: usize, words: &[&str], wanted: &str) -> String {
+    /// Retries etcdctl against member `n` until it succeeds and its output contains `wanted`. Returns the output.
+    fn run(&self, n: usize, arguments: &[&str], wanted: &str) -> String {
         let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
-        etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(words);
-        let mut said = String::new();
+        etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(arguments);
+        let mut text = String::new();
         let mut is_done = || {
             let output = etcdctl.output().unwrap();
             let succeeds = output.status.success();
             let printed = if succeeds { output.stdout } else { output.stderr };
-            said = String::from_utf8_lossy(&printed).into_owned();
-            succeeds && said.contains(wanted)
+            text = String::from_utf8_lossy(&printed).into_owned();
+            succeeds && text.contains(wanted)
         };
-        let is_answered = (0..WAITS_MAX).any(|_| wait_until(&mut is_done).is_ok());
-        assert!(is_answered, "m{n} to {words:?}: {said}\nlogs: {}", self.dir.display());
-        said
+        let succeeded = (0..WAITS_MAX).any(|_| wait_until(&mut is_done).is_ok());
+        assert!(
+            succeeded,
+            "etcdctl {arguments:?} failed on m{n}: {text}\nlogs: {}",
+            self.dir.display()
+        );
+        text
     }
 
-    /// The id of a member that has not moved yet.
+    /// Returns the id of member `n`, which must not have moved yet.
     fn id(&self, n: usize) -> String {
         let url = format!(" https://{},", self.peers[n]);
-        let list = self.ask(n, &["member", "list"], &url);
+        let list = self.run(n, &["member", "list"], &url);
         let line = list.lines().find(|line| line.contains(&url)).unwrap();
         line.split(", ").next().unwrap().trim().to_owned()
     }
 
-    /// Tells the cluster that these members are at their spare addresses, one right after the other. The last member
-    /// is asked. Waits until every member lists the new URLs, so that no stream of before carries what follows.
+    /// Updates the peer URLs of the `moving` members to their spare addresses, back to back, through the last member.
+    /// Waits until every member lists the new URLs, so that later traffic cannot use a stream from before the update.
     fn announce(&self, moving: &[usize]) {
         let ids: Vec<String> = moving.iter().map(|&n| self.id(n)).collect();
         for (id, &n) in ids.iter().zip(moving) {
             let urls = format!("--peer-urls=https://{}", self.spare[n]);
-            self.ask(2, &["member", "update", id, &urls], "updated in cluster");
+            self.run(2, &["member", "update", id, &urls], "updated in cluster");
         }
         for &n in moving {
             let url = format!(" https://{},", self.spare[n]);
-            for asked in 0..3 {
-                self.ask(asked, &["member", "list"], &url);
+            for via in 0..3 {
+                self.run(via, &["member", "list"], &url);
             }
         }
     }
 
-    /// Kills a member, and starts it with its spare address in its flags.
+    /// Kills member `n` and restarts it on its spare address.
     fn restart_elsewhere(&mut self, n: usize) {
         self.members.0[n].kill().unwrap();
         self.members.0[n].wait().unwrap();
@@ -132,19 +136,19 @@ impl Trio {
         self.members.0[n] = member;
     }
 
-    /// A write through each member succeeds, and each member has all three in its own store.
+    /// Asserts that a write through each member succeeds, and that each member's local store has all three writes.
     fn all_take_part(&self, stage: &str) {
         let keys = [0, 1, 2].map(|n| format!("{stage}/{n}"));
         for (n, key) in keys.iter().enumerate() {
-            self.ask(n, &["put", key, "v"], "OK\n");
+            self.run(n, &["put", key, "v"], "OK\n");
         }
         let all = keys.join("\nv\n");
         for n in 0..3 {
-            self.ask(n, &["get", stage, "--prefix", "--consistency=s"], &all);
+            self.run(n, &["get", stage, "--prefix", "--consistency=s"], &all);
         }
     }
 
-    /// The test has passed. One that fails leaves its files for a look.
+    /// Stops the members and deletes their files. A failed test does not get here, so its files remain.
     fn end(self) {
         drop(self.members);
         let _ = std::fs::remove_dir_all(self.dir);
@@ -155,17 +159,17 @@ impl Trio {
 fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
     let mut trio = Trio::start("one-moves");
     trio.announce(&[0]);
-    trio.all_take_part("told");
+    trio.all_take_part("updated");
     trio.restart_elsewhere(0);
     trio.all_take_part("moved");
     trio.end();
 }
 
-/// No quorum listens where the cluster lists it.
+/// After the update, a majority of the members do not listen on their listed peer URLs.
 #[test(needs(ETCDCTL))]
-fn two_of_three_members_are_told_to_move_and_the_cluster_serves() {
+fn the_cluster_serves_after_two_of_three_peer_urls_are_updated() {
     let trio = Trio::start("two-move");
     trio.announce(&[0, 1]);
-    trio.all_take_part("told");
+    trio.all_take_part("updated");
     trio.end();
 }

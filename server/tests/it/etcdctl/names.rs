@@ -1,7 +1,7 @@
-//! Peers have names, and the addresses behind the names come late and change.
+//! Tests peer URLs with host names that resolve late, or whose addresses change.
 //!
-//! Each member runs in a mount namespace of its own, where a file of the test lies over `/etc/hosts`. The peers are
-//! encrypted, and their certificate has a wildcard: so each member also looks up the name of whoever connects.
+//! Each member runs in its own mount namespace, with a test file mounted over `/etc/hosts`. Peers use TLS with a
+//! wildcard certificate, so each member also does a reverse lookup for every incoming peer connection.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -13,10 +13,10 @@ use mettle_testing::Need;
 
 use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify_for};
-use crate::boot::folder;
+use crate::boot::temp_dir;
 use crate::ports::free_addrs;
 
-/// Lays the files of the working directory over those of the machine, and becomes the program in its arguments.
+/// Shell command that mounts the test's resolver files over the system's, and then executes its arguments.
 const MOUNT: &str =
     r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
 
@@ -27,46 +27,46 @@ const MOUNT_NAMESPACE: Need = Need {
     is_installed_by_ci: false,
 };
 
-/// Three members, of which the last one moves.
+/// Three members, the last of which changes its address.
 struct Named {
     dir: PathBuf,
     clients: Vec<SocketAddr>,
-    /// Only the ports count.
+    /// Only the ports are used.
     peers: Vec<SocketAddr>,
 }
 
 impl Named {
-    /// Nobody knows the name of the last member yet.
+    /// Sets up the files. The last member's host name does not resolve yet.
     fn new() -> Named {
-        let dir = folder(&format!("names-{}", std::process::id()));
+        let dir = temp_dir(&format!("names-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         certify_for(&dir, "member", "*.peers.test", &authority(&dir, "ca"));
-        // No question leaves the machine.
+        // Resolve from the hosts file only, so that no DNS query leaves the machine.
         std::fs::write(dir.join("nsswitch"), "hosts: files\n").unwrap();
         let named = Named { dir, clients: free_addrs(3), peers: free_addrs(3) };
         named.publish("");
         named
     }
 
-    /// Writes the hosts, with one more line. The file stays the same one, since the mounts hold it.
+    /// Rewrites the hosts file with `line` appended. It is written in place, because the bind mounts pin its inode.
     fn publish(&self, line: &str) {
         let hosts = format!("127.0.0.1 m0.peers.test m1.peers.test\n{line}\n");
         std::fs::write(self.dir.join("hosts"), hosts).unwrap();
     }
 
-    /// A program that sees the names of the test.
-    fn inside(&self, program: impl AsRef<OsStr>) -> Command {
+    /// Returns a command that runs `binary` with the test's hosts file.
+    fn inside(&self, binary: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("unshare");
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        command.args(["--map-root-user", "--mount", "sh", "-c", MOUNT, "sh"]).arg(program);
+        command.args(["--map-root-user", "--mount", "sh", "-c", MOUNT, "sh"]).arg(binary);
         command.current_dir(&self.dir).stdin(Stdio::null()).stdout(Stdio::null());
         command
     }
 
-    /// Whether this machine lets a test have names of its own, and more loopback addresses than one.
+    /// Returns whether this machine allows the mount namespace and has more than one loopback address.
     fn is_possible(&self) -> bool {
-        let asked = self.inside("getent").args(["hosts", "m1.peers.test"]).status();
-        asked.is_ok_and(|status| status.success())
+        let lookup = self.inside("getent").args(["hosts", "m1.peers.test"]).status();
+        lookup.is_ok_and(|status| status.success())
             && std::net::TcpListener::bind("127.0.0.2:0").is_ok()
     }
 
@@ -74,7 +74,7 @@ impl Named {
         format!("https://m{n}.peers.test:{}", self.peers[n].port())
     }
 
-    /// Starts a member that listens for peers at this address.
+    /// Starts member `n`, listening for peers on the IP address `address`.
     fn start(&self, n: usize, address: &str) -> Child {
         let cluster = [0, 1, 2].map(|m| format!("m{m}={}", self.url(m))).join(",");
         self.inside(env!("CARGO_BIN_EXE_mettled"))
@@ -89,20 +89,20 @@ impl Named {
             .unwrap()
     }
 
-    /// A write through this member succeeds: the member has reached a quorum, and has heard from it.
+    /// Asserts that a write through member `n` succeeds, which requires two-way contact with a quorum.
     fn takes_part(&self, n: usize) {
         let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
         etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(["put", "k", "v"]);
         let is_written = wait_until(|| etcdctl.output().unwrap().status.success());
-        assert_eq!(is_written, Ok(()), "m{n}; logs: {}", self.dir.display());
+        assert_eq!(is_written, Ok(()), "no put succeeded on m{n}; logs: {}", self.dir.display());
     }
 
-    /// Waits until a member has logged a line with these words.
-    fn logs(&self, n: usize, words: &[&str]) {
+    /// Waits until member `n` has logged a line that contains all of `fragments`.
+    fn logs(&self, n: usize, fragments: &[&str]) {
         let log = || std::fs::read_to_string(self.dir.join(format!("m{n}.log"))).unwrap();
-        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
-        assert_eq!(wait_until(|| log().lines().any(has_all)), Ok(()), "{words:?}: {}", log());
+        let has_all = |line: &str| fragments.iter().all(|fragment| line.contains(fragment));
+        assert_eq!(wait_until(|| log().lines().any(has_all)), Ok(()), "{fragments:?}: {}", log());
     }
 }
 
@@ -117,7 +117,7 @@ fn a_name_is_waited_for_and_followed_to_another_address() {
     named.publish("127.0.0.2 m2.peers.test");
     (0..3).for_each(|n| named.takes_part(n));
 
-    // The others keep running, and nobody tells the cluster.
+    // Change only the address behind the name. The other members keep running, and there is no `member update`.
     members.0[2].kill().unwrap();
     members.0[2].wait().unwrap();
     named.publish("127.0.0.3 m2.peers.test");

@@ -1,4 +1,4 @@
-//! Many clients at once: nobody is refused, nobody hangs, and a killed leader costs one election.
+//! Tests that 64 concurrent clients see no errors or hangs, and that killing the leader stalls them for one election.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,24 +11,24 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::Channel;
 use tonic::{Request, Status};
 
-use super::cluster::{Cluster, Program};
+use super::cluster::{Binary, Cluster};
 
 const CLIENTS: usize = 64;
-/// Longer than a member lets a request wait.
+/// Longer than the server's request timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What came of one client's puts.
+/// The results of one client.
 #[derive(Default)]
-struct Told {
+struct Outcome {
     acknowledged: Vec<String>,
     refused: Vec<Status>,
     slowest: Duration,
 }
 
-/// Puts key after key through one member until told to stop, and reads every tenth.
-#[expect(clippy::disallowed_methods, reason = "real processes take real time")]
-async fn work(client: usize, channel: Channel, stop: Arc<AtomicBool>) -> Told {
-    let mut told = Told::default();
+/// Puts new keys through one member until stopped, and reads back every tenth.
+#[expect(clippy::disallowed_methods, reason = "real processes need the real clock")]
+async fn work(client: usize, channel: Channel, stop: Arc<AtomicBool>) -> Outcome {
+    let mut results = Outcome::default();
     let mut kv = KvClient::new(channel);
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
@@ -41,22 +41,22 @@ async fn work(client: usize, channel: Channel, stop: Arc<AtomicBool>) -> Told {
         request.set_timeout(CALL_TIMEOUT);
         let began = Instant::now();
         match kv.put(request).await {
-            Ok(_) => told.acknowledged.push(key.clone()),
-            Err(status) => told.refused.push(status),
+            Ok(_) => results.acknowledged.push(key.clone()),
+            Err(status) => results.refused.push(status),
         }
         if number % 10 == 0 {
             let mut request = Request::new(RangeRequest { key: key.into(), ..Default::default() });
             request.set_timeout(CALL_TIMEOUT);
-            told.refused.extend(kv.range(request).await.err());
+            results.refused.extend(kv.range(request).await.err());
         }
-        told.slowest = told.slowest.max(began.elapsed());
+        results.slowest = results.slowest.max(began.elapsed());
     }
-    told
+    results
 }
 
 struct Load {
     stop: Arc<AtomicBool>,
-    clients: Vec<tokio::task::JoinHandle<Told>>,
+    clients: Vec<tokio::task::JoinHandle<Outcome>>,
 }
 
 impl Load {
@@ -71,14 +71,14 @@ impl Load {
         Load { stop, clients }
     }
 
-    /// By client.
-    async fn end(self) -> Vec<Told> {
+    /// Stops the clients and returns their results, indexed by client.
+    async fn end(self) -> Vec<Outcome> {
         self.stop.store(true, Ordering::Relaxed);
-        let mut told = Vec::new();
+        let mut results = Vec::new();
         for client in self.clients {
-            told.push(client.await.unwrap());
+            results.push(client.await.unwrap());
         }
-        told
+        results
     }
 }
 
@@ -91,35 +91,35 @@ fn platform(name: &str) -> Platform {
 #[tokio::main(flavor = "current_thread")]
 async fn sixty_four_clients_lose_no_request() {
     let platform = platform("pressure");
-    let cluster = Cluster::start(Program::Mettled, 3);
+    let cluster = Cluster::start(Binary::Mettled, 3);
     let load = Load::start(&cluster, &platform);
     platform.clock.sleep(Duration::from_secs(5)).await;
-    let told = load.end().await;
-    let refused: Vec<&Status> = told.iter().flat_map(|told| &told.refused).collect();
-    assert!(refused.is_empty(), "{} of them: {:?}", refused.len(), refused[0]);
-    let acknowledged: usize = told.iter().map(|told| told.acknowledged.len()).sum();
-    assert!(acknowledged > CLIENTS, "{acknowledged} puts");
+    let results = load.end().await;
+    let refused: Vec<&Status> = results.iter().flat_map(|results| &results.refused).collect();
+    assert!(refused.is_empty(), "{} requests failed, first: {:?}", refused.len(), refused[0]);
+    let acknowledged: usize = results.iter().map(|results| results.acknowledged.len()).sum();
+    assert!(acknowledged > CLIENTS, "only {acknowledged} puts were acknowledged");
 }
 
 #[test(needs(ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn a_killed_leader_under_load_costs_one_election() {
     let platform = platform("pressure-kill");
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
     let load = Load::start(&cluster, &platform);
     platform.clock.sleep(Duration::from_secs(2)).await;
     let leader = cluster.leader();
     cluster.kill(leader);
     platform.clock.sleep(Duration::from_secs(6)).await;
-    let told = load.end().await;
-    for (client, told) in told.iter().enumerate() {
+    let results = load.end().await;
+    for (client, results) in results.iter().enumerate() {
         if client % cluster.size() == leader {
             continue;
         }
-        // The proposals that waited went to the next leader, and the clients heard of nothing.
-        assert!(told.refused.is_empty(), "client {client}: {:?}", told.refused[0]);
-        // An election takes up to two timeouts of a second, and a split vote one more.
-        assert!(told.slowest < Duration::from_secs(5), "client {client}: {:?}", told.slowest);
+        // Pending proposals are resent to the new leader, so clients of the surviving members see no error.
+        assert!(results.refused.is_empty(), "client {client}: {:?}", results.refused[0]);
+        // An election takes up to two election timeouts of 1 s each, and a split vote needs a second election.
+        assert!(results.slowest < Duration::from_secs(5), "client {client}: {:?}", results.slowest);
     }
     cluster.start_member(leader);
     cluster.wait_until_serving();
@@ -129,7 +129,11 @@ async fn a_killed_leader_under_load_costs_one_election() {
     let found = kv.range(all).await.unwrap().into_inner();
     let found: std::collections::BTreeMap<_, _> =
         found.kvs.into_iter().map(|kv| (kv.key, kv.value)).collect();
-    for key in told.iter().flat_map(|told| &told.acknowledged) {
-        assert_eq!(found.get(key.as_bytes()).map(|v| &v[..]), Some(key.as_bytes()), "it is lost");
+    for key in results.iter().flat_map(|results| &results.acknowledged) {
+        assert_eq!(
+            found.get(key.as_bytes()).map(|v| &v[..]),
+            Some(key.as_bytes()),
+            "an acknowledged write was lost"
+        );
     }
 }

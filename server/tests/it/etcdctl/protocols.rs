@@ -1,12 +1,12 @@
-//! `--listen-client-http-urls` parts HTTP from gRPC. No etcd at hand has that flag, so `mettled` is asked alone.
+//! Tests that `--listen-client-http-urls` separates HTTP from gRPC. These tests do not compare with etcd.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use super::cluster::{Cluster, Program, get};
+use super::cluster::{Binary, Cluster, get};
 use crate::ports::free_addr;
 
-/// The whole answer to a POST of HTTP/1.1, with its head.
+/// Sends an HTTP/1.1 POST and returns the full response, including the headers.
 fn post(addr: SocketAddr, path: &str, kind: &str, body: &str) -> String {
     let mut connection = TcpStream::connect(addr).unwrap();
     let head = format!("host: m1\r\nconnection: close\r\ncontent-type: {kind}");
@@ -14,20 +14,20 @@ fn post(addr: SocketAddr, path: &str, kind: &str, body: &str) -> String {
     let request =
         format!("POST {path} HTTP/1.1\r\n{head}\r\ncontent-length: {length}\r\n\r\n{body}");
     connection.write_all(request.as_bytes()).unwrap();
-    let mut answer = Vec::new();
-    connection.read_to_end(&mut answer).unwrap();
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut response = Vec::new();
+    connection.read_to_end(&mut response).unwrap();
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 #[test(needs(ETCDCTL))]
 fn each_address_serves_its_own_protocol() {
-    let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
     let (grpc, http) = (cluster.client_addr(0), free_addr());
     cluster.start_member_with(0, &[&format!("--listen-client-http-urls=http://{http}")]);
     cluster.wait_until_serving();
     assert_eq!(cluster.etcdctl(&["put", "k", "v"], ""), "OK\n");
-    let said = cluster.etcdctl(&[&format!("endpoints={http}"), "put", "k", "w"], "");
-    assert!(said.starts_with("Error:"), "{said}");
+    let output = cluster.etcdctl(&[&format!("endpoints={http}"), "put", "k", "w"], "");
+    assert!(output.starts_with("Error:"), "{output}");
 
     let range = |addr| post(addr, "/v3/kv/range", "application/json", r#"{"key":"aw=="}"#);
     assert!(range(http).contains(r#""value":"dg==""#), "{}", range(http));
@@ -39,7 +39,7 @@ fn each_address_serves_its_own_protocol() {
         assert!(refused.contains("--listen-client-http-urls"), "{refused}");
     }
 
-    // The content type of the other protocol opens no door.
+    // Sending the other protocol's content type must not bypass the separation.
     let call = post(http, "/etcdserverpb.Maintenance/Status", "text/plain", "\0\0\0\0\0");
     assert!(call.starts_with("HTTP/1.1 404"), "{call}");
     let json = post(grpc, "/v3/kv/range", "application/grpc", r#"{"key":"aw=="}"#);
@@ -47,13 +47,13 @@ fn each_address_serves_its_own_protocol() {
 }
 
 #[test]
-fn no_address_stands_in_both_flags() {
-    let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
+fn an_address_in_both_flags_is_rejected() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
     let url = format!("http://localhost:{}", cluster.client_addr(0).port());
     cluster.start_member_with(0, &["--listen-client-http-urls", &url]);
-    let said = cluster.last_words(0);
+    let output = cluster.wait_for_exit(0);
     assert!(
-        said.contains(&url) && said.contains("--listen-client-urls has this address"),
-        "{said}"
+        output.contains(&url) && output.contains("this address is also in --listen-client-urls"),
+        "{output}"
     );
 }

@@ -1,11 +1,11 @@
-//! The smallest quota that anybody is known to set.
+//! Tests the smallest `--quota-backend-bytes` that is known to be in use.
 
-use super::cluster::{Cluster, Program, wait_until};
+use super::cluster::{Binary, Cluster, wait_until};
 
-/// etcd's end-to-end test of alarms gives a member 13 pages.
+/// etcd's end-to-end alarm test sets the quota to 13 pages of 4 KiB.
 #[test(needs(ETCDCTL))]
 fn an_empty_state_fits_into_a_quota_of_53248_bytes() {
-    let mut cluster = Cluster::start_some(Program::Mettled, 1, 0);
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
     cluster.start_member_with(0, &["--quota-backend-bytes=53248"]);
     cluster.wait_until_serving();
     for key in ["a", "b"] {
@@ -14,5 +14,5 @@ fn an_empty_state_fits_into_a_quota_of_53248_bytes() {
     assert_eq!(cluster.etcdctl(&["alarm", "list"], ""), "");
     let large = "v".repeat(16 << 10);
     let is_full = || cluster.etcdctl(&["put", "c", &large], "").contains("database space exceeded");
-    wait_until(is_full).expect("the quota is in force");
+    wait_until(is_full).expect("the quota must be enforced");
 }

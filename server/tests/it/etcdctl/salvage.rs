@@ -1,15 +1,15 @@
-//! `snapshot save --salvage` on damaged data directories.
+//! Tests `snapshot save --salvage` on corrupt data directories.
 
 use std::fs;
 
-use super::cluster::{Cluster, Program, mettled};
+use super::cluster::{Binary, Cluster, mettled};
 
 const SEGMENT: &str = "m1/wal/0000000000000001.wal";
 const STATE: &str = "m1/state.redb";
 
-/// A stopped member at revision 5.
+/// Returns a stopped single-member cluster at revision 5.
 fn stopped() -> Cluster {
-    let mut cluster = Cluster::start(Program::Mettled, 1);
+    let mut cluster = Cluster::start(Binary::Mettled, 1);
     for (key, value) in
         [("a", "first-of-a"), ("a", "second"), ("middle-key", "m"), ("z", "last-of-z")]
     {
@@ -19,7 +19,7 @@ fn stopped() -> Cluster {
     cluster
 }
 
-/// The offsets of a text in a file's content.
+/// Returns the offset of every occurrence of `text` in `bytes`.
 fn offsets(bytes: &[u8], text: &str) -> Vec<usize> {
     let found: Vec<usize> =
         (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())).collect();
@@ -27,7 +27,7 @@ fn offsets(bytes: &[u8], text: &str) -> Vec<usize> {
     found
 }
 
-/// Changes every occurrence of a text in a file.
+/// Flips one bit in every occurrence of `text` in `file`.
 fn damage(cluster: &Cluster, file: &str, text: &str) {
     let mut bytes = fs::read(cluster.path(file)).unwrap();
     for at in offsets(&bytes, text) {
@@ -40,16 +40,16 @@ fn damage(cluster: &Cluster, file: &str, text: &str) {
 fn salvage(cluster: &Cluster) -> String {
     let contents = || [STATE, SEGMENT].map(|file| fs::read(cluster.path(file)).ok());
     let (before, file) = (contents(), cluster.path("out.db"));
-    let said =
+    let output =
         mettled(&["snapshot", "save", "--salvage", &file, "--data-dir", &cluster.path("m1")]);
-    assert!(said.starts_with(&format!("{file} has the store of revision 5\n")), "{said}");
+    assert!(output.starts_with(&format!("saved {file} at revision 5\n")), "{output}");
     assert!(contents().eq(&before), "salvage changed the directory");
-    said
+    output
 }
 
 /// Restores the salvaged file, checks its revision, and returns all keys and values.
 fn restored(cluster: &Cluster) -> String {
-    let restored = Cluster::restore(Program::Mettled, 1, &cluster.path("out.db"));
+    let restored = Cluster::restore(Binary::Mettled, 1, &cluster.path("out.db"));
     let header = restored.etcdctl(&["get", "a", "-w", "json"], "");
     assert!(header.contains("\"revision\":5"), "{header}");
     restored.etcdctl(&["get", "", "--prefix"], "").replace('\n', " ")
@@ -61,9 +61,15 @@ fn damaged_records_are_left_out_and_named() {
     fs::remove_dir_all(cluster.path("m1/wal")).unwrap();
     damage(&cluster, STATE, "first-of-a");
     damage(&cluster, STATE, "last-of-z");
-    let said = salvage(&cluster);
-    assert!(said.contains("\"a\" is damaged at revision 2: its current value is not"), "{said}");
-    assert!(said.contains("\"z\" is damaged at revision 5: its current value is lost"), "{said}");
+    let output = salvage(&cluster);
+    assert!(
+        output.contains("\"a\" is damaged at revision 2: its current value is not"),
+        "{output}"
+    );
+    assert!(
+        output.contains("\"z\" is damaged at revision 5: its current value is lost"),
+        "{output}"
+    );
     assert_eq!(restored(&cluster), "a second middle-key m ");
 }
 
@@ -72,8 +78,8 @@ fn records_are_salvaged_past_a_damaged_outline() {
     let cluster = stopped();
     fs::remove_dir_all(cluster.path("m1/wal")).unwrap();
     damage(&cluster, STATE, "middle-key");
-    let said = salvage(&cluster);
-    assert!(said.contains("unknown keys in revisions 4 to 4"), "{said}");
+    let output = salvage(&cluster);
+    assert!(output.contains("unknown keys in revisions 4 to 4"), "{output}");
     assert_eq!(restored(&cluster), "a second z last-of-z ");
 }
 
@@ -85,14 +91,14 @@ fn a_state_is_salvaged_beside_a_damaged_log_and_a_repair_marker() {
     let plain =
         mettled(&["snapshot", "save", &cluster.path("out.db"), "--data-dir", &cluster.path("m1")]);
     assert!(plain.contains("--salvage"), "{plain}");
-    let said = salvage(&cluster);
-    assert!(said.contains("the log is damaged"), "{said}");
+    let output = salvage(&cluster);
+    assert!(output.contains("the WAL is corrupt"), "{output}");
     assert_eq!(restored(&cluster), "a second middle-key m z last-of-z ");
 }
 
 #[test(needs(ETCDCTL), slow)]
 fn entries_after_damage_in_the_log_continue_an_older_state() {
-    let mut cluster = Cluster::start(Program::Mettled, 1);
+    let mut cluster = Cluster::start(Binary::Mettled, 1);
     for value in ["applied-early", "2", "3"] {
         cluster.etcdctl(&["put", "a", value], "");
     }
@@ -112,7 +118,7 @@ fn entries_after_damage_in_the_log_continue_an_older_state() {
 fn a_missing_state_is_rebuilt_from_the_log() {
     let cluster = stopped();
     fs::remove_file(cluster.path(STATE)).unwrap();
-    let said = salvage(&cluster);
-    assert!(said.contains("rebuilt from the log"), "{said}");
+    let output = salvage(&cluster);
+    assert!(output.contains("rebuilt from the log"), "{output}");
     assert_eq!(restored(&cluster), "a second middle-key m z last-of-z ");
 }

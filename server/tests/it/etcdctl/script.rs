@@ -6,13 +6,13 @@ use goldenscript::{Argument, Command, Context, Runner};
 
 use super::cluster::Cluster;
 
-/// Stands in a script for the lease that was granted last.
+/// Placeholder in a script for the id of the most recently granted lease.
 const LEASE: &str = "LEASE";
-/// Ids of members, clusters and leases have more digits than anything else that is printed.
+/// Minimum length of a member, cluster or lease id. No other hex string in the output is this long.
 const ID_DIGITS: usize = 13;
 
-/// Every command is etcdctl's own; `flag=value` stands for `--flag=value`. The last word of `txn` is
-/// what is typed into it; `watch` ends after `lines=N` lines.
+/// Runs each script command as an etcdctl command; `flag=value` means `--flag=value`. The positional argument of `txn`
+/// is its stdin, and `watch` stops after `lines=N` lines.
 pub(crate) struct Etcdctl<'a> {
     cluster: &'a Cluster,
     lease: String,
@@ -28,20 +28,20 @@ impl Runner for Etcdctl<'_> {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
-        let mut words = vec![command.name.clone()];
+        let mut arguments = vec![command.name.clone()];
         let mut lines = 0;
         let mut stdin = String::new();
         for argument in &command.args {
             match argument {
                 Argument::KeyValue(flag, value) if flag == "lines" => lines = value.parse()?,
-                Argument::KeyValue(flag, value) => words.push(format!("--{flag}={value}")),
+                Argument::KeyValue(flag, value) => arguments.push(format!("--{flag}={value}")),
                 Argument::Positional(typed) if command.name == "txn" => stdin.clone_from(typed),
-                Argument::Positional(word) => words.push(word.clone()),
-                other => return Err(format!("unknown kind of argument {other}").into()),
+                Argument::Positional(word) => arguments.push(word.clone()),
+                other => return Err(format!("unsupported argument {other}").into()),
             }
         }
         let meant: Vec<String> =
-            words.iter().map(|word| word.replace(LEASE, &self.lease)).collect();
+            arguments.iter().map(|word| word.replace(LEASE, &self.lease)).collect();
         let meant: Vec<&str> = meant.iter().map(String::as_str).collect();
         let printed = if command.name == "watch" {
             self.cluster.watch(&meant, lines)
@@ -54,14 +54,14 @@ impl Runner for Etcdctl<'_> {
             lease.split(' ').next().unwrap_or_default().clone_into(&mut self.lease);
         }
         let printed = without_ids(&printed).replace("\n\n", "\n(empty)\n");
-        Ok(format!("$ {}\n{printed}", words.join(" ")))
+        Ok(format!("$ {}\n{printed}", arguments.join(" ")))
     }
 }
 
-/// What was printed without what differs from cluster to cluster, and from one etcdctl to the next.
+/// Masks the parts of the output that vary between clusters or etcdctl versions.
 fn without_ids(printed: &str) -> String {
     let mut kept = printed.to_owned();
-    // etcdctl 3.5 spells these as protobuf does.
+    // etcdctl 3.5 prints the protobuf field names; convert them to the 3.4 spelling.
     for (name, older) in [
         ("response_range", "ResponseRange"),
         ("response_put", "ResponsePut"),

@@ -1,4 +1,4 @@
-//! What etcdctl does not ask for: sizes at the limit, health, and services that are not served yet.
+//! Tests gRPC behaviour that etcdctl does not exercise: size limits, health, streams and unimplemented services.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,21 +15,21 @@ use mettle_server::transport::Channel;
 use tokio_stream::StreamExt as _;
 use tonic::{Code, Request};
 
-use super::cluster::{Cluster, Program};
+use super::cluster::{Binary, Cluster};
 
 const MIB: usize = 1 << 20;
 
 fn start(name: &str) -> (Cluster, Channel, PathBuf) {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
-    let cluster = Cluster::start(Program::Mettled, 1);
+    let cluster = Cluster::start(Binary::Mettled, 1);
     let channel = cluster.channel(0, &platform.net, &platform.clock);
     (cluster, channel, dir)
 }
 
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn requests_are_bounded_and_answers_are_not() {
+async fn request_size_is_limited_and_response_size_is_not() {
     let (cluster, channel, dir) = start("sizes");
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     let put = |key: String, bytes: usize| pb::PutRequest {
@@ -37,7 +37,7 @@ async fn requests_are_bounded_and_answers_are_not() {
         value: vec![b'v'; bytes].into(),
         ..Default::default()
     };
-    // The whole request counts, so that a value of the full size is too large.
+    // The limit applies to the entire request, so a value of exactly that size is too large.
     let refused = client.put(put("k".into(), 3 * MIB / 2)).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert_eq!(refused.message(), "etcdserver: request is too large");
@@ -54,14 +54,14 @@ async fn requests_are_bounded_and_answers_are_not() {
 
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn a_member_is_healthy_and_says_what_it_cannot_do() {
+async fn a_member_reports_health_and_unimplemented_methods() {
     let (cluster, channel, dir) = start("services");
     let mut health = HealthClient::new(channel.clone());
     let whole = HealthCheckRequest::default();
-    let answer = health.check(whole.clone()).await.unwrap().into_inner();
-    assert_eq!(answer.status(), ServingStatus::Serving);
-    let mut told = health.watch(whole).await.unwrap().into_inner();
-    assert_eq!(told.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
+    let response = health.check(whole.clone()).await.unwrap().into_inner();
+    assert_eq!(response.status(), ServingStatus::Serving);
+    let mut updates = health.watch(whole).await.unwrap().into_inner();
+    assert_eq!(updates.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
     let part = HealthCheckRequest { service: "v3lockpb.Lock".into() };
     assert_eq!(health.check(part).await.unwrap_err().code(), Code::NotFound);
     let enable = pb::AuthEnableRequest::default();
@@ -72,34 +72,34 @@ async fn a_member_is_healthy_and_says_what_it_cannot_do() {
     let _ = std::fs::remove_dir_all(dir);
 }
 
-/// clientv3 renews leases on such a stream, and turns to another member when it ends.
+/// clientv3 sets `hasleader` on its keep-alive stream, and switches to another member when the stream fails.
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn who_renews_leases_and_asks_for_a_leader_is_told_when_there_is_none() {
+async fn a_keep_alive_stream_that_requires_a_leader_fails_without_one() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("leader-{}", std::process::id()));
     let platform = real::platform(&dir).unwrap();
-    let mut cluster = Cluster::start(Program::Mettled, 3);
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
     let mut leases = LeaseClient::new(cluster.channel(0, &platform.net, &platform.clock));
     let grant = pb::LeaseGrantRequest { id: 7, ttl: 60 };
     leases.lease_grant(grant).await.unwrap();
     let renewal = pb::LeaseKeepAliveRequest { id: 7 };
     let mut renewals = Request::new(tokio_stream::once(renewal).chain(tokio_stream::pending()));
     renewals.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    let mut answers = leases.lease_keep_alive(renewals).await.unwrap().into_inner();
-    assert_eq!(answers.message().await.unwrap().unwrap().ttl, 60);
+    let mut responses = leases.lease_keep_alive(renewals).await.unwrap().into_inner();
+    assert_eq!(responses.message().await.unwrap().unwrap().ttl, 60);
     cluster.kill(1);
     cluster.kill(2);
-    let ended = timeout(&*platform.clock, Duration::from_secs(20), answers.message()).await;
-    let ended = ended.expect("the stream ends").unwrap_err();
+    let ended = timeout(&*platform.clock, Duration::from_secs(20), responses.message()).await;
+    let ended = ended.expect("the stream must fail without a leader").unwrap_err();
     assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
     drop(cluster);
     let _ = std::fs::remove_dir_all(dir);
 }
 
-/// Some keys, five large values among them, so that several pieces come.
+/// Five of the values are large, so that the stream has several responses.
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn a_range_in_pieces_is_the_same_range() {
+async fn a_streamed_range_equals_the_unary_range() {
     let (cluster, channel, dir) = start("pieces");
     let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     for n in 0..100 {
@@ -112,17 +112,17 @@ async fn a_range_in_pieces_is_the_same_range() {
     let past = pb::RangeRequest { revision: 50, keys_only: true, ..all.clone() };
     let one = pb::RangeRequest { key: "k07".into(), ..Default::default() };
     let counted = pb::RangeRequest { count_only: true, ..all.clone() };
-    for (asked, least) in [(all.clone(), 3), (limited, 2), (past, 2), (one, 1), (counted, 1)] {
-        let whole = kv.range(asked.clone()).await.unwrap().into_inner();
-        let mut stream = kv.range_stream(asked).await.unwrap().into_inner();
+    for (request, least) in [(all.clone(), 3), (limited, 2), (past, 2), (one, 1), (counted, 1)] {
+        let whole = kv.range(request.clone()).await.unwrap().into_inner();
+        let mut stream = kv.range_stream(request).await.unwrap().into_inner();
         let (mut kvs, mut pieces, mut last) = (Vec::new(), 0, pb::RangeResponse::default());
         while let Some(piece) = stream.message().await.unwrap() {
-            assert_eq!(last.header, None, "the last piece alone has a header");
+            assert_eq!(last.header, None, "only the last response may have a header");
             last = piece.range_response.unwrap();
             kvs.extend(std::mem::take(&mut last.kvs));
             pieces += 1;
         }
-        assert!(pieces >= least, "{pieces} pieces");
+        assert!(pieces >= least, "only {pieces} responses");
         assert_eq!(pb::RangeResponse { kvs, ..last }, whole);
     }
     let sorted = pb::RangeRequest { sort_order: 2, ..all };

@@ -1,4 +1,4 @@
-//! Addresses of other kinds: peers behind socket files, and clients with encryption and without at one address.
+//! Tests peers on Unix sockets, and TLS and plaintext clients on the same port.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,7 +8,7 @@ use super::tls::Members;
 use crate::ports::free_addrs;
 
 #[test(needs(ETCDCTL))]
-fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {
+fn peers_use_unix_sockets_and_clients_use_tls_or_plaintext() {
     let dir =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("sockets-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
@@ -18,7 +18,7 @@ fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {
         let peer = format!("unix://m{n}.sock:{n}");
         Command::new(env!("CARGO_BIN_EXE_mettled"))
             .env_clear()
-            // A path of a socket is short: it begins here.
+            // Socket paths have a length limit, so use relative ones.
             .current_dir(&dir)
             .args(["--name", &format!("m{n}"), "--data-dir", &format!("m{n}"), "--auto-tls"])
             .args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients])
@@ -33,17 +33,17 @@ fn peers_meet_at_socket_files_and_clients_come_with_tls_or_without() {
     for addr in &addrs {
         for scheme in ["http", "https"] {
             let endpoint = format!("--endpoints={scheme}://{addr}");
-            let said = |words: &[&str]| {
+            let run = |arguments: &[&str]| {
                 let mut etcdctl =
                     Command::new(on_path("etcdctl").expect("the test declares this need"));
                 let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").arg(&endpoint);
                 let tls = ["--insecure-transport=false", "--insecure-skip-tls-verify"];
                 let etcdctl = etcdctl.args(tls.iter().filter(|_| scheme == "https"));
-                let done = etcdctl.arg("--command-timeout=2s").args(words).output().unwrap();
+                let done = etcdctl.arg("--command-timeout=2s").args(arguments).output().unwrap();
                 String::from_utf8(done.stdout).unwrap()
             };
-            wait_until(|| said(&["put", "k", "v"]) == "OK\n").expect(&endpoint);
-            let status = said(&["endpoint", "status"]);
+            wait_until(|| run(&["put", "k", "v"]) == "OK\n").expect(&endpoint);
+            let status = run(&["endpoint", "status"]);
             assert!(status.starts_with(&format!("{scheme}://{addr}, ")), "{endpoint}: {status}");
         }
     }

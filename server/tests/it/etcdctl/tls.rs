@@ -1,4 +1,4 @@
-//! Encrypted clients and peers: a certificate of the right authority opens the door, and nothing else.
+//! Tests client and peer TLS: only a valid certificate from the trusted CA is accepted.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -11,12 +11,12 @@ use rcgen::{
 use super::cluster::{on_path, wait_until};
 use crate::ports::free_addrs;
 
-/// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by the authority.
+/// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by `authority`.
 pub(super) fn certify(dir: &Path, name: &str, authority: &Issuer<'_, KeyPair>) {
     certify_for(dir, name, "127.0.0.1", authority);
 }
 
-/// The same for another host. The serial number is the length of the certificate's name.
+/// Like [`certify`], but for `host`. The serial number is the length of `name`.
 pub(super) fn certify_for(dir: &Path, name: &str, host: &str, authority: &Issuer<'_, KeyPair>) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
@@ -26,7 +26,7 @@ pub(super) fn certify_for(dir: &Path, name: &str, host: &str, authority: &Issuer
     std::fs::write(dir.join(format!("{name}.key")), key.serialize_pem()).unwrap();
 }
 
-/// Writes the authority's certificate as `NAME.pem`.
+/// Creates a CA and writes its certificate to `NAME.pem`.
 pub(super) fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![]).unwrap();
@@ -36,7 +36,7 @@ pub(super) fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
     Issuer::new(params, key)
 }
 
-/// Processes that end with their test.
+/// Child processes that are killed on drop.
 pub(super) struct Members(pub(super) Vec<Child>);
 
 impl Drop for Members {
@@ -80,33 +80,41 @@ fn clients_and_peers_are_encrypted_and_verified() {
             .unwrap()
     };
     let mut members = Members((0..3).map(|n| start(n, 3, "new")).collect());
-    let ask = |who: &str, endpoint: String, words: &[&str]| {
+    let run = |identity: &str, endpoint: String, arguments: &[&str]| {
         let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
-        let (certificate, key) = (file(&format!("{who}.pem")), file(&format!("{who}.key")));
+        let (certificate, key) =
+            (file(&format!("{identity}.pem")), file(&format!("{identity}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
         let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").args(args);
-        let etcdctl = etcdctl.args(["--endpoints", &endpoint, "--command-timeout=2s"]).args(words);
+        let etcdctl =
+            etcdctl.args(["--endpoints", &endpoint, "--command-timeout=2s"]).args(arguments);
         String::from_utf8(etcdctl.output().unwrap().stdout).unwrap()
     };
-    let put = |who: &str, endpoint: String| ask(who, endpoint, &["put", "k", "v"]) == "OK\n";
+    let put =
+        |identity: &str, endpoint: String| run(identity, endpoint, &["put", "k", "v"]) == "OK\n";
     for n in 0..3 {
         let endpoint = || format!("https://{}", addrs[2 * n]);
-        wait_until(|| put("client", endpoint())).expect("it serves who has a certificate");
+        wait_until(|| put("client", endpoint()))
+            .expect("a client with a trusted certificate must be served");
     }
-    assert!(!put("stranger", format!("https://{}", addrs[0])), "of another authority");
-    assert!(!put("client", format!("http://{}", addrs[0])), "in the clear");
+    assert!(
+        !put("stranger", format!("https://{}", addrs[0])),
+        "a certificate from another CA must be rejected"
+    );
+    assert!(!put("client", format!("http://{}", addrs[0])), "plaintext must be rejected");
 
-    // A member that comes later proves its name, and the others theirs.
+    // A member that joins later and the existing members must verify each other's certificates.
     let urls = format!("--peer-urls=https://{}", addrs[7]);
     let add = ["member", "add", "m3", &urls];
     let is_added =
-        || ask("client", format!("https://{}", addrs[0]), &add).contains("added to cluster");
-    wait_until(is_added).expect("the members have been connected for long enough");
+        || run("client", format!("https://{}", addrs[0]), &add).contains("added to cluster");
+    wait_until(is_added).expect("`member add` must eventually succeed");
     members.0.push(start(3, 4, "existing"));
-    wait_until(|| put("client", format!("https://{}", addrs[6]))).expect("the new member serves");
+    wait_until(|| put("client", format!("https://{}", addrs[6])))
+        .expect("the new member must serve");
 }
 
-/// Writes `crl.pem`, a list with the certificate of this name, or with none.
+/// Writes `crl.pem`, which revokes the certificate called `name`, or is empty for `None`.
 fn revoke(dir: &Path, name: Option<&str>, authority: &Issuer<'_, KeyPair>) {
     let revoked = name.map(|name| RevokedCertParams {
         serial_number: SerialNumber::from(name.len() as u64),
@@ -155,19 +163,20 @@ fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
         .spawn()
         .unwrap();
     let _member = Members(vec![member]);
-    let put = |who: &str| {
+    let put = |identity: &str| {
         let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
-        let (certificate, key) = (file(&format!("{who}.pem")), file(&format!("{who}.key")));
+        let (certificate, key) =
+            (file(&format!("{identity}.pem")), file(&format!("{identity}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
         let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").args(args);
         let args = ["--endpoints", &client, "--command-timeout=2s", "put", "k", "v"];
         etcdctl.args(args).output().unwrap().stdout == b"OK\n"
     };
-    wait_until(|| put("client")).expect("it serves who has the name");
-    assert!(!put("elsewhere"), "the name is another");
-    assert!(put("stolen-one"), "nobody knows yet");
+    wait_until(|| put("client")).expect("a client with an allowed host name must be served");
+    assert!(!put("elsewhere"), "a host name that is not allowed must be rejected");
+    assert!(put("stolen-one"), "the certificate must be accepted until it is revoked");
     revoke(&dir, Some("stolen-one"), &ca);
-    assert!(!put("stolen-one"), "it is on the list");
+    assert!(!put("stolen-one"), "a revoked certificate must be rejected");
     assert!(put("client"));
     let _ = std::fs::remove_dir_all(dir);
 }

@@ -1,14 +1,14 @@
-//! A peer shows a certificate for the address from which it connects. etcd is asked the same beside `mettled`.
+//! Tests that a peer's certificate must match its source address, on both `mettled` and etcd.
 
 use std::path::Path;
 
-use super::cluster::{Cluster, Program, on_path, wait_until};
+use super::cluster::{Binary, Cluster, on_path, wait_until};
 use super::tls::{authority, certify, certify_for};
 use crate::ports::free_addr;
 
-/// A member alone, which listens for peers at an https URL. Answers that URL too.
-fn start(program: Program, more: &[&str]) -> (Cluster, String) {
-    let mut cluster = Cluster::start_some(program, 1, 0);
+/// Starts a single member with an HTTPS peer URL. Also returns that URL.
+fn start(binary: Binary, more: &[&str]) -> (Cluster, String) {
+    let mut cluster = Cluster::start_some(binary, 1, 0);
     let dir = cluster.path("");
     let (dir, url) = (Path::new(&dir), format!("https://{}", free_addr()));
     let ca = authority(dir, "ca");
@@ -27,37 +27,42 @@ fn start(program: Program, more: &[&str]) -> (Cluster, String) {
     (cluster, url)
 }
 
-/// Whether the address for peers gives any answer of HTTP to this certificate.
-fn is_answered(cluster: &Cluster, url: &str, who: &str) -> bool {
+/// Returns whether the peer port sends any HTTP response to a client that presents the certificate `certificate`.
+fn gets_response(cluster: &Cluster, url: &str, certificate: &str) -> bool {
     let mut curl =
         std::process::Command::new(on_path("curl").expect("the test declares this need"));
-    // The certificates here have the subject of their authority, so OpenSSL would not believe the member.
+    // `--insecure`, because OpenSSL rejects these test certificates: they have the same subject as their CA.
     curl.env_clear().args(["--http1.1", "--max-time", "60", "--insecure"]);
-    curl.args(["--cert", &cluster.path(&format!("{who}.pem"))]);
-    curl.args(["--key", &cluster.path(&format!("{who}.key"))]);
+    curl.args(["--cert", &cluster.path(&format!("{certificate}.pem"))]);
+    curl.args(["--key", &cluster.path(&format!("{certificate}.key"))]);
     curl.arg(format!("{url}/version")).output().unwrap().status.success()
 }
 
 #[test(needs(CURL, ETCD, ETCDCTL))]
 fn a_peer_with_the_certificate_of_another_address_is_refused() {
-    for program in [Program::Mettled, Program::Etcd] {
-        let (cluster, url) = start(program, &[]);
-        for (who, passes) in [("here", true), ("named", true), ("elsewhere", false)] {
-            assert_eq!(is_answered(&cluster, &url, who), passes, "{program:?}: {who}");
+    for binary in [Binary::Mettled, Binary::Etcd] {
+        let (cluster, url) = start(binary, &[]);
+        for (certificate, passes) in [("here", true), ("named", true), ("elsewhere", false)] {
+            assert_eq!(
+                gets_response(&cluster, &url, certificate),
+                passes,
+                "{binary:?}: {certificate}"
+            );
         }
-        if program == Program::Mettled {
-            let words = ["from 127.0.0.1", "for 127.0.0.9", "--peer-skip-client-san-verification"];
-            let tells = |line: &str| words.iter().all(|word| line.contains(word));
-            let is_told = wait_until(|| cluster.log(0).lines().any(tells));
-            assert_eq!(is_told, Ok(()), "{}", cluster.log(0));
+        if binary == Binary::Mettled {
+            let fragments =
+                ["from 127.0.0.1", "for 127.0.0.9", "--peer-skip-client-san-verification"];
+            let has_all = |line: &str| fragments.iter().all(|fragment| line.contains(fragment));
+            let is_logged = wait_until(|| cluster.log(0).lines().any(has_all));
+            assert_eq!(is_logged, Ok(()), "{}", cluster.log(0));
         }
     }
 }
 
 #[test(needs(CURL, ETCD, ETCDCTL))]
 fn a_flag_lets_a_peer_in_from_any_address() {
-    for program in [Program::Mettled, Program::Etcd] {
-        let (cluster, url) = start(program, &["--experimental-peer-skip-client-san-verification"]);
-        assert!(is_answered(&cluster, &url, "elsewhere"), "{program:?}");
+    for binary in [Binary::Mettled, Binary::Etcd] {
+        let (cluster, url) = start(binary, &["--experimental-peer-skip-client-san-verification"]);
+        assert!(gets_response(&cluster, &url, "elsewhere"), "{binary:?}");
     }
 }

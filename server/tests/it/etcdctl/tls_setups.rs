@@ -1,4 +1,4 @@
-//! Other ways to TLS than flags with files: certificates that members make up, and variables of the environment.
+//! Tests TLS configured by `--auto-tls`, `--peer-auto-tls` and environment variables.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::cluster::{on_path, wait_until};
 use super::tls::{Members, authority, certify};
-use crate::boot::folder;
+use crate::boot::temp_dir;
 use crate::ports::free_addrs;
 
-/// A member that serves clients at an https URL. Its data and its log lie in `dir`.
+/// Returns the command for a member with an HTTPS client URL. Its data and log output go in `dir`.
 fn member(dir: &Path, name: &str, client: SocketAddr, peer: &str) -> Command {
     let client = format!("https://{client}");
     let mut command = Command::new(env!("CARGO_BIN_EXE_mettled"));
@@ -27,34 +27,34 @@ fn member(dir: &Path, name: &str, client: SocketAddr, peer: &str) -> Command {
     command
 }
 
-/// Asks over TLS until etcdctl prints what is expected. `trust` is the flag that says whom etcdctl believes.
-fn is_answered(addr: SocketAddr, trust: &str, words: &[&str], expected: &str) {
+/// Retries etcdctl over TLS until it prints `expected`. `trust` is the flag that controls server verification.
+fn expect_output(addr: SocketAddr, trust: &str, arguments: &[&str], expected: &str) {
     let mut last = None;
-    let answered = wait_until(|| {
+    let matched = wait_until(|| {
         let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints=https://{addr}"));
-        etcdctl.args([trust, "--insecure-transport=false", "--dial-timeout=5s"]).args(words);
+        etcdctl.args([trust, "--insecure-transport=false", "--dial-timeout=5s"]).args(arguments);
         last.insert(etcdctl.output().unwrap()).stdout == expected.as_bytes()
     });
-    assert_eq!(answered, Ok(()), "{words:?} at {addr}: {last:?}");
+    assert_eq!(matched, Ok(()), "{arguments:?} at {addr}: {last:?}");
 }
 
-/// The port ends a connection that speaks in the clear, and gives no answer of HTTP. Silence is no refusal.
+/// Asserts that the port closes a plaintext connection without an HTTP response. A hang counts as a failure.
 fn refuses_plaintext(addr: SocketAddr) {
     let mut connection = TcpStream::connect(addr).unwrap();
     connection.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
     connection.write_all(b"GET /version HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = Vec::new();
-    if let Err(error) = connection.read_to_end(&mut answer) {
+    let mut response = Vec::new();
+    if let Err(error) = connection.read_to_end(&mut response) {
         assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{addr}");
     }
-    assert!(!answer.starts_with(b"HTTP/"), "{addr}: {}", String::from_utf8_lossy(&answer));
+    assert!(!response.starts_with(b"HTTP/"), "{addr}: {}", String::from_utf8_lossy(&response));
 }
 
 #[test(needs(ETCDCTL))]
-fn three_members_make_up_their_certificates() {
-    const ANYBODY: &str = "--insecure-skip-tls-verify";
-    let dir = folder(&format!("auto-tls-{}", std::process::id()));
+fn three_members_generate_their_own_certificates() {
+    const SKIP_VERIFY: &str = "--insecure-skip-tls-verify";
+    let dir = temp_dir(&format!("auto-tls-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let addrs = free_addrs(6);
     let (clients, peers) = addrs.split_at(3);
@@ -66,11 +66,11 @@ fn three_members_make_up_their_certificates() {
             .unwrap()
     };
     let members = Members((0..3).map(start).collect());
-    // Each member takes a write, and the next one has it.
+    // Write through each member, and read the key from the next one.
     for (n, client) in clients.iter().enumerate() {
         let key = format!("k{n}");
-        is_answered(*client, ANYBODY, &["put", &key, "v"], "OK\n");
-        is_answered(clients[(n + 1) % 3], ANYBODY, &["get", &key], &format!("{key}\nv\n"));
+        expect_output(*client, SKIP_VERIFY, &["put", &key, "v"], "OK\n");
+        expect_output(clients[(n + 1) % 3], SKIP_VERIFY, &["get", &key], &format!("{key}\nv\n"));
     }
     for addr in &addrs {
         refuses_plaintext(*addr);
@@ -81,7 +81,7 @@ fn three_members_make_up_their_certificates() {
 
 #[test(needs(ETCDCTL))]
 fn the_environment_names_the_certificate_for_clients() {
-    let dir = folder(&format!("environment-tls-{}", std::process::id()));
+    let dir = temp_dir(&format!("environment-tls-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     certify(&dir, "member", &authority(&dir, "ca"));
     let addrs = free_addrs(2);
@@ -92,9 +92,9 @@ fn the_environment_names_the_certificate_for_clients() {
             .spawn()
             .unwrap(),
     ]);
-    // etcdctl believes this authority alone, so the member shows the certificate of the variable.
+    // etcdctl trusts only this CA, so success proves that the member uses the certificate from the environment.
     let trust = format!("--cacert={}", dir.join("ca.pem").display());
-    is_answered(addrs[0], &trust, &["put", "k", "v"], "OK\n");
+    expect_output(addrs[0], &trust, &["put", "k", "v"], "OK\n");
     refuses_plaintext(addrs[0]);
     drop(members);
     let _ = std::fs::remove_dir_all(dir);

@@ -1,6 +1,6 @@
-//! A cluster of the last release is upgraded member by member under load, and then one member is rolled back.
+//! Upgrades a cluster from the last release one member at a time under load, and then rolls one member back.
 //!
-//! `cargo ci all upgrade` builds the old program and names it in `METTLE_EARLIER`.
+//! `cargo ci all upgrade` builds the old binary and passes its path in `METTLE_EARLIER`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,15 +13,15 @@ use mettle_server::transport::Channel;
 use tokio::task::JoinHandle;
 use tonic::Request;
 
-use super::cluster::{Cluster, EARLIER_BUILD, Program, wait_until};
+use super::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 use super::load::all_keys;
 use super::mixed::at;
-use crate::boot::folder;
+use crate::boot::temp_dir;
 
 const MEMBERS: usize = 3;
 const WRITERS: usize = 4;
 const PUT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A leader audits the states every hundred heartbeats.
+/// The leader audits state digests every 100 heartbeats, so short heartbeats make audits frequent.
 const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
 /// Long enough for one audit.
 const TIME_AS_LEADER: Duration = Duration::from_millis(2500);
@@ -55,7 +55,11 @@ impl Load {
     fn advance(&self) {
         let acknowledged = || self.progress.acknowledged.load(Ordering::Relaxed);
         let goal = acknowledged() + 100;
-        assert_eq!(wait_until(|| acknowledged() >= goal), Ok(()), "the cluster takes no writes");
+        assert_eq!(
+            wait_until(|| acknowledged() >= goal),
+            Ok(()),
+            "the cluster stopped acknowledging writes"
+        );
     }
 
     /// Returns the keys whose put was acknowledged.
@@ -102,7 +106,7 @@ fn make_leader(cluster: &Cluster, n: usize) {
         at(cluster, cluster.leader(), &["move-leader", id]);
         cluster.leader() == n
     });
-    assert_eq!(leads, Ok(()), "m{} does not become the leader", n + 1);
+    assert_eq!(leads, Ok(()), "m{} did not become the leader", n + 1);
 }
 
 /// Asserts that a member runs, started `starts` times, repaired nothing, and saw no differing digest.
@@ -125,22 +129,22 @@ struct Upgrade {
 }
 
 impl Upgrade {
-    fn start_member(&mut self, n: usize, program: Program) {
-        self.cluster.becomes(program);
+    fn start_member(&mut self, n: usize, binary: Binary) {
+        self.cluster.set_binary(binary);
         self.cluster.start_member_with(n, &FLAGS);
         self.starts[n] += 1;
     }
 
-    /// Restarts member `n` with `program` while member `leader` leads. Then the old and the new program each lead.
-    async fn replace(&mut self, n: usize, program: Program, leader: usize, load: &Load) {
+    /// Restarts member `n` with `binary` while `leader` is the leader. Then the old and the new version each lead.
+    async fn replace(&mut self, n: usize, binary: Binary, leader: usize, load: &Load) {
         make_leader(&self.cluster, leader);
         load.advance();
         assert_healthy(&self.cluster, n, self.starts[n]);
         self.cluster.stop(n);
         load.advance();
-        self.start_member(n, program);
+        self.start_member(n, binary);
         self.cluster.wait_until_serving();
-        // The first member is upgraded first and the last member last, so their programs differ in a mixed cluster.
+        // The first member is upgraded first and the last member last, so their versions differ in a mixed cluster.
         for next in [0, MEMBERS - 1] {
             make_leader(&self.cluster, next);
             self.platform.clock.sleep(TIME_AS_LEADER).await;
@@ -179,25 +183,25 @@ impl Upgrade {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_upgrade_and_a_rollback_under_load_lose_no_write() {
     let mut upgrade = Upgrade {
-        cluster: Cluster::start_some(Program::Earlier, MEMBERS, 0),
-        platform: real::platform(&folder("upgrade-clients")).unwrap(),
+        cluster: Cluster::start_some(Binary::Earlier, MEMBERS, 0),
+        platform: real::platform(&temp_dir("upgrade-clients")).unwrap(),
         starts: [0; MEMBERS],
     };
     for n in 0..MEMBERS {
-        upgrade.start_member(n, Program::Earlier);
+        upgrade.start_member(n, Binary::Earlier);
     }
     upgrade.cluster.wait_until_serving();
 
     let load = Load::start(&upgrade.cluster, &upgrade.platform, "upgrade");
-    // The leader, a follower of an upgraded leader, and the last old member as the leader.
+    // Upgrade the leader, then a follower of an upgraded leader, then the last old member while it leads.
     for (n, leader) in [(0, 0), (1, 0), (2, 2)] {
-        upgrade.replace(n, Program::Mettled, leader, &load).await;
+        upgrade.replace(n, Binary::Mettled, leader, &load).await;
     }
     let mut acknowledged = load.stop().await;
     upgrade.verify(&acknowledged).await;
 
     let load = Load::start(&upgrade.cluster, &upgrade.platform, "rollback");
-    upgrade.replace(2, Program::Earlier, 2, &load).await;
+    upgrade.replace(2, Binary::Earlier, 2, &load).await;
     acknowledged.extend(load.stop().await);
     upgrade.verify(&acknowledged).await;
 }

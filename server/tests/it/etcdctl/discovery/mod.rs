@@ -1,4 +1,4 @@
-//! Founders that find each other without `--initial-cluster`, as real processes.
+//! Tests cluster bootstrap by discovery instead of `--initial-cluster`, with real processes.
 
 mod srv;
 mod v2;
@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::cluster::{on_path, wait_until};
 use crate::ports::free_addr;
 
-/// A member that is not told of other members. It dies with its value.
-struct Founder {
+/// A server process that is started without a list of its peers. It is killed on drop.
+struct Member {
     name: String,
     dir: PathBuf,
     client: SocketAddr,
@@ -22,37 +22,31 @@ struct Founder {
     process: Option<Child>,
 }
 
-impl Founder {
-    fn new(name: &str) -> Founder {
+impl Member {
+    fn new(name: &str) -> Member {
         static MADE: AtomicU32 = AtomicU32::new(0);
-        let folder =
+        let dir_name =
             format!("founder-{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder);
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(dir_name);
         fs::create_dir_all(&dir).unwrap();
-        Founder {
-            name: name.to_owned(),
-            dir,
-            client: free_addr(),
-            peer: free_addr(),
-            process: None,
-        }
+        Member { name: name.to_owned(), dir, client: free_addr(), peer: free_addr(), process: None }
     }
 
-    fn started(name: &str, flags: &[String]) -> Founder {
-        let mut founder = Founder::new(name);
-        founder.start(flags);
-        founder
+    fn started(name: &str, flags: &[String]) -> Member {
+        let mut node = Member::new(name);
+        node.start(flags);
+        node
     }
 
     fn start(&mut self, flags: &[String]) {
         self.start_as(Path::new(env!("CARGO_BIN_EXE_mettled")), flags);
     }
 
-    /// Starts the member with an empty log.
-    fn start_as(&mut self, program: &Path, flags: &[String]) {
-        assert!(self.process.is_none(), "{} runs", self.name);
+    /// Starts the member with the binary `binary`, truncating its log output file.
+    fn start_as(&mut self, binary: &Path, flags: &[String]) {
+        assert!(self.process.is_none(), "{} is already running", self.name);
         let (client, peer) = (format!("http://{}", self.client), format!("http://{}", self.peer));
-        let mut command = Command::new(program);
+        let mut command = Command::new(binary);
         command.env_clear().args(["--name", &self.name, "--data-dir"]).arg(self.dir.join("data"));
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
@@ -66,75 +60,75 @@ impl Founder {
     }
 
     #[track_caller]
-    fn says(&self, words: &str) {
-        let said = wait_until(|| self.log().contains(words));
-        assert_eq!(said, Ok(()), "{words:?} is not in {}", self.log());
+    fn wait_for_log(&self, text: &str) {
+        let logged = wait_until(|| self.log().contains(text));
+        assert_eq!(logged, Ok(()), "{text:?} is not in the log: {}", self.log());
     }
 
     fn end(&mut self) -> ExitStatus {
-        let process = self.process.as_mut().expect("it runs");
-        wait_until(|| process.try_wait().unwrap().is_some()).expect("it ends");
-        self.process.take().expect("it ran").wait().unwrap()
+        let process = self.process.as_mut().expect("the member is not running");
+        wait_until(|| process.try_wait().unwrap().is_some()).expect("the member did not exit");
+        self.process.take().expect("the member was started").wait().unwrap()
     }
 
-    /// The member ends by itself, and says why.
+    /// Asserts that the member logs `why` and exits with status 4.
     #[track_caller]
     fn fails(&mut self, why: &str) {
-        self.says(why);
+        self.wait_for_log(why);
         assert_eq!(self.end().code(), Some(4));
     }
 
-    /// The member ends in peace at SIGTERM.
+    /// Sends SIGTERM and asserts that the member exits successfully.
     fn stop(&mut self) {
-        let pid = self.process.as_ref().expect("it runs").id().to_string();
+        let pid = self.process.as_ref().expect("the member is not running").id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
         assert!(self.end().success(), "{}", self.log());
     }
 
-    /// What etcdctl prints, as soon as the member answers.
+    /// Retries an etcdctl command until it succeeds, and returns its stdout.
     #[track_caller]
-    fn etcdctl(&self, words: &[&str]) -> String {
+    fn etcdctl(&self, arguments: &[&str]) -> String {
         let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints={}", self.client));
-        command.arg("--command-timeout=2s").args(words);
+        command.arg("--command-timeout=2s").args(arguments);
         let mut printed = Vec::new();
-        let answered = wait_until(|| {
+        let succeeded = wait_until(|| {
             let output = command.output().unwrap();
             printed = output.stdout;
             output.status.success()
         });
-        assert_eq!(answered, Ok(()), "{words:?}: {}", self.log());
+        assert_eq!(succeeded, Ok(()), "{arguments:?}: {}", self.log());
         String::from_utf8(printed).unwrap()
     }
 
-    /// The lines of `member list`, once all these founders have said their names and client URLs.
+    /// Waits until all `expected` have published their names and client URLs, and returns the `member list` output.
     #[track_caller]
-    fn lists(&self, founders: &[&Founder]) -> String {
+    fn lists(&self, expected: &[&Member]) -> String {
         let mut list = String::new();
-        let is_whole = wait_until(|| {
+        let is_complete = wait_until(|| {
             list = self.etcdctl(&["member", "list"]);
-            founders.iter().all(|founder| {
-                let (name, client) = (format!(", {}, ", founder.name), founder.client.to_string());
+            expected.iter().all(|node| {
+                let (name, client) = (format!(", {}, ", node.name), node.client.to_string());
                 list.lines().any(|line| line.contains(&name) && line.contains(&client))
             })
         });
-        assert!(is_whole.is_ok() && list.lines().count() == founders.len(), "{list}");
+        assert!(is_complete.is_ok() && list.lines().count() == expected.len(), "{list}");
         list
     }
 }
 
-impl Drop for Founder {
+impl Drop for Member {
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
             let _ = process.kill();
             let _ = process.wait();
         }
-        // What a failed test leaves behind is worth a look.
+        // Keep the files of a failed test for debugging.
         if !std::thread::panicking() {
             let _ = fs::remove_dir_all(&self.dir);
         }
     }
 }
 
-/// What a member logs while founders are missing.
-const WAITS: &str = "waiting for the other founders";
+/// The message that a member logs while other initial members have not registered.
+const WAITING: &str = "waiting for the other initial members";

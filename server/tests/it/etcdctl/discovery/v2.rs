@@ -1,4 +1,4 @@
-//! `--discovery`. The service is a real etcd with its v2 API, which etcd 3.6 does not have any more.
+//! Tests `--discovery`, with a real etcd's v2 API as the discovery service.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -7,9 +7,9 @@ use std::process::Command;
 use mettle_testing::Need;
 
 use super::super::cluster::on_path;
-use super::{Founder, WAITS};
+use super::{Member, WAITING};
 
-const FOLDER: &str = "/v2/keys/discovery/t";
+const DIRECTORY: &str = "/v2/keys/discovery/t";
 
 /// etcd 3.6 removed the v2 API.
 const ETCD_V2: Need = Need {
@@ -22,64 +22,65 @@ const ETCD_V2: Need = Need {
     is_installed_by_ci: false,
 };
 
-/// An etcd that serves v2.
-fn service() -> Founder {
+/// Starts an etcd with the v2 API enabled.
+fn service() -> Member {
     let etcd = on_path("etcd").expect("the test declares this need");
-    let mut service = Founder::new("service");
+    let mut service = Member::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
     service.start_as(&etcd, &[alone, "--enable-v2".to_owned()]);
     service.etcdctl(&["get", "k"]);
     service
 }
 
-fn set_size(service: &Founder, size: usize) {
+fn set_size(service: &Member, size: usize) {
     let mut connection = TcpStream::connect(service.client).unwrap();
-    write!(connection, "PUT {FOLDER}/_config/size?value={size} HTTP/1.0\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    connection.read_to_string(&mut answer).unwrap();
-    assert!(answer.contains(" 201 "), "{answer}");
+    write!(connection, "PUT {DIRECTORY}/_config/size?value={size} HTTP/1.0\r\n\r\n").unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).unwrap();
+    assert!(response.contains(" 201 "), "{response}");
 }
 
-fn flags(service: &Founder, path: &str) -> [String; 1] {
+fn flags(service: &Member, path: &str) -> [String; 1] {
     [format!("--discovery=http://{}{path}", service.client)]
 }
 
 #[test(needs(ETCD, ETCDCTL, ETCD_V2))]
-fn founders_meet_at_an_etcd_and_start_again_without_it() {
+fn members_bootstrap_through_an_etcd_and_restart_without_it() {
     let service = service();
-    Founder::started("a", &flags(&service, "/t")).fails("no answer of etcd's v2 API");
-    let flags = flags(&service, FOLDER);
-    Founder::started("a", &flags).fails("/_config/size is not found");
+    Member::started("a", &flags(&service, "/t")).fails("not an etcd v2 API response");
+    let flags = flags(&service, DIRECTORY);
+    Member::started("a", &flags).fails("/_config/size does not exist");
     set_size(&service, 2);
-    let mut first = Founder::started("a", &flags);
-    first.says(WAITS);
+    let mut first = Member::started("a", &flags);
+    first.wait_for_log(WAITING);
     first.stop();
     first.start(&[&flags[..], &["--name=other".to_owned()]].concat());
     first.fails("has registered with the peer URLs of this member");
     first.start(&flags);
-    let mut second = Founder::started("b", &flags);
+    let mut second = Member::started("b", &flags);
     first.lists(&[&first, &second]);
     first.etcdctl(&["put", "k", "v"]);
-    Founder::started("c", &flags).fails("the cluster is full");
+    Member::started("c", &flags).fails("the cluster is full");
     drop(service);
     second.stop();
     second.start(&flags);
     assert_eq!(second.etcdctl(&["get", "k"]), "k\nv\n");
 }
 
-/// They cannot be one cluster, but each reads the other's entry.
+/// `mettled` and etcd cannot form a cluster together, but each reads the other's registration.
 #[test(needs(ETCD, ETCDCTL, ETCD_V2))]
 fn an_etcd_derives_the_same_ids() {
     let service = service();
     set_size(&service, 2);
-    let flags = flags(&service, FOLDER);
-    let (ours, mut theirs) = (Founder::started("a", &flags), Founder::new("b"));
+    let flags = flags(&service, DIRECTORY);
+    let (ours, mut theirs) = (Member::started("a", &flags), Member::new("b"));
     theirs.start_as(&on_path("etcd").unwrap(), &flags);
-    ours.says("this member knows its ids");
+    ours.wait_for_log("determined the member and cluster ids");
     let log = ours.log();
-    let line = log.lines().find(|line| line.contains("this member knows its ids")).unwrap();
+    let line =
+        log.lines().find(|line| line.contains("determined the member and cluster ids")).unwrap();
     let ids: serde_json::Value = serde_json::from_str(line).unwrap();
     for id in ["member", "cluster"] {
-        theirs.says(ids[id].as_str().unwrap());
+        theirs.wait_for_log(ids[id].as_str().unwrap());
     }
 }

@@ -1,10 +1,10 @@
-//! `--discovery-endpoints` and `--discovery-token`. The service is another `mettled`, or an etcd where users count.
+//! Tests `--discovery-endpoints` and `--discovery-token`. The service is a `mettled`, or an etcd to test auth.
 
 use sha1::{Digest as _, Sha1};
 
 use super::super::cluster::{mettled, on_path};
 use super::super::tls::{authority, certify};
-use super::{Founder, WAITS};
+use super::{Member, WAITING};
 use crate::ports::free_addr;
 
 const SIZE: &str = "/_etcd/registry/t/_config/size";
@@ -15,26 +15,26 @@ fn flags(endpoints: &str, more: &[&str]) -> Vec<String> {
 }
 
 #[test(needs(ETCDCTL))]
-fn founders_meet_at_a_service_and_start_again_without_it() {
-    let mut service = Founder::started("service", &[]);
+fn members_bootstrap_through_a_service_and_restart_without_it() {
+    let mut service = Member::started("service", &[]);
     service.etcdctl(&["put", SIZE, "2"]);
-    // Nobody listens at the first endpoint.
+    // The first endpoint is unreachable.
     let flags = flags(&format!("{},http://{}", free_addr(), service.client), &[]);
-    let mut first = Founder::started("a", &flags);
-    first.says(WAITS);
-    Founder::started("a", &flags).fails("two members have the name");
+    let mut first = Member::started("a", &flags);
+    first.wait_for_log(WAITING);
+    Member::started("a", &flags).fails("two members have the name");
     let no_certificate = ["--listen-client-urls=https://127.0.0.1:1".to_owned()];
-    Founder::started("x", &[&flags[..], &no_certificate].concat()).fails("--cert-file");
+    Member::started("x", &[&flags[..], &no_certificate].concat()).fails("--cert-file");
     first.stop();
     first.start(&flags);
-    let mut second = Founder::started("b", &flags);
+    let mut second = Member::started("b", &flags);
     let members = first.lists(&[&first, &second]);
     first.etcdctl(&["put", "k", "v"]);
-    Founder::started("c", &flags).fails("the cluster is full");
+    Member::started("c", &flags).fails("the cluster is full");
 
     let registered = service.etcdctl(&["get", "--prefix", "/_etcd/registry/t/members/"]);
     assert_eq!(registered.lines().count(), 4, "{registered}");
-    for Founder { name, peer, .. } in [&first, &second] {
+    for Member { name, peer, .. } in [&first, &second] {
         let sha = Sha1::digest(format!("http://{peer}t"));
         let id = format!("{:x}", u64::from_be_bytes(sha[..8].try_into().unwrap()));
         assert!(registered.contains(&format!("/{id}\n{name}=http://{peer}\n")), "{registered}");
@@ -49,25 +49,25 @@ fn founders_meet_at_a_service_and_start_again_without_it() {
 }
 
 #[test(needs(ETCDCTL))]
-fn a_founder_waits_for_the_service_and_not_for_its_size() {
-    let mut service = Founder::new("service");
+fn an_unreachable_service_is_retried_but_a_missing_size_is_fatal() {
+    let mut service = Member::new("service");
     let endpoint = service.client.to_string();
-    // A `mettled` asks for no login.
+    // `mettled` has no auth, so discovery must succeed even though credentials are set.
     let flags = flags(&endpoint, &["--discovery-user=me:pw"]);
-    let mut founder = Founder::started("a", &flags);
-    founder.says("the discovery service is asked again");
+    let mut node = Member::started("a", &flags);
+    node.wait_for_log("discovery request failed; retrying");
     service.start(&[]);
-    founder.fails(&format!("{SIZE} is not found"));
+    node.fails(&format!("{SIZE} does not exist"));
     service.etcdctl(&["put", SIZE, "0"]);
-    founder.start(&flags);
-    founder.fails(&format!("{SIZE} holds"));
-    founder.start(&[&flags[..], &["--initial-cluster-state=existing".to_owned()]].concat());
-    founder.fails("a service knows the founders only");
+    node.start(&flags);
+    node.fails(&format!("{SIZE} has the invalid value"));
+    node.start(&[&flags[..], &["--initial-cluster-state=existing".to_owned()]].concat());
+    node.fails("a discovery service only lists the initial members");
 }
 
 #[test(needs(ETCDCTL))]
 fn a_service_is_verified_and_is_shown_a_certificate() {
-    let mut service = Founder::new("service");
+    let mut service = Member::new("service");
     certify(&service.dir, "both", &authority(&service.dir, "ca"));
     authority(&service.dir, "other");
     let dir = service.dir.clone();
@@ -81,46 +81,46 @@ fn a_service_is_verified_and_is_shown_a_certificate() {
     ]);
     service.etcdctl(&["put", SIZE, "9"]);
     let (cert, key) = (file("discovery-cert", "both.pem"), file("discovery-key", "both.key"));
-    let started =
-        |name, trust: &str| Founder::started(name, &flags(&secure, &[&cert, &key, trust]));
-    started("a", &file("discovery-cacert", "ca.pem")).says(WAITS);
-    started("b", &file("discovery-cacert", "other.pem")).says("invalid peer certificate");
-    started("c", "--discovery-insecure-transport=false").says("invalid peer certificate");
-    started("d", "--discovery-insecure-skip-tls-verify").says(WAITS);
+    let started = |name, trust: &str| Member::started(name, &flags(&secure, &[&cert, &key, trust]));
+    started("a", &file("discovery-cacert", "ca.pem")).wait_for_log(WAITING);
+    started("b", &file("discovery-cacert", "other.pem")).wait_for_log("invalid peer certificate");
+    started("c", "--discovery-insecure-transport=false").wait_for_log("invalid peer certificate");
+    started("d", "--discovery-insecure-skip-tls-verify").wait_for_log(WAITING);
 }
 
 #[test(needs(ETCD, ETCDCTL))]
-fn a_founder_logs_in_at_an_etcd() {
-    let mut service = Founder::new("service");
+fn a_member_authenticates_to_an_etcd_service() {
+    let mut service = Member::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
     service.start_as(&on_path("etcd").unwrap(), &[alone, "--bcrypt-cost=4".to_owned()]);
     service.etcdctl(&["put", SIZE, "2"]);
     service.etcdctl(&["user", "add", "root:s3cret"]);
     service.etcdctl(&["auth", "enable"]);
     let started = |password| {
-        Founder::started(
+        Member::started(
             "a",
             &flags(&service.client.to_string(), &["--discovery-user=root", password]),
         )
     };
     started("--discovery-password=wrong").fails("authentication failed");
-    let founder = started("--discovery-password=s3cret");
-    founder.says(WAITS);
-    assert!(!founder.log().contains("s3cret"));
+    let node = started("--discovery-password=s3cret");
+    node.wait_for_log(WAITING);
+    assert!(!node.log().contains("s3cret"));
 }
 
-/// After a restore each member would go on as a cluster of one. A directory of etcd lists the members itself.
+/// With discovery, each restored member would become a single-member cluster. An etcd data directory needs no
+/// discovery, because it lists its members.
 #[test(needs(ETCDCTL))]
-fn data_from_outside_never_use_discovery() {
-    let (source, mut founder) = (Founder::started("source", &[]), Founder::new("a"));
+fn restored_data_never_uses_discovery() {
+    let (source, mut node) = (Member::started("source", &[]), Member::new("a"));
     let file = source.dir.join("backup.db").display().to_string();
-    let dir = format!("--data-dir={}", founder.dir.join("data").display());
+    let dir = format!("--data-dir={}", node.dir.join("data").display());
     source.etcdctl(&["snapshot", "save", &file]);
     let flags = flags("127.0.0.1:1", &[]);
-    let said = mettled(&["snapshot", "restore", &file, &dir, &flags[0], &flags[1]]);
-    assert!(said.contains("name them in --initial-cluster"), "{said}");
+    let output = mettled(&["snapshot", "restore", &file, &dir, &flags[0], &flags[1]]);
+    assert!(output.contains("list the members in --initial-cluster"), "{output}");
     source.etcdctl(&["snapshot", "restore", &file, &dir]);
-    founder.start(&flags);
-    founder.says("this member knows its ids");
-    assert!(!founder.log().contains(WAITS), "{}", founder.log());
+    node.start(&flags);
+    node.wait_for_log("determined the member and cluster ids");
+    assert!(!node.log().contains(WAITING), "{}", node.log());
 }

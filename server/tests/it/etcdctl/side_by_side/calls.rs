@@ -1,4 +1,4 @@
-//! Random calls: every option, and now and then what must be refused.
+//! Generates random requests that cover every option, and occasionally invalid ones.
 
 use bytes::Bytes;
 use mettle_api::etcdserverpb as pb;
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::others::{Other, other};
 
-/// Highest revision asked for: about where a run ends.
+/// The highest revision in a request, roughly the revision at which a run ends.
 const REVISION_MAX: i64 = 2500;
 
 #[derive(Clone, Debug)]
@@ -81,7 +81,7 @@ pub(super) fn put() -> impl Strategy<Value = pb::PutRequest> {
     )
 }
 
-/// Few, so that they are granted again and again; none runs out.
+/// Draws from a few lease ids, so that they are reused often. No lease expires during a run.
 fn lease() -> impl Strategy<Value = i64> {
     prop_oneof![6 => 6..10_i64, 1 => Just(-8_i64)]
 }
@@ -113,7 +113,7 @@ fn compare() -> impl Strategy<Value = pb::Compare> {
         prop::sample::select(vec!["", "1", "2"]).prop_map(|v| TargetUnion::Value(v.into())),
         (0_i64..2).prop_map(TargetUnion::Lease),
     ];
-    // Now and then the value does not belong to the target.
+    // Occasionally the compared value does not match the comparison's target.
     let target = prop::option::weighted(0.1, 0..5);
     (key(), range_end(), 0..4, union, target).prop_map(|(key, range_end, result, union, target)| {
         let fitting = match union {

@@ -1,4 +1,5 @@
-//! Changes of members. The founder stays the only voter: learners come, move and go, and never start.
+//! Generates and sends random membership changes. The initial member stays the only voter; learners are added, updated
+//! and removed, but never started.
 
 use std::net::Ipv4Addr;
 
@@ -9,41 +10,41 @@ use mettle_server::transport::Channel;
 use proptest::prelude::*;
 use tonic::Status;
 
-use super::answers::{Answer, anonymous};
+use super::answers::{Reply, strip_ids};
 
 /// No member has this id.
-const NOBODY: u64 = 77;
+const UNKNOWN_ID: u64 = 77;
 
-/// A member, whose id differs between the servers.
+/// A symbolic reference to a member, because ids differ between the two clusters.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Who {
-    Founder,
-    /// The learner that came last. It may be removed already.
+pub(super) enum Target {
+    Initial,
+    /// The most recently added learner, which may already have been removed.
     Learner,
-    Nobody,
+    Unknown,
 }
 
-/// Peer URLs. Without a list, the founder's URLs are meant.
+/// Peer URLs. `None` stands for the initial member's URLs.
 type Urls = Option<Vec<String>>;
 
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     List { linearizable: bool },
     Add { urls: Urls, is_learner: bool },
-    Remove(Who),
-    Promote(Who),
-    Update(Who, Urls),
-    MoveLeader(Who),
+    Remove(Target),
+    Promote(Target),
+    Update(Target, Urls),
+    MoveLeader(Target),
 }
 
-/// URLs at which nobody listens. They are new each time, since URLs and the second of the clock make a member's id.
+/// Generates unused URLs. They must differ each time, because a member id is derived from its URLs and the time.
 fn unused() -> impl Strategy<Value = Urls> {
     let url = |host: u32| format!("http://{}:1", Ipv4Addr::from(host));
     let loopback = 0x7f01_0000..0x7fff_0000_u32;
     prop::collection::vec(loopback.prop_map(url), 1..3).prop_map(Some)
 }
 
-/// URLs that no new member may have: the founder's, and malformed ones.
+/// Generates URLs that must be rejected for a new member: the initial member's, and malformed ones.
 fn refused() -> impl Strategy<Value = Urls> {
     let malformed: Vec<Vec<&str>> = vec![
         vec![],
@@ -59,132 +60,142 @@ fn refused() -> impl Strategy<Value = Urls> {
 }
 
 pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let who = || prop::sample::select(vec![Who::Founder, Who::Learner, Who::Learner, Who::Nobody]);
+    let target = || {
+        prop::sample::select(vec![
+            Target::Initial,
+            Target::Learner,
+            Target::Learner,
+            Target::Unknown,
+        ])
+    };
     let step = prop_oneof![
         1 => any::<bool>().prop_map(|linearizable| Step::List { linearizable }),
         4 => unused().prop_map(|urls| Step::Add { urls, is_learner: true }),
         2 => (refused(), any::<bool>()).prop_map(|(urls, is_learner)| Step::Add { urls, is_learner }),
-        2 => who().prop_map(Step::Remove),
-        2 => who().prop_map(Step::Promote),
-        1 => unused().prop_map(|urls| Step::Update(Who::Learner, urls)),
-        1 => who().prop_map(|who| Step::Update(who, None)),
-        // etcd crashes where a member that it finds gets malformed URLs.
-        1 => refused().prop_map(|urls| Step::Update(Who::Nobody, urls)),
-        2 => who().prop_map(Step::MoveLeader),
+        2 => target().prop_map(Step::Remove),
+        2 => target().prop_map(Step::Promote),
+        1 => unused().prop_map(|urls| Step::Update(Target::Learner, urls)),
+        1 => target().prop_map(|target| Step::Update(target, None)),
+        // Use an unknown member: etcd crashes if an existing member is updated with malformed URLs.
+        1 => refused().prop_map(|urls| Step::Update(Target::Unknown, urls)),
+        2 => target().prop_map(Step::MoveLeader),
     ];
     prop::collection::vec(step.boxed(), 1..12)
 }
 
-/// One server, and the ids that it has given.
-struct Asked {
+/// The clients of one cluster, and the member ids that it has assigned.
+struct Session {
     cluster: ClusterClient<Channel>,
     maintenance: MaintenanceClient<Channel>,
-    founder: pb::Member,
-    /// Before a learner has come, no member has this id.
+    initial: pb::Member,
+    /// The id of the most recently added learner, or [`UNKNOWN_ID`] before the first.
     learner: u64,
 }
 
-impl Asked {
-    fn id(&self, who: Who) -> u64 {
-        match who {
-            Who::Founder => self.founder.id,
-            Who::Learner => self.learner,
-            Who::Nobody => NOBODY,
+impl Session {
+    fn id(&self, target: Target) -> u64 {
+        match target {
+            Target::Initial => self.initial.id,
+            Target::Learner => self.learner,
+            Target::Unknown => UNKNOWN_ID,
         }
     }
 
     fn urls(&self, urls: Urls) -> Vec<String> {
-        urls.unwrap_or_else(|| self.founder.peer_urls.clone())
+        urls.unwrap_or_else(|| self.initial.peer_urls.clone())
     }
 
-    /// A member in words, without its id and without the founder's ports.
+    /// Describes `member`, omitting what differs between clusters: its id and the initial member's ports.
     fn named(&self, member: &pb::Member) -> String {
-        if *member == self.founder {
-            return format!("founder {}, learner {}", member.name, member.is_learner);
+        if *member == self.initial {
+            return format!("initial member {}, learner {}", member.name, member.is_learner);
         }
-        assert_eq!(member.id, self.learner, "{member:?} is neither founder nor learner");
+        assert_eq!(
+            member.id, self.learner,
+            "{member:?} is neither the initial member nor the learner"
+        );
         format!("{:?}", pb::Member { id: 0, ..member.clone() })
     }
 
-    /// Makes a call; answers its header and its members.
+    /// Sends the request for `step`, and returns the response's header and member list.
     async fn call(
         &mut self,
         step: Step,
     ) -> Result<(Option<pb::ResponseHeader>, Vec<pb::Member>), Status> {
         Ok(match step {
             Step::List { linearizable } => {
-                let asked = pb::MemberListRequest { linearizable };
-                let found = self.cluster.member_list(asked).await?.into_inner();
+                let request = pb::MemberListRequest { linearizable };
+                let found = self.cluster.member_list(request).await?.into_inner();
                 (found.header, found.members)
             }
             Step::Add { urls, is_learner } => {
-                let asked = pb::MemberAddRequest { peer_urls: self.urls(urls), is_learner };
-                let added = self.cluster.member_add(asked).await?.into_inner();
-                let member = added.member.expect("the answer names the new member");
+                let request = pb::MemberAddRequest { peer_urls: self.urls(urls), is_learner };
+                let added = self.cluster.member_add(request).await?.into_inner();
+                let member = added.member.expect("the response includes the new member");
                 assert!(added.members.contains(&member), "{member:?} is not listed");
                 self.learner = member.id;
                 (added.header, added.members)
             }
-            Step::Remove(who) => {
-                let asked = pb::MemberRemoveRequest { id: self.id(who) };
-                let removed = self.cluster.member_remove(asked).await?.into_inner();
+            Step::Remove(target) => {
+                let request = pb::MemberRemoveRequest { id: self.id(target) };
+                let removed = self.cluster.member_remove(request).await?.into_inner();
                 (removed.header, removed.members)
             }
-            Step::Promote(who) => {
-                let asked = pb::MemberPromoteRequest { id: self.id(who) };
-                let promoted = self.cluster.member_promote(asked).await?.into_inner();
+            Step::Promote(target) => {
+                let request = pb::MemberPromoteRequest { id: self.id(target) };
+                let promoted = self.cluster.member_promote(request).await?.into_inner();
                 (promoted.header, promoted.members)
             }
-            Step::Update(who, urls) => {
-                let (id, peer_urls) = (self.id(who), self.urls(urls));
-                let asked = pb::MemberUpdateRequest { id, peer_urls };
-                let mut moved = self.cluster.member_update(asked).await?.into_inner();
-                // etcd lists a learner that has moved as a voter.
+            Step::Update(target, urls) => {
+                let (id, peer_urls) = (self.id(target), self.urls(urls));
+                let request = pb::MemberUpdateRequest { id, peer_urls };
+                let mut moved = self.cluster.member_update(request).await?.into_inner();
+                // etcd's response wrongly lists an updated learner as a voter.
                 for member in moved.members.iter_mut().filter(|member| member.id == id) {
                     member.is_learner = false;
                 }
                 (moved.header, moved.members)
             }
-            Step::MoveLeader(who) => {
-                let asked = pb::MoveLeaderRequest { target_id: self.id(who) };
-                (self.maintenance.move_leader(asked).await?.into_inner().header, Vec::new())
+            Step::MoveLeader(target) => {
+                let request = pb::MoveLeaderRequest { target_id: self.id(target) };
+                (self.maintenance.move_leader(request).await?.into_inner().header, Vec::new())
             }
         })
     }
 
-    async fn answer(&mut self, step: Step) -> Answer {
-        let answered = Box::pin(self.call(step)).await;
-        // etcd drops a change of members that follows the last change too closely. This call passes through its log.
+    async fn reply(&mut self, step: Step) -> Reply {
+        let result = Box::pin(self.call(step)).await;
+        // etcd drops a membership change that directly follows another. This request puts a log entry between them.
         self.maintenance.alarm(pb::AlarmRequest::default()).await.unwrap();
-        let (mut header, members) = match answered {
-            Ok(answered) => answered,
-            Err(status) => return Answer::from(status),
+        let (mut header, members) = match result {
+            Ok(result) => result,
+            Err(status) => return Reply::from(status),
         };
         if header.is_some() {
-            anonymous(&mut header);
+            strip_ids(&mut header);
         }
         assert!(members.is_sorted_by_key(|member| member.id), "{members:?}");
         let mut members: Vec<String> = members.iter().map(|member| self.named(member)).collect();
         members.sort();
-        Answer::Told(format!("{header:?} {members:?}"))
+        Reply::Summary(format!("{header:?} {members:?}"))
     }
 }
 
-/// What a member answers to each step. Afterwards the founder is alone again.
-pub(super) async fn ask_of_members(channel: &Channel, steps: Vec<Step>) -> Answer {
+/// Runs `steps` and returns their responses. Removes the last learner, so that only the initial member remains.
+pub(super) async fn send_member_steps(channel: &Channel, steps: Vec<Step>) -> Reply {
     let mut cluster = ClusterClient::new(channel.clone());
     let found = cluster.member_list(pb::MemberListRequest { linearizable: true }).await.unwrap();
-    let [founder]: [pb::Member; 1] = found.into_inner().members.try_into().unwrap();
+    let [initial]: [pb::Member; 1] = found.into_inner().members.try_into().unwrap();
     let maintenance = MaintenanceClient::new(channel.clone());
-    let mut asked = Asked { cluster, maintenance, founder, learner: NOBODY };
-    let mut answers = Vec::new();
-    for step in steps.into_iter().chain([Step::Remove(Who::Learner)]) {
-        let moves_learner = matches!(step, Step::Update(Who::Learner, Some(_)));
-        answers.push(asked.answer(step).await);
-        // From now on etcd would count the learner as a voter that has not started.
+    let mut request = Session { cluster, maintenance, initial, learner: UNKNOWN_ID };
+    let mut replies = Vec::new();
+    for step in steps.into_iter().chain([Step::Remove(Target::Learner)]) {
+        let moves_learner = matches!(step, Step::Update(Target::Learner, Some(_)));
+        replies.push(request.reply(step).await);
+        // Remove the updated learner, because etcd would now count it as an unstarted voter.
         if moves_learner {
-            answers.push(asked.answer(Step::Remove(Who::Learner)).await);
+            replies.push(request.reply(Step::Remove(Target::Learner)).await);
         }
     }
-    Answer::Several(answers)
+    Reply::Several(replies)
 }

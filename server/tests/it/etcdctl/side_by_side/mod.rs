@@ -1,6 +1,6 @@
-//! The same random requests to `mettled` and to a real etcd: answer for answer, event for event.
+//! Differential tests: sends the same random requests to `mettled` and etcd, and compares every response and event.
 //!
-//! The requests are the same in every run, unless `METTLE_SEED` gives a number to draw others from.
+//! Every run uses the same requests, unless `METTLE_SEED` sets another seed.
 
 mod answers;
 mod calls;
@@ -14,26 +14,30 @@ use mettle_server::platform::{Platform, real};
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
-use super::cluster::{Cluster, Program};
-use answers::{Answer, ask};
+use super::cluster::{Binary, Cluster};
+use answers::{Reply, send_call};
 use calls::{Call, call};
-use others::{Other, knows_downgrade};
+use others::{Other, supports_downgrade};
 
 const CALLS: usize = 10_000;
 
-/// The variable of the environment that has another seed.
+/// The environment variable that overrides the seed.
 const SEED: &str = "METTLE_SEED";
 
-/// The command that runs the test of random requests.
+/// The command that reruns the random request test.
 const AGAIN: &str = "cargo test -p mettle-server --test it random_requests -- --ignored";
 
-/// What the requests are drawn from; without a number, the fixed seed of proptest. A test that fails tells it.
+/// The seed of the request generator, or `None` for proptest's fixed seed. It is printed if the test fails.
 struct Seed(Option<u64>);
 
 impl Seed {
     fn of_environment() -> Seed {
         let given = std::env::var(SEED).ok().filter(|text| !text.is_empty());
-        Seed(given.map(|text| text.parse().unwrap_or_else(|_| panic!("{SEED}={text}: no number"))))
+        Seed(
+            given.map(|text| {
+                text.parse().unwrap_or_else(|_| panic!("{SEED}={text} is not a number"))
+            }),
+        )
     }
 
     fn runner(&self) -> TestRunner {
@@ -44,7 +48,7 @@ impl Seed {
 }
 
 impl Drop for Seed {
-    #[expect(clippy::print_stderr, reason = "for who runs the tests")]
+    #[expect(clippy::print_stderr, reason = "prints how to reproduce a failure")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             let again = match self.0 {
@@ -58,23 +62,23 @@ impl Drop for Seed {
 
 #[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
-async fn random_requests_are_answered_as_etcd_does() {
+async fn random_requests_get_the_same_responses_as_from_etcd() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("side-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
-    let clusters = [Program::Mettled, Program::Etcd].map(|program| Cluster::start(program, 1));
+    let clusters = [Binary::Mettled, Binary::Etcd].map(|binary| Cluster::start(binary, 1));
     let channels = [0, 1].map(|n: usize| clusters[n].channel(0, &net, &clock));
     let seed = Seed::of_environment();
     let mut random = seed.runner();
     let calls = call();
     let mut compacted = 0;
-    let has_downgrade = knows_downgrade(&channels[1]).await;
+    let has_downgrade = supports_downgrade(&channels[1]).await;
     let drawn = std::iter::repeat_with(|| calls.new_tree(&mut random).unwrap().current());
     let known = |call: &Call| has_downgrade || !matches!(call, Call::Other(Other::Downgrade(_)));
     for (number, call) in drawn.filter(known).take(CALLS).enumerate() {
-        let ours = ask(&channels[0], call.clone()).await;
-        let theirs = ask(&channels[1], call.clone()).await;
+        let ours = send_call(&channels[0], call.clone()).await;
+        let theirs = send_call(&channels[1], call.clone()).await;
         assert_eq!(ours, theirs, "call {number}: {call:#?}");
-        if let (Call::Compact(request), Answer::Compact(_)) = (&call, &ours) {
+        if let (Call::Compact(request), Reply::Compact(_)) = (&call, &ours) {
             compacted = request.revision;
         }
     }

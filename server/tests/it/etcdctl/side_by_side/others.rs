@@ -1,4 +1,4 @@
-//! Calls about members and upkeep. Hashes and snapshots differ between the servers, so their form is compared.
+//! Generates and sends maintenance requests. Hashes and snapshots differ by server, so only their shape is compared.
 
 use std::fmt::Debug;
 
@@ -11,11 +11,11 @@ use proptest::prelude::*;
 use sha2::{Digest as _, Sha256};
 use tonic::{Response, Status};
 
-use super::answers::{Answer, anonymous, ask};
+use super::answers::{Reply, send_call, strip_ids};
 use super::calls::{Call, lease_call, put, range, txn};
-use super::members::{Step, ask_of_members, steps};
+use super::members::{Step, send_member_steps, steps};
 
-/// The first page of a bbolt file has this number behind its head of 16 bytes.
+/// The magic number that follows the 16-byte header of a bbolt file's first page.
 const BBOLT_MAGIC: u32 = 0xed0c_daed;
 
 #[derive(Clone, Debug)]
@@ -28,19 +28,19 @@ pub(super) enum Other {
     },
     Snapshot,
     Alarms(pb::AlarmType),
-    /// The alarm is raised, calls are tried, and the alarm is disarmed.
+    /// Raises the alarm, sends the requests, and disarms the alarm.
     Alarmed(pb::AlarmType, Box<[Call; 3]>),
     Defragment,
     Downgrade(pb::DowngradeRequest),
 }
 
 pub(super) fn other() -> impl Strategy<Value = Other> {
-    // etcd would really go back to the version before its own. The action 3 does not exist.
+    // Omit etcd's previous minor version, which would start a real downgrade. Action 3 is invalid.
     let versions = prop::sample::select(vec!["", "x", "3", "3.1", "3.1.0", "9.9.9"]);
     let downgrade = (0..4_i32, versions)
         .prop_map(|(action, version)| pb::DowngradeRequest { action, version: version.to_owned() });
     let kinds = vec![pb::AlarmType::None, pb::AlarmType::Nospace, pb::AlarmType::Corrupt];
-    // etcd overlooks the puts of nested transactions when there is no space.
+    // Exclude nested transactions: etcd's NOSPACE check overlooks their puts.
     let flat = || txn().prop_filter("nested", |txn| !is_nested(txn));
     let write = || prop_oneof![put().prop_map(Call::Put), flat().prop_map(Call::Txn)];
     let any = || prop_oneof![2 => write(), 1 => range().prop_map(Call::Range), 1 => lease_call()];
@@ -67,11 +67,11 @@ fn is_nested(txn: &pb::TxnRequest) -> bool {
     ops.any(|op| matches!(op.request, Some(Request::RequestTxn(_))))
 }
 
-/// An answer in words, or its refusal.
-fn told<T>(answer: Result<Response<T>, Status>, words: impl Fn(T) -> String) -> Answer {
-    match answer {
-        Ok(answer) => Answer::Told(words(answer.into_inner())),
-        Err(status) => Answer::from(status),
+/// Summarizes a successful response with `describe`, or converts the error status.
+fn summarize<T>(response: Result<Response<T>, Status>, describe: impl Fn(T) -> String) -> Reply {
+    match response {
+        Ok(response) => Reply::Summary(describe(response.into_inner())),
+        Err(status) => Reply::from(status),
     }
 }
 
@@ -79,40 +79,47 @@ fn nothing<T>(_: T) -> String {
     String::new()
 }
 
-fn alarms(answer: pb::AlarmResponse) -> String {
-    format!("{:?}", answer.alarms)
+fn alarms(response: pb::AlarmResponse) -> String {
+    format!("{:?}", response.alarms)
 }
 
-/// Takes a snapshot, and checks what etcd's tools need of its pieces. Answers the headers that the pieces have.
-async fn snapshot(client: &mut MaintenanceClient<Channel>) -> Result<Answer, Status> {
+/// Takes a snapshot and checks the properties that etcd's tools rely on. Returns the distinct chunk headers.
+async fn snapshot(client: &mut MaintenanceClient<Channel>) -> Result<Reply, Status> {
     let mut stream = client.snapshot(pb::SnapshotRequest {}).await?.into_inner();
     let mut pieces = Vec::new();
     while let Some(piece) = stream.message().await? {
         pieces.push(piece);
     }
-    let (sum, of_file) = pieces.split_last().expect("a snapshot has pieces");
+    let (sum, of_file) = pieces.split_last().expect("a snapshot has at least one chunk");
     let length: usize = of_file.iter().map(|piece| piece.blob.len()).sum();
     let mut file = Vec::new();
     for piece in of_file {
         file.extend_from_slice(&piece.blob);
-        assert_eq!(piece.remaining_bytes, (length - file.len()) as u64, "of {length} bytes");
+        assert_eq!(
+            piece.remaining_bytes,
+            (length - file.len()) as u64,
+            "snapshot of {length} bytes"
+        );
     }
     assert_eq!(file[16..20], BBOLT_MAGIC.to_le_bytes());
-    assert!(length.is_multiple_of(512), "etcdctl finds no checksum behind {length} bytes");
+    assert!(
+        length.is_multiple_of(512),
+        "etcdctl detects the checksum only after a multiple of 512 bytes, not {length}"
+    );
     assert_eq!((sum.blob.to_vec(), sum.remaining_bytes), (Sha256::digest(&file).to_vec(), 0));
     let mut headers: Vec<_> = pieces.iter().map(|piece| piece.header).collect();
     headers.dedup();
-    Ok(Answer::Told(format!("{headers:?}")))
+    Ok(Reply::Summary(format!("{headers:?}")))
 }
 
-/// Whether the server knows the call Downgrade, which came with etcd 3.5.
-pub(super) async fn knows_downgrade(channel: &Channel) -> bool {
+/// Returns whether the server has the `Downgrade` RPC, which was added in etcd 3.5.
+pub(super) async fn supports_downgrade(channel: &Channel) -> bool {
     let status = MaintenanceClient::new(channel.clone()).status(pb::StatusRequest {}).await;
     !status.unwrap().into_inner().version.starts_with("3.4.")
 }
 
-/// What a member answers.
-pub(super) async fn ask_other(channel: &Channel, other: Other) -> Answer {
+/// Sends `other` and returns the normalized response.
+pub(super) async fn send_other(channel: &Channel, other: Other) -> Reply {
     let mut client = MaintenanceClient::new(channel.clone());
     let alarm = |action: AlarmAction, kind: pb::AlarmType| pb::AlarmRequest {
         action: action.into(),
@@ -120,31 +127,33 @@ pub(super) async fn ask_other(channel: &Channel, other: Other) -> Answer {
         alarm: kind.into(),
     };
     match other {
-        Other::Status => told(client.status(pb::StatusRequest {}).await, |status| {
+        Other::Status => summarize(client.status(pb::StatusRequest {}).await, |status| {
             format!("learner {}, errors {:?}", status.is_learner, status.errors)
         }),
-        Other::Hash => told(client.hash(pb::HashRequest {}).await, |mut hash| {
-            anonymous(&mut hash.header);
+        Other::Hash => summarize(client.hash(pb::HashRequest {}).await, |mut hash| {
+            strip_ids(&mut hash.header);
             format!("{:?}, has a hash: {}", hash.header, hash.hash != 0)
         }),
-        Other::Snapshot => snapshot(&mut client).await.unwrap_or_else(Answer::from),
+        Other::Snapshot => snapshot(&mut client).await.unwrap_or_else(Reply::from),
         Other::HashKv { revision } => {
-            let asked = pb::HashKvRequest { revision };
-            told(client.hash_kv(asked).await, |hash| format!("{}", hash.compact_revision))
+            let query = pb::HashKvRequest { revision };
+            summarize(client.hash_kv(query).await, |hash| format!("{}", hash.compact_revision))
         }
-        Other::Alarms(kind) => told(client.alarm(alarm(AlarmAction::Get, kind)).await, alarms),
+        Other::Alarms(kind) => summarize(client.alarm(alarm(AlarmAction::Get, kind)).await, alarms),
         Other::Alarmed(kind, calls) => {
             let raised = client.alarm(alarm(AlarmAction::Activate, kind)).await;
-            let mut answers = vec![told(raised, alarms)];
+            let mut responses = vec![summarize(raised, alarms)];
             for call in *calls {
-                answers.push(Box::pin(ask(channel, call)).await);
+                responses.push(Box::pin(send_call(channel, call)).await);
             }
             let disarmed = client.alarm(alarm(AlarmAction::Deactivate, kind)).await;
-            answers.push(told(disarmed, alarms));
-            Answer::Several(answers)
+            responses.push(summarize(disarmed, alarms));
+            Reply::Several(responses)
         }
-        Other::Defragment => told(client.defragment(pb::DefragmentRequest {}).await, nothing),
-        Other::Downgrade(asked) => told(client.downgrade(asked).await, |answer| answer.version),
-        Other::Members(steps) => Box::pin(ask_of_members(channel, steps)).await,
+        Other::Defragment => summarize(client.defragment(pb::DefragmentRequest {}).await, nothing),
+        Other::Downgrade(query) => {
+            summarize(client.downgrade(query).await, |response| response.version)
+        }
+        Other::Members(steps) => Box::pin(send_member_steps(channel, steps)).await,
     }
 }

@@ -1,4 +1,4 @@
-//! What watchers are told, event for event.
+//! Compares the watch responses and events of `mettled` and etcd.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,47 +12,49 @@ use mettle_server::transport::Channel;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use super::super::cluster::{Cluster, Program};
-use super::answers::{Answer, anonymous, ask};
+use super::super::cluster::{Binary, Cluster};
+use super::answers::{Reply, send_call, strip_ids};
 use super::calls::Call;
 
-/// How long an answer to a wish may take.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for each watch response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Everything a new watcher is told up to `revision`.
+/// Creates a watcher and returns its events up to `revision`.
 async fn watch(
     channel: &Channel,
     create: pb::WatchCreateRequest,
     revision: i64,
 ) -> Vec<mvccpb::Event> {
-    let (wishes, requests) = mpsc::unbounded_channel();
-    let wish = |union| pb::WatchRequest { request_union: Some(union) };
-    wishes.send(wish(RequestUnion::CreateRequest(create))).unwrap();
+    let (inputs, requests) = mpsc::unbounded_channel();
+    let request = |union| pb::WatchRequest { request_union: Some(union) };
+    inputs.send(request(RequestUnion::CreateRequest(create))).unwrap();
     let mut client = WatchClient::new(channel.clone());
-    let mut answers =
+    let mut responses =
         client.watch(UnboundedReceiverStream::new(requests)).await.unwrap().into_inner();
-    let created = answers.message().await.unwrap().unwrap();
+    let created = responses.message().await.unwrap().unwrap();
     assert!(created.created && !created.canceled, "{created:?}");
     let mut events = Vec::new();
     let mut last = 0;
     while last < revision {
-        let answer = answers.message().await.unwrap().unwrap();
-        assert!(!answer.canceled, "{answer:?}");
-        events.extend(answer.events);
+        let response = responses.message().await.unwrap().unwrap();
+        assert!(!response.canceled, "{response:?}");
+        events.extend(response.events);
         last = events.last().and_then(|e| e.kv.as_ref()).map_or(last, |kv| kv.mod_revision);
     }
     events
 }
 
-/// The same watches of both servers, from this revision on.
+/// Asserts that both servers deliver the same events from revision `first` on.
 pub(super) async fn compare_watches(channels: &[Channel; 2], first: i64) {
     let [mettled, etcd] = channels;
-    // A last change that every watcher is told of.
+    // A final put that every watcher receives, which marks the end of the events.
     let put = pb::PutRequest { key: "e".into(), value: "end".into(), ..Default::default() };
-    let answers =
-        [ask(mettled, Call::Put(put.clone())).await, ask(etcd, Call::Put(put.clone())).await];
-    let Answer::Put(pb::PutResponse { header: Some(header), .. }) = answers[0] else {
-        panic!("{answers:?}");
+    let responses = [
+        send_call(mettled, Call::Put(put.clone())).await,
+        send_call(etcd, Call::Put(put.clone())).await,
+    ];
+    let Reply::Put(pb::PutResponse { header: Some(header), .. }) = responses[0] else {
+        panic!("{responses:?}");
     };
     for prev_kv in [false, true] {
         for filters in [vec![], vec![1]] {
@@ -75,32 +77,34 @@ pub(super) async fn compare_watches(channels: &[Channel; 2], first: i64) {
     }
 }
 
-/// What a stream of wishes is answered; each wish with so many answers before the next.
-async fn watch_answers(
+/// Sends each request on one stream, and reads its expected number of responses before sending the next.
+async fn watch_responses(
     channel: &Channel,
     clock: &dyn Clock,
-    wishes: &[(RequestUnion, usize)],
+    inputs: &[(RequestUnion, usize)],
 ) -> Vec<pb::WatchResponse> {
     let (sender, requests) = mpsc::unbounded_channel();
-    let send = |wish: &RequestUnion| {
-        sender.send(pb::WatchRequest { request_union: Some(wish.clone()) }).unwrap();
+    let send = |request: &RequestUnion| {
+        sender.send(pb::WatchRequest { request_union: Some(request.clone()) }).unwrap();
     };
-    // etcd sends the head of its response only with the first answer.
-    send(&wishes[0].0);
+    // etcd sends no response headers until its first response, so queue a request before opening the stream.
+    send(&inputs[0].0);
     let mut client = WatchClient::new(channel.clone());
-    let mut answers =
+    let mut responses =
         client.watch(UnboundedReceiverStream::new(requests)).await.unwrap().into_inner();
     let mut all = Vec::new();
-    for (number, (wish, count)) in wishes.iter().enumerate() {
+    for (number, (request, count)) in inputs.iter().enumerate() {
         if number > 0 {
-            send(wish);
+            send(request);
         }
         for _ in 0..*count {
-            let answer = timeout(clock, ANSWER_TIMEOUT, answers.message()).await;
-            let Ok(answer) = answer else { panic!("no answer to {wish:?} after {all:#?}") };
-            let mut answer = answer.unwrap().unwrap();
-            anonymous(&mut answer.header);
-            all.push(answer);
+            let response = timeout(clock, RESPONSE_TIMEOUT, responses.message()).await;
+            let Ok(response) = response else {
+                panic!("no response to {request:?} after {all:#?}")
+            };
+            let mut response = response.unwrap().unwrap();
+            strip_ids(&mut response.header);
+            all.push(response);
         }
     }
     all
@@ -108,7 +112,7 @@ async fn watch_answers(
 
 #[test(needs(ETCD, ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
-async fn watch_requests_are_answered_as_etcd_does() {
+async fn watch_requests_get_the_same_responses_as_from_etcd() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("watch-{}", std::process::id()));
     let Platform { net, clock, .. } = real::platform(&dir).unwrap();
     let create = |key: &'static str, range_end: &'static str, start_revision, watch_id| {
@@ -121,7 +125,7 @@ async fn watch_requests_are_answered_as_etcd_does() {
         })
     };
     let cancel = |watch_id| RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
-    let wishes = [
+    let inputs = [
         (create("a", "", 0, 0), 1),
         (create("a", "z", 100, 7), 1),
         (create("a", "z", 0, 7), 1),
@@ -136,19 +140,19 @@ async fn watch_requests_are_answered_as_etcd_does() {
         (create("a", "", 2, 0), 2),
         (create("a", "", 4, 0), 2),
     ];
-    let mut answers = Vec::new();
-    for program in [Program::Mettled, Program::Etcd] {
-        let cluster = Cluster::start(program, 1);
+    let mut responses = Vec::new();
+    for binary in [Binary::Mettled, Binary::Etcd] {
+        let cluster = Cluster::start(binary, 1);
         let channel = cluster.channel(0, &net, &clock);
         for value in ["1", "2", "3", "4"] {
             let put = pb::PutRequest { key: "a".into(), value: value.into(), ..Default::default() };
-            ask(&channel, Call::Put(put)).await;
+            send_call(&channel, Call::Put(put)).await;
         }
         let compact = pb::CompactionRequest { revision: 4, physical: true };
-        ask(&channel, Call::Compact(compact)).await;
-        answers.push(watch_answers(&channel, &*clock, &wishes).await);
+        send_call(&channel, Call::Compact(compact)).await;
+        responses.push(watch_responses(&channel, &*clock, &inputs).await);
     }
-    for (ours, theirs) in answers[0].iter().zip(&answers[1]) {
+    for (ours, theirs) in responses[0].iter().zip(&responses[1]) {
         assert_eq!(ours, theirs);
     }
     let _ = std::fs::remove_dir_all(dir);
