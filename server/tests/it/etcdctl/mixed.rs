@@ -83,7 +83,7 @@ fn a_cluster_is_upgraded_one_member_at_a_time() {
             "state taken from another member",
             "the state was damaged",
         ];
-        messages.iter().map(|args| cluster.log(n).matches(args).count()).sum::<usize>()
+        messages.iter().map(|text| cluster.log(n).matches(text).count()).sum::<usize>()
     };
     assert_eq!(
         [0, 1, 2].map(repairs),
